@@ -58,11 +58,18 @@ pub(crate) enum Command {
     },
     #[command(flatten)]
     Wallet(WalletCommand),
+    /// Free a wallet's name for a new wallet. First identify the owner without the login.
+    Retire(RetireArgs),
     /// Thaw the frozen wallets that lost only charges, and list the others.
     Thaw,
     /// Bind an empty vault in place of a lost one, and cancel every recovery. Stop all replicas first.
     ReplaceVault,
-    /// Decrypt every share, for example in a restored backup.
+    /// Write a consistent copy of the SQLite database, also while the server runs.
+    Backup {
+        /// The copy, which must not exist yet.
+        file: PathBuf,
+    },
+    /// Decrypt every share and count the wallets, for example in a restored backup.
     Verify,
     /// Rotate the master key.
     #[command(subcommand)]
@@ -116,6 +123,24 @@ pub(crate) enum WalletCommand {
         /// The wallet's name.
         wallet: String,
     },
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RetireArgs {
+    /// The wallet's name.
+    pub(crate) wallet: String,
+    /// Bring a retired wallet back, while its name is unused.
+    #[arg(long, conflicts_with = "erase")]
+    pub(crate) undo: bool,
+    /// Delete the records for good, after naming the addresses and asking.
+    #[arg(long)]
+    pub(crate) erase: bool,
+    /// Erase without asking.
+    #[arg(long, requires = "erase")]
+    pub(crate) yes: bool,
+    /// Act only on the wallet with this public key, as `show --json` prints it.
+    #[arg(long, value_name = "KEY")]
+    pub(crate) public_key: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -2,6 +2,7 @@
 
 mod init;
 mod maintenance;
+mod retire;
 mod run;
 mod wallets;
 
@@ -11,6 +12,7 @@ use crate::args::{Args, Command, RotateCommand};
 use crate::config::Config;
 use crate::failure::Result;
 use crate::output::start_logging;
+use crate::storage;
 
 pub(crate) async fn execute(args: &Args) -> Result<()> {
     let config = match &args.command {
@@ -21,7 +23,9 @@ pub(crate) async fn execute(args: &Args) -> Result<()> {
     start_logging(if matches!(args.command, Command::Run) { config.log } else { Level::WARN });
 
     let report = match &args.command {
-        Command::Run => return run::run(config, args.json).await,
+        Command::Run => {
+            return run::run(config, args.json).await.map(|()| storage::checkpoint(config));
+        }
         Command::Init(_) => init::finish(config, &args.config).await,
         Command::Check => maintenance::check(config).await,
         Command::List { after, count } => wallets::list(config, after.as_deref(), *count).await,
@@ -29,14 +33,26 @@ pub(crate) async fn execute(args: &Args) -> Result<()> {
             wallets::show(config, wallet.as_deref(), subject.as_deref()).await
         }
         Command::Wallet(command) => wallets::change(config, command).await,
+        Command::Retire(args) => retire::retire(config, args).await,
         Command::Thaw => maintenance::thaw(config).await,
         Command::ReplaceVault => maintenance::replace_vault(config).await,
+        Command::Backup { file } => maintenance::backup(config, file).await,
         Command::Verify => maintenance::verify(config).await,
         Command::Rotate(RotateCommand::Add { seals }) => maintenance::add_key(config, seals),
         Command::Rotate(RotateCommand::Activate { number }) => {
             maintenance::activate_key(config, *number).await
         }
         Command::Seal { key, seals } => maintenance::seal(config, key, seals),
-    };
-    report?.print(args.json)
+    }?;
+
+    if let Command::Init(_)
+    | Command::Wallet(_)
+    | Command::Retire(_)
+    | Command::Thaw
+    | Command::ReplaceVault
+    | Command::Rotate(RotateCommand::Activate { .. }) = args.command
+    {
+        storage::checkpoint(config);
+    }
+    report.print(args.json)
 }

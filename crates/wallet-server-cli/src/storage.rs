@@ -1,6 +1,7 @@
 //! Opens the configured databases with the keys of the key folder.
 
 use quorate_service::internal::read_secret_line;
+use quorate_wallet_server::internal::checkpoint_sqlite;
 use quorate_wallet_server::{Database, MasterKey, ServerSecret, Storage};
 
 use crate::config::{Config, DatabaseSettings};
@@ -8,16 +9,47 @@ use crate::failure::{Failure, Result};
 use crate::keys::{SECRET, master_key_name};
 use crate::tls;
 
+const RESTORE_DATABASE: &str = "correct database.path, or restore a backup there";
+
 pub(crate) async fn open(config: &Config) -> Result<Storage> {
+    require_file(&config.database, RESTORE_DATABASE)?;
+    require_file(&config.vault, "correct vault.path, or run `replace-vault` if the vault is lost")?;
+    open_or_create(config).await
+}
+
+pub(crate) async fn open_or_create(config: &Config) -> Result<Storage> {
     let (database, vault) = (locate(&config.database)?, locate(&config.vault)?);
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::open_with_master_keys(database, vault, secret, master_keys).await?)
 }
 
 pub(crate) async fn replace_vault(config: &Config) -> Result<Storage> {
+    require_file(&config.database, RESTORE_DATABASE)?;
     let (database, vault) = (locate(&config.database)?, locate(&config.vault)?);
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::replace_vault(database, vault, secret, master_keys).await?)
+}
+
+/// Leaves each SQLite file whole. A failure loses nothing, because the log keeps the commits.
+pub(crate) fn checkpoint(config: &Config) {
+    for settings in [&config.database, &config.vault] {
+        if let DatabaseSettings::Sqlite(path) = settings
+            && let Err(error) = checkpoint_sqlite(path)
+        {
+            tracing::warn!(?path, %error, "checkpoint failed; keep the -wal file, and copy only with `backup`");
+        }
+    }
+}
+
+/// The library would start a new database, in which every wallet's name is free again.
+fn require_file(settings: &DatabaseSettings, remedy: &str) -> Result<()> {
+    let DatabaseSettings::Sqlite(path) = settings else { return Ok(()) };
+    let problem = match path.metadata() {
+        Ok(metadata) if metadata.len() > 0 => return Ok(()),
+        Ok(_) => "the file is empty".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::Invalid(format!("cannot open {}: {problem}; {remedy}", path.display())))
 }
 
 fn read_keys(Config { keys, .. }: &Config) -> Result<(ServerSecret, Vec<MasterKey>)> {

@@ -7,6 +7,7 @@
     reason = "in a test, a panic is a failure with a line number"
 )]
 
+mod backups;
 mod commands;
 mod compat;
 mod configuration;
@@ -18,5 +19,6 @@ mod login;
 mod outages;
 mod program;
 mod replicas;
+mod retirement;
 mod review;
 mod services;

@@ -68,7 +68,7 @@ impl Installation {
         self.edit("\n\n[", &format!("\n{settings}\n\n["));
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-wallet-server"));
         command.current_dir(&self.folder).env_remove("QUORATE_WALLET_CONFIG");
         command.args(line.split_whitespace()).arg("--json");

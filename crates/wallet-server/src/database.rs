@@ -4,7 +4,7 @@
 
 mod group;
 mod postgres;
-mod sqlite;
+pub(crate) mod sqlite;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};

@@ -23,6 +23,16 @@ pub use self::error::ServerError;
 pub use self::server::WalletServer;
 pub use self::storage::{MasterKey, RetiredKeys, ServerSecret, Storage, ThawReport, WalletStore};
 
+/// Items for the program `quorate-wallet-server`, without a promise of stability.
+#[doc(hidden)]
+pub mod internal {
+    #[cfg(feature = "review")]
+    pub use quorate_policy::address;
+
+    pub use crate::database::sqlite::{checkpoint_sqlite, copy_sqlite};
+    pub use crate::storage::maintenance::{WalletCount, count_wallets};
+}
+
 /// No critical section of this crate can leave its data inconsistent, so poisoning is ignored.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)

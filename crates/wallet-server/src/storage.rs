@@ -2,8 +2,10 @@
 
 mod connection_store;
 mod limits;
-mod maintenance;
+pub(crate) mod maintenance;
 mod master_key;
+mod record_set;
+mod retirement;
 mod revocation;
 mod rollback;
 mod rotation;

@@ -49,6 +49,7 @@ mod master_keys;
 mod memory_store;
 mod recovery;
 mod requests;
+mod retirement;
 #[cfg(feature = "review")]
 mod review;
 mod revocation;

@@ -14,6 +14,7 @@ use crate::config::{Config, DatabaseSettings};
 use crate::failure::{Failure, Result};
 use crate::keys::{SECRET, master_key_name};
 use crate::output::Report;
+use crate::storage;
 
 /// Writes the files, but only after it has checked the arguments and that none of them exists.
 pub(super) fn prepare(path: &Path, args: &InitArgs) -> Result<Config> {
@@ -44,6 +45,7 @@ pub(super) fn prepare(path: &Path, args: &InitArgs) -> Result<Config> {
 
 /// Creates the databases, and reports the public keys.
 pub(super) async fn finish(config: &Config, path: &Path) -> Result<Report> {
+    storage::open_or_create(config).await?;
     let report = maintenance::check(config).await?;
     let text = format!(
         "Wrote {}. Back up {} now: without it, no wallet can sign or be recovered.\n{}",

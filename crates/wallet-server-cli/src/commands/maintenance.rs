@@ -1,11 +1,19 @@
 //! The subcommands for keys and databases as a whole.
 
+use std::error::Error;
+use std::fs;
+use std::path::Path;
+
+use quorate_keystore::create_private;
+use quorate_proto::internal::disk::with_suffix;
+use quorate_proto::settings::sync_folder_of;
+use quorate_wallet_server::internal::{WalletCount, copy_sqlite, count_wallets};
 use serde_json::json;
 
 use crate::backend::ConfiguredBackend;
-use crate::config::Config;
+use crate::config::{Config, DatabaseSettings};
 use crate::failure::{Failure, Result};
-use crate::keys::master_key_name;
+use crate::keys::{master_key_name, random};
 use crate::output::Report;
 use crate::{storage, tls};
 
@@ -39,17 +47,60 @@ pub(super) async fn thaw(config: &Config) -> Result<Report> {
 pub(super) async fn replace_vault(config: &Config) -> Result<Report> {
     let server_key = hex::encode(storage::replace_vault(config).await?.identity().as_bytes());
     let text = "The new vault is bound. If the database is a backup, run `freeze` for each wallet \
-        that was refreshed, recovered or revoked since, before any replica starts.";
+        that was refreshed, recovered, revoked, retired or erased since, before any replica starts.";
     Ok(Report { text: text.to_owned(), json: json!({"server_key": server_key}) })
 }
 
+pub(super) async fn backup(config: &Config, file: &Path) -> Result<Report> {
+    let DatabaseSettings::Sqlite(database) = &config.database else {
+        return Err(Failure::Invalid("`backup` copies only SQLite; use pg_dump".to_owned()));
+    };
+    // SQLite would apply another database's log to the copy.
+    let paths = ["", "-wal", "-journal"].map(|suffix| with_suffix(file, suffix));
+    if let Some(existing) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
+        let message =
+            format!("{} exists, so nothing was written; use a new name", existing.display());
+        return Err(Failure::Invalid(message));
+    }
+
+    let WalletCount { wallets, retired } = count_wallets(&storage::open(config).await?).await?;
+    let shown = file.display().to_string();
+    // Each run has its own draft, so that none publishes another's unfinished one.
+    let draft = with_suffix(file, &format!(".{}.part", hex::encode(*random::<4>()?)));
+    write_backup(database, &draft, file).map_err(|error| {
+        drop(fs::remove_file(&draft));
+        let cause = error.source().unwrap_or(&*error);
+        Failure::Failed(format!("cannot write {shown}: {cause}; check its folder and free space"))
+    })?;
+
+    let text = format!("Wrote {shown}. Wallets: {wallets}; retired: {retired}.");
+    Ok(Report { text, json: json!({"file": shown, "wallets": wallets, "retired": retired}) })
+}
+
+fn write_backup(database: &Path, draft: &Path, file: &Path) -> Result<(), Box<dyn Error>> {
+    let handle = create_private(draft)?;
+    copy_sqlite(database, draft)?;
+    handle.sync_all()?;
+    fs::rename(draft, file)?;
+    Ok(sync_folder_of(file)?)
+}
+
 pub(super) async fn verify(config: &Config) -> Result<Report> {
-    let unreadable = storage::open(config).await?.verify_shares().await?;
+    let storage = storage::open(config).await?;
+    let unreadable = storage.verify_shares().await?;
     if !unreadable.is_empty() {
         let names = unreadable.join(", ");
         return Err(Failure::Check(format!("unreadable shares in {names}; use another backup")));
     }
-    Ok(Report { text: "Every share is readable.".to_owned(), json: json!({"verified": true}) })
+
+    let WalletCount { wallets, retired } = count_wallets(&storage).await?;
+    let text = match (wallets, retired) {
+        (0, 0) => {
+            "The database has 0 wallets. If you expected some, use another backup.".to_owned()
+        }
+        _ => format!("Every share is readable. Wallets: {wallets}; retired: {retired}."),
+    };
+    Ok(Report { text, json: json!({"verified": true, "wallets": wallets, "retired": retired}) })
 }
 
 pub(super) fn add_key(Config { keys, .. }: &Config, seals: &[String]) -> Result<Report> {

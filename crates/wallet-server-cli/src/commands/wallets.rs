@@ -5,6 +5,7 @@ use quorate_core::identity::IdentityPublic;
 use quorate_wallet_server::{ServerError, Storage};
 use serde_json::json;
 
+use super::retire::public_key;
 use crate::args::WalletCommand;
 use crate::config::Config;
 use crate::failure::{Failure, Result};
@@ -81,7 +82,7 @@ fn device_key(text: &str) -> Result<IdentityPublic> {
     key.ok_or_else(|| Failure::Invalid("--device is not a key; copy it from `show`".to_owned()))
 }
 
-async fn report(storage: &Storage, names: &[String]) -> Result<Report> {
+pub(super) async fn report(storage: &Storage, names: &[String]) -> Result<Report> {
     let (mut lines, mut entries) = (Vec::new(), Vec::new());
     for name in names {
         let Report { text, json } = describe(storage, name).await?;
@@ -94,9 +95,17 @@ async fn report(storage: &Storage, names: &[String]) -> Result<Report> {
 }
 
 async fn describe(storage: &Storage, name: &str) -> Result<Report> {
+    let retired = match storage.retired_wallets(name).await {
+        // `verify` reports damaged ones.
+        Err(ServerError::Frozen | ServerError::Corrupt | ServerError::EpochKeyDestroyed) => {
+            Vec::new()
+        }
+        result => Vec::from_iter(result?.iter().map(public_key)),
+    };
     let (state, wallet) = match storage.wallet(name).await {
         Ok(Some(wallet)) => ("active", Some(wallet)),
-        Ok(None) => ("absent", None),
+        Ok(None) if retired.is_empty() => ("absent", None),
+        Ok(None) => ("retired", None),
         Err(ServerError::Frozen) => ("frozen", None),
         // One damaged wallet must not hide the others of a list.
         Err(ServerError::Corrupt) => ("corrupt", None),
@@ -107,7 +116,8 @@ async fn describe(storage: &Storage, name: &str) -> Result<Report> {
     let state = if is_revoked { "revoked" } else { state };
 
     let revoked = revoked.map(|key| hex::encode(key.as_bytes()));
-    let mut json = json!({"name": name, "state": state, "revoked_device": revoked});
+    let mut json =
+        json!({"name": name, "state": state, "revoked_device": revoked, "retired": retired});
     let mut text = format!("{name}  {state}");
     if let Some(wallet) = &wallet {
         extend(&mut json, events::wallet(wallet));
@@ -115,6 +125,9 @@ async fn describe(storage: &Storage, name: &str) -> Result<Report> {
         if wallet.pending_recovery().is_some() {
             text += "  recovery pending";
         }
+    }
+    for key in retired {
+        text += &format!("  retired key {key}");
     }
     Ok(Report { text, json })
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, ErrorCode, params_from_iter};
+use rusqlite::{Connection, ErrorCode, OpenFlags, params_from_iter};
 
 use super::{Column, Parameter, Row, SqlConnection, failure};
 use crate::error::Result;
@@ -17,18 +17,41 @@ const SETTINGS: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
     PRAGMA fullfsync = ON; PRAGMA secure_delete = ON";
 
 pub(super) fn connect(path: &Path) -> Result<Connection> {
-    // SQLite would read some relative paths as a URI or as a database in memory.
-    let path = std::path::absolute(path).map_err(failure)?;
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     // Opens only a new file: closing an existing one would release this process's locks on it.
-    if let Err(error) = options.write(true).create_new(true).open(&path)
+    if let Err(error) = options.write(true).create_new(true).open(path)
         && error.kind() != ErrorKind::AlreadyExists
     {
         return Err(failure(format!("cannot create {}: {error}", path.display())));
     }
-    let connection = Connection::open(path).map_err(failure)?;
+    open(path, OpenFlags::default())
+}
+
+/// Writes a snapshot of the database at `path` to the empty file `copy`, and blocks no writer.
+///
+/// # Errors
+/// A failure of either file.
+pub fn copy_sqlite(path: &Path, copy: &Path) -> Result<()> {
+    let copy = std::path::absolute(copy).map_err(failure)?;
+    let copy = Parameter::Bytes(copy.as_os_str().as_encoded_bytes());
+    let mut connection = open(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+    connection.query("VACUUM INTO CAST($1 AS TEXT)", &[copy]).map(drop)
+}
+
+/// Moves every commit from the write-ahead log into the file at `path`, and empties the log.
+///
+/// # Errors
+/// A failure of the file, or another connection that keeps using the log.
+pub fn checkpoint_sqlite(path: &Path) -> Result<()> {
+    open(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?.purge()
+}
+
+fn open(path: &Path, flags: OpenFlags) -> Result<Connection> {
+    // SQLite would read some relative paths as a URI or as a database in memory.
+    let path = std::path::absolute(path).map_err(failure)?;
+    let connection = Connection::open_with_flags(path, flags).map_err(failure)?;
     connection.busy_timeout(BUSY_TIMEOUT).map_err(failure)?;
     // When two replicas switch a new file to WAL mode, SQLite fails one of them without waiting.
     let started = Instant::now();

@@ -13,6 +13,7 @@ use quorate_core::party::{Party, RecordStore};
 use zeroize::Zeroizing;
 
 use super::maintenance::NoTransport;
+use super::retirement::wallet_record;
 use super::revocation::is_revoked;
 use super::{MAX_FRESH_FENCES, Storage, WalletStore};
 use crate::error::{Result, ServerError};
@@ -55,10 +56,6 @@ impl Storage {
 }
 
 impl ConnectionStore {
-    fn wallet_key(&self) -> String {
-        format!("wallet.{}", self.wallet)
-    }
-
     /// Moves to a fresh fence after `error`, or returns the error that forbids it.
     async fn renew(&mut self, error: io::Error) -> io::Result<()> {
         while StaleHandle::is_cause_of(&error) && self.renewals_left > 0 {
@@ -81,7 +78,7 @@ impl ConnectionStore {
             return Err(ServerError::Revoked);
         }
 
-        let record = store.get(&self.wallet_key()).await?;
+        let record = store.get(&wallet_record(&self.wallet)).await?;
         if record.is_none() || self.wallet_record.is_some() && record != self.wallet_record {
             return Ok(false);
         }
@@ -97,7 +94,7 @@ impl ConnectionStore {
 
 impl RecordStore for ConnectionStore {
     async fn get(&mut self, key: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        let starts_command = self.renewals_left > 0 && key == self.wallet_key();
+        let starts_command = self.renewals_left > 0 && key == wallet_record(&self.wallet);
         if starts_command {
             self.wallet_record = None;
         }

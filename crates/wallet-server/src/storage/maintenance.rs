@@ -6,10 +6,11 @@ use quorate_core::Transport;
 use quorate_core::party::shared::FencedStore;
 use quorate_core::party::wallet::Wallet;
 use quorate_core::party::wallet::WalletError::NotFound;
-use quorate_core::party::{Party, PartyError};
+use quorate_core::party::{Party, PartyError, RecordStore as _};
 use quorate_core::session::{Inbound, Outbound};
 
-use super::{Storage, WalletStore, retry_if_stale, select_names};
+use super::retirement::{former_name, wallet_record};
+use super::{PAGE_LENGTH, Storage, WalletStore, retry_if_stale, select_names};
 use crate::error::Result;
 
 /// A party without a peer.
@@ -17,7 +18,8 @@ type LocalParty = Party<FencedStore<WalletStore>, NoTransport>;
 
 impl Storage {
     /// Lists up to `limit` wallets in ascending order, starting after the name `after`. The list
-    /// includes frozen wallets, and unfinished creations, for which [`Self::wallet`] gives `None`.
+    /// includes frozen wallets. It also includes unfinished creations, and retired and erased
+    /// wallets, for which [`Self::wallet`] gives `None`.
     ///
     /// # Errors
     /// A failure of the database.
@@ -81,6 +83,35 @@ impl Storage {
             result => Ok(result.map(|()| Some(party))?),
         }
     }
+}
+
+/// The number of wallets in a database.
+#[derive(Debug, Default)]
+pub struct WalletCount {
+    /// The wallets that hold their names, including revoked and frozen ones.
+    pub wallets: usize,
+    /// The wallets that are retired and not erased.
+    pub retired: usize,
+}
+
+/// Counts the wallets in the database, without using the vault.
+///
+/// # Errors
+/// A failure of the database.
+pub async fn count_wallets(storage: &Storage) -> Result<WalletCount> {
+    let mut count = WalletCount::default();
+    let mut page = storage.wallets(None, PAGE_LENGTH).await?;
+    while let Some(last) = page.last() {
+        for wallet in &page {
+            let record = wallet_record(wallet);
+            let names = WalletStore::frozen(storage.clone(), wallet, 0).list("wallet").await?;
+            let retired = names.iter().filter(|name| former_name(name) == Some(&record));
+            count.wallets = count.wallets.saturating_add(names.contains(&record).into());
+            count.retired = count.retired.saturating_add(retired.count());
+        }
+        page = storage.wallets(Some(last), PAGE_LENGTH).await?;
+    }
+    Ok(count)
 }
 
 /// The transport of a party that only uses its store.

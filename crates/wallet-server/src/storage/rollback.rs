@@ -2,6 +2,7 @@
 
 use quorate_core::party::RecordStore as _;
 
+use super::retirement::retired_name;
 use super::revocation::{BY_OPERATOR, BY_ROLLBACK, is_revoked};
 use super::vault::Mark;
 use super::{PAGE_LENGTH, Storage, WalletStore, check_name};
@@ -117,6 +118,15 @@ impl Storage {
             let record = if is_repeat { BY_OPERATOR } else { BY_ROLLBACK };
             store.put(record, device.as_bytes()).await?;
             tracing::warn!(wallet, "device revoked after a rollback");
+        }
+
+        if rollback.has_lost_state {
+            // A retired wallet may have come back and shut its device out in the lost history.
+            let mut store = WalletStore::frozen(self.clone(), wallet, rollback.mark.sequence);
+            for retired in self.retired_in(&mut store, wallet).await? {
+                let record = retired_name(retired.public().key_id(), BY_OPERATOR);
+                store.put(&record, retired.device().as_bytes()).await?;
+            }
         }
 
         // A return to the abandoned history must freeze the wallet again.

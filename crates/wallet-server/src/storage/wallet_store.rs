@@ -12,6 +12,7 @@ use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use super::master_key::CurrentKey;
+use super::retirement::RETIRED_PREFIX;
 use super::transaction::{EncryptedRecord, Precondition, WriteTransaction};
 use super::vault::Mark;
 use super::{Storage, random, text};
@@ -19,7 +20,8 @@ use crate::database::Parameter::Bytes;
 use crate::error::{Result, ServerError};
 
 /// The records that must become unreadable in backups once they are erased.
-const EPOCH_KEY_PREFIXES: [&str; 4] = ["share.", "wallet-share.", "wallet-backup.", "wallet-copy."];
+const EPOCH_KEY_PREFIXES: [&str; 5] =
+    ["share.", "wallet-share.", "wallet-backup.", "wallet-copy.", RETIRED_PREFIX];
 /// No name with an epoch key sorts before this, and all of the many `ledger.*` records do.
 pub(super) const FIRST_EPOCH_KEY_NAME: &str = EPOCH_KEY_PREFIXES[0];
 /// Spend records change with every request, and their loss only closes channels.
