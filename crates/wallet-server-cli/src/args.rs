@@ -163,9 +163,9 @@ pub(crate) struct InitArgs {
     /// The issuer of your OpenID Connect provider, exactly as in its tokens.
     #[arg(long, value_name = "URL")]
     pub(crate) issuer: String,
-    /// The `aud` of its tokens, usually your client ID.
-    #[arg(long, value_name = "TEXT")]
-    pub(crate) audience: String,
+    /// The `aud` of its tokens, usually your client ID. Repeat it for each client.
+    #[arg(long = "audience", value_name = "TEXT", required = true)]
+    pub(crate) audiences: Vec<String>,
     /// Your receiver of events. It must tell owners about recoveries.
     #[arg(long, value_name = "URL")]
     pub(crate) events_url: String,

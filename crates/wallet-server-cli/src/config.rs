@@ -1,6 +1,7 @@
 //! The configuration file.
 
 mod limits;
+mod login;
 mod services;
 
 use std::net::SocketAddr;
@@ -80,7 +81,7 @@ impl Config {
         let invalid = |problems| Failure::Invalid(ConfigError::new(path, problems).to_string());
         let lists = limits::Lists::read(text).map_err(|problem| invalid(vec![problem]))?;
 
-        let mut tables = Tables { reader: Reader::new(text), base: folder_of(path) };
+        let mut tables = Tables { reader: Reader::new(text), text, base: folder_of(path) };
         let config = tables.config(&lists);
         let mut problems = tables.reader.finish();
         problems.retain(|problem| !lists.first_lines.contains(&problem.line));
@@ -92,6 +93,7 @@ impl Config {
 /// keys first, so that none of them counts as unknown.
 struct Tables<'a> {
     reader: Reader<'a>,
+    text: &'a str,
     base: &'a Path,
 }
 
@@ -130,6 +132,16 @@ impl Tables<'_> {
 
     fn optional(&mut self, table: &str, key: &str) -> Option<String> {
         self.reader.text(table, key, Some("")).filter(|text| !text.is_empty())
+    }
+
+    /// Reads a required string, or a non-empty list of them.
+    fn one_or_more(&mut self, table: &str, key: &str) -> Option<Vec<String>> {
+        // A reader records a wrong type as a problem, so a second one finds the type.
+        let list = Reader::new(self.text).texts(table, key).unwrap_or_default();
+        if list.is_empty() || list.iter().any(String::is_empty) {
+            return self.reader.text(table, key, None).map(|text| vec![text]);
+        }
+        self.reader.texts(table, key)
     }
 
     fn path(&mut self, table: &str, key: &str) -> Option<PathBuf> {

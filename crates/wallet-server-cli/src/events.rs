@@ -6,7 +6,7 @@ use quorate_core::party::wallet::{PendingRecovery, Wallet, WalletEvent};
 use quorate_wallet_server::{ServerEvent, SigningBatch};
 use serde_json::{Value, json};
 
-use crate::login::Account;
+use crate::token::Account;
 
 pub(crate) const RECOVERY_REQUESTED: &str = "recovery.requested";
 const SIGNED: &str = "batch.signed";

@@ -7,8 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use jsonwebtoken::jwk::{Jwk, KeyAlgorithm, PublicKeyUse};
-use jsonwebtoken::{AlgorithmFamily, DecodingKey};
 use quorate_service::internal::{Proxy, caller_with_limit, get, with_proxy};
 use quorate_service::outbound::{Target, TargetError};
 use serde::Deserialize;
@@ -18,6 +16,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use crate::metrics::Metrics;
+use crate::token::SigningKey;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_PAUSE: Duration = Duration::from_secs(2);
@@ -47,27 +46,6 @@ impl IssuerSettings {
 
     pub(crate) fn target(&self, url: &str) -> Result<Target, TargetError> {
         with_proxy(Target::new(url, self.ca.as_deref())?, self.proxy.clone())
-    }
-}
-
-pub(crate) struct SigningKey {
-    id: Option<String>,
-    pub(crate) algorithm: Option<KeyAlgorithm>,
-    pub(crate) key: DecodingKey,
-}
-
-impl SigningKey {
-    /// Returns `None` unless this is a public key for signatures.
-    fn from_json(value: Value) -> Option<Self> {
-        let jwk: Jwk = serde_json::from_value(value).ok()?;
-        let key = DecodingKey::from_jwk(&jwk).ok()?;
-        let signs = jwk.common.public_key_use.is_none_or(|it| it == PublicKeyUse::Signature);
-        let is_usable = signs && key.family() != AlgorithmFamily::Hmac;
-        is_usable.then_some(Self {
-            id: jwk.common.key_id,
-            algorithm: jwk.common.key_algorithm,
-            key,
-        })
     }
 }
 
@@ -122,6 +100,13 @@ impl Issuer {
                 metrics.call_failures.count("issuer");
                 tracing::warn!(%error, "cannot fetch the provider's keys; check login.issuer");
             });
+            // An empty set still replaces the cache, because the provider has withdrawn its keys.
+            if keys.as_ref().is_ok_and(Vec::is_empty) {
+                tracing::warn!(
+                    "the provider has no usable key, so nobody can log in; check its key set"
+                );
+            }
+
             let interval = if keys.is_ok() { REFRESH_INTERVAL } else { RETRY_INTERVAL };
             self.cache.send_modify(|cache| {
                 cache.has_failed = keys.is_err();

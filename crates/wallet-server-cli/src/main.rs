@@ -3,7 +3,8 @@
 //! # Where to find a rule
 //! | rule | in `src/` |
 //! |---|---|
-//! | the checks of a token, and the names of its wallets | `login.rs` |
+//! | the checks of a token, and the names of its wallets | `token.rs` |
+//! | one provider per namespace | `config/login.rs` |
 //! | bounding fetches from the provider | `issuer.rs` |
 //! | answering a veto without the provider | `routes.rs` |
 //! | the order of the review and the hook | `backend.rs` |
@@ -27,6 +28,7 @@ mod rate;
 mod routes;
 mod storage;
 mod tls;
+mod token;
 mod webhook;
 
 use std::process::ExitCode;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::backend::ConfiguredBackend;
 use crate::config::WALLETS_PATH;
 use crate::listener::{Handler, Request, Response, response};
-use crate::login::{Account, LoginError};
+use crate::token::{Account, LoginError};
 
 const JSON: &str = "application/json";
 

@@ -3,6 +3,7 @@
 use aws_lc_rs::rsa::{KeyPair, KeySize, PublicKeyComponents};
 use aws_lc_rs::signature::{KeyPair as _, RSA_PKCS1_SHA256};
 use aws_lc_rs::{hmac, rand::SystemRandom};
+use base64::prelude::{BASE64_URL_SAFE, Engine as _};
 use p256::ecdsa::signature::Signer as _;
 use quorate_core::id::Purpose;
 use quorate_core::party::remote::ServerRefusal;
@@ -105,6 +106,8 @@ async fn rsa_and_p256_tokens_give_the_documented_names() {
     let [x, y] = [point.x(), point.y()].map(|it| base64url(it.unwrap()));
     services.state().keys = vec![
         json!({"kty": "unknown"}),
+        json!({"kty": "RSA", "kid": "padded", "n": BASE64_URL_SAFE.encode(&n), "e": "AQAB"}),
+        json!({"kty": "RSA", "kid": "zero", "n": base64url([&[0], &n[..]].concat()), "e": "AAEAAQ"}),
         json!({"kty": "RSA", "kid": "r", "alg": "RS256", "n": base64url(n), "e": base64url(e)}),
         json!({"kty": "EC", "kid": "p", "use": "sig", "crv": "P-256", "x": x, "y": y}),
     ];
@@ -112,11 +115,13 @@ async fn rsa_and_p256_tokens_give_the_documented_names() {
 
     let mut claims = services.claims("auth0|Zoë");
     claims["aud"] = json!(["shop", "wallet"]);
-    let by_rsa = jwt(&json!({"alg": "RS256", "kid": "r"}), &claims, |message| {
-        let mut signature = vec![0; rsa.public_modulus_len()];
-        rsa.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), message, &mut signature).unwrap();
-        signature
-    });
+    let by_rsa = |id: &str| {
+        jwt(&json!({"alg": "RS256", "kid": id}), &claims, |message| {
+            let mut signature = vec![0; rsa.public_modulus_len()];
+            rsa.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), message, &mut signature).unwrap();
+            signature
+        })
+    };
     let by_p256 = jwt(&json!({"alg": "ES256", "kid": "p"}), &claims, |message| {
         let signature: p256::ecdsa::Signature = p256.sign(message);
         signature.to_vec()
@@ -124,10 +129,63 @@ async fn rsa_and_p256_tokens_give_the_documented_names() {
 
     let id = hex::encode(&Sha256::digest(format!("{}\0auth0|Zoë", services.url))[..20]);
     let names = ["ecdsa", "ed25519", "bip340"].map(|it| format!("{id}-{it}"));
-    for token in [by_rsa, by_p256] {
+    for token in [by_rsa("r"), by_rsa("padded"), by_rsa("zero"), by_p256] {
         let account = get(&format!("{}/v1/account", server.url), &token).await;
         assert_eq!(account.json(), json!({"wallets": names}));
     }
+}
+
+#[tokio::test]
+async fn every_listed_audience_gets_the_same_wallets() {
+    let mut installation = Installation::empty().await;
+    installation.keys = installation.succeeds(&(installation.init_line() + " --audience ios"));
+    let server = installation.run();
+    let account = async |audience: &str| {
+        let mut claims = installation.services.claims("alice");
+        claims["aud"] = json!(audience);
+        get(&format!("{}/v1/account", server.url), &signed_token(1, &claims)).await
+    };
+
+    assert_eq!(account("ios").await.status, 200);
+    assert_eq!(account("ios").await.json(), account("wallet").await.json());
+    assert_eq!(account("shop").await.status, 401);
+}
+
+#[tokio::test]
+async fn each_reason_for_a_refusal_is_logged_once_a_minute_without_the_token() {
+    let installation = Installation::new().await;
+    installation.configure("log = \"trace\"");
+    let server = installation.run();
+    let mut tokens = invalid_tokens(&installation.services);
+    tokens.push(("quoted by serde", jwt(&json!({"alg": "alice"}), &json!({}), signer(1))));
+
+    let started = std::time::Instant::now();
+    for (_, token) in tokens.iter().chain(&tokens) {
+        get(&format!("{}/v1/account", server.url), token).await;
+    }
+    server.stop().await;
+
+    let log = installation.read("log");
+    let allowed = usize::try_from(started.elapsed().as_secs() / 60 + 1).unwrap();
+    for reason in ["login.audience", "login.issuer", "has expired", "well-formed"] {
+        assert!((1..=allowed).contains(&log.matches(reason).count()), "{reason}");
+    }
+    let mut parts = tokens.iter().flat_map(|(_, token)| token.split('.'));
+    assert!(!parts.any(|part| part.len() > 8 && log.contains(part)));
+    assert!(!log.contains("alice"));
+}
+
+#[tokio::test]
+async fn a_key_set_without_a_usable_key_is_logged() {
+    let installation = Installation::new().await;
+    let services = &installation.services;
+    services.state().keys = vec![json!({"kty": "RSA", "n": "AA==", "e": "AQAB"}), json!("key")];
+    let server = installation.run();
+
+    let reply = get(&format!("{}/v1/account", server.url), &services.token("alice")).await;
+    assert_eq!(reply.status, 401);
+    server.stop().await;
+    assert!(installation.read("log").contains("the provider has no usable key"));
 }
 
 #[tokio::test]

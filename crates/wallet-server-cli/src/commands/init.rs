@@ -58,14 +58,18 @@ pub(super) async fn finish(config: &Config, path: &Path) -> Result<Report> {
 
 /// JSON's strings, and lists of them, are valid TOML.
 fn configuration(args: &InitArgs) -> Result<String> {
+    let issuer = json!(args.issuer);
+    let audience = match args.audiences.as_slice() {
+        [only] => json!(only),
+        several => json!(several),
+    };
     let mut text = format!(
         "listen = {}\norigins = {}\nallow_copies = {}\n\n\
-        [login]\nissuer = {}\naudience = {}\n\n[events]\nurl = {}\n",
+        [login]\nissuer = {issuer}\nnamespace = {issuer}\naudience = {audience}\n\n\
+        [events]\nurl = {}\n",
         json!(args.listen),
         json!(args.origins),
         args.allow_copies,
-        json!(args.issuer),
-        json!(args.audience),
         json!(args.events_url),
     );
 

@@ -9,7 +9,6 @@ use super::retire::public_key;
 use crate::args::WalletCommand;
 use crate::config::Config;
 use crate::failure::{Failure, Result};
-use crate::login::derived_names;
 use crate::output::{Report, extend};
 use crate::{events, storage};
 
@@ -33,8 +32,8 @@ pub(super) async fn show(
 ) -> Result<Report> {
     let names = match subject {
         None => wallet.map(str::to_owned).into_iter().collect(),
-        Some(subject) if config.login.name_claim.is_none() => {
-            derived_names(&config.login.issuer.name, subject)
+        Some(subject) if config.login.rules.name_claim.is_none() => {
+            config.login.rules.derived_names(subject)
         }
         Some(_) => {
             let message = "with login.name_claim, only the provider knows an account's wallets; \

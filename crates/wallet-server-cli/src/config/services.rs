@@ -1,18 +1,13 @@
-//! The tables of other services: the login provider, the webhooks and the databases.
+//! The tables of other services: the webhooks and the databases.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use jsonwebtoken::{Algorithm, AlgorithmFamily};
-use quorate_service::internal::Proxy;
 use quorate_service::outbound::Target;
 
 use super::Tables;
-use crate::issuer::IssuerSettings;
-use crate::login::LoginSettings;
 use crate::webhook::WebhookSettings;
 
-const DEFAULT_ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
 /// The reference libraries of Standard Webhooks verify only signatures that name an endpoint.
 const DEFAULT_ENDPOINT_ID: &str = "wallet-server";
 const MAX_ENDPOINT_ID: usize = 256;
@@ -31,42 +26,6 @@ pub(crate) enum DatabaseSettings {
 }
 
 impl Tables<'_> {
-    pub(super) fn login(&mut self) -> Option<LoginSettings> {
-        let [name, audience] = ["issuer", "audience"].map(|it| self.reader.text("login", it, None));
-        let (algorithms, name_claim) = (self.algorithms(), self.optional("login", "name_claim"));
-        let issuer = IssuerSettings {
-            jwks_url: self.optional("login", "jwks_url"),
-            ca: self.path("login", "ca"),
-            proxy: Proxy::read(&mut self.reader, "login", self.base),
-            name: name?,
-        };
-
-        if issuer.name.contains(|it: char| it.is_control() || it.is_whitespace()) {
-            self.reader.complain("login", "issuer", "login.issuer has a space; remove it");
-        } else if let Err(error) = issuer.target(&issuer.first_url()) {
-            let key = if issuer.jwks_url.is_some() { "jwks_url" } else { "issuer" };
-            self.reader.complain("login", key, format!("login.{key}: {error}"));
-        }
-        Some(LoginSettings { issuer, audience: audience?, algorithms: algorithms?, name_claim })
-    }
-
-    fn algorithms(&mut self) -> Option<Vec<Algorithm>> {
-        let names = self.reader.texts("login", "algorithms")?;
-        if names.is_empty() {
-            return Some(DEFAULT_ALGORITHMS.into());
-        }
-
-        let is_asymmetric = |it: &Algorithm| it.family() != AlgorithmFamily::Hmac;
-        let algorithms: Option<_> =
-            names.iter().map(|name| name.parse().ok().filter(is_asymmetric)).collect();
-        if algorithms.is_none() {
-            let message = "login.algorithms must be asymmetric: RS256, RS384, RS512, PS256, PS384, \
-                PS512, ES256, ES384 or EdDSA";
-            self.reader.complain("login", "algorithms", message);
-        }
-        algorithms
-    }
-
     pub(super) fn webhook(&mut self, table: &str) -> Option<WebhookSettings> {
         let target = Target::read(&mut self.reader, table, self.base);
         let timeout_ms = self.reader.duration(table, "timeout", 5000, 100, MAX_CALL_MS);
