@@ -51,6 +51,8 @@ tags! {
     CERT_POSSESSION = "cert/pop";
     /// The items of a channel's batch.
     CHANNEL_BATCH = "channel/batch";
+    /// A conflict key under one limit counter.
+    CHANNEL_CREDIT = "channel/credit";
     /// Signed value of a channel frame.
     CHANNEL_FRAME = "channel/frame";
     /// An idempotency key.

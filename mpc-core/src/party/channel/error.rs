@@ -38,8 +38,11 @@ pub enum Decline {
     /// The idempotency key was approved for other items.
     #[error("the idempotency key was approved for other items; send the original items")]
     IdempotencyMismatch,
-    /// The batch would exceed the limit of this counter.
-    #[error("limit {0:?} would be exceeded; retry later with the same idempotency key")]
+    /// The batch would exceed the limit of this counter. The server may add a space and an
+    /// untrusted description to the name.
+    #[error(
+        "limit {0:?} would be exceeded; lower the amount if it is above the whole limit, or else wait and retry with the same idempotency key"
+    )]
     LimitExceeded(String),
 }
 

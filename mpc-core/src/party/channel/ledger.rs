@@ -3,6 +3,10 @@
 //! A key is bound exactly if its batch is charged, and is never forgotten. One swap of
 //! `ledger.<name>` adds the charges and names the key as the latest. The key that it displaces is
 //! copied to `ledger.<name>.<hash of the key>`, before that swap or as a part of it.
+//!
+//! A *credit* records how much of a counter was charged under a conflict key, and expires with that
+//! charge. It is stored as a total with a reserved name, so a release without credits keeps it and
+//! charges in full. Losing a credit can only charge more.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +26,11 @@ const MAX_COUNTER_NAME: usize = 64;
 const MAX_TOTALS: usize = 1024;
 /// Charges that expire in the same step of a window share a total, which bounds the record.
 const STEPS_PER_WINDOW: u64 = 24;
+const MAX_CREDITS: usize = 256;
+/// The start of a credit's name. Its time follows, so that the oldest sorts first, and then its id.
+const CREDIT_PREFIX: &str = "\0\x01";
+/// The hexadecimal digits of a credit's id that fit its name.
+const CREDIT_ID_LEN: usize = 46;
 
 /// An amount that a batch adds to a limit counter of its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +39,9 @@ pub struct Charge {
     amount: u128,
     limit: u128,
     window_ms: u64,
+    /// The parts of the amount that have a conflict key.
+    replaceable: Vec<([u8; 32], u128)>,
+    description: Option<String>,
 }
 
 impl Charge {
@@ -39,7 +51,27 @@ impl Charge {
     /// The name has 1 to 64 bytes. Use one counter for each asset and window, such as `eth/day`.
     #[must_use]
     pub fn new(counter: impl Into<String>, amount: u128, limit: u128, window_ms: u64) -> Self {
-        Self { counter: counter.into(), amount, limit, window_ms }
+        let counter = counter.into();
+        Self { counter, amount, limit, window_ms, replaceable: Vec::new(), description: None }
+    }
+
+    /// Marks `part` of the amount as spent by a transaction with this conflict key. **At most one
+    /// transaction with a key must be able to execute**, as with the hash of an EVM chain, sender
+    /// and nonce.
+    ///
+    /// Only the increase over the key's unexpired charges is added to the counter. The whole part
+    /// must still fit the limit, together with all charges that do not have this key.
+    #[must_use]
+    pub fn with_conflict_key(mut self, key: [u8; 32], part: u128) -> Self {
+        self.replaceable.push((key, part));
+        self
+    }
+
+    /// Replaces the limit. If it is exceeded, [`Decline::LimitExceeded`] has `description` after the
+    /// counter's name and a space.
+    #[must_use]
+    pub fn with_limit(self, limit: u128, description: impl Into<String>) -> Self {
+        Self { limit, description: Some(description.into()), ..self }
     }
 
     /// The name of the counter.
@@ -48,10 +80,35 @@ impl Charge {
         &self.counter
     }
 
-    /// The amount.
+    /// The amount, including any part that a replaced transaction was charged for.
     #[must_use]
     pub const fn amount(&self) -> u128 {
         self.amount
+    }
+
+    /// Splits the amount into parts, each with the id of its credits if it has a conflict key.
+    fn parts(&self) -> Vec<(Option<String>, u128)> {
+        let mut parts = Vec::new();
+        let mut rest = self.amount;
+        for (key, part) in &self.replaceable {
+            let hash = transcript::hash(Tag::CHANNEL_CREDIT).field(&self.counter).field(key);
+            let mut id = RequestId::from_bytes(hash.digest()).to_string();
+            id.truncate(CREDIT_ID_LEN);
+            parts.push((Some(id), *part));
+            rest = rest.saturating_sub(*part);
+        }
+
+        if rest > 0 || parts.is_empty() {
+            parts.push((None, rest));
+        }
+        parts
+    }
+
+    fn decline(&self) -> Decline {
+        Decline::LimitExceeded(match &self.description {
+            Some(description) => format!("{} {description}", self.counter),
+            None => self.counter.clone(),
+        })
     }
 
     fn expiry_ms(&self, now_ms: u64) -> Result<u64, Misuse> {
@@ -152,6 +209,10 @@ impl<S: RecordStore> Records<S> {
     }
 }
 
+fn is_credit(name: &str) -> bool {
+    name.starts_with(CREDIT_PREFIX)
+}
+
 fn decode_digest(bytes: &[u8]) -> Result<[u8; 32], DecodeError> {
     Reader::measured("digest", bytes, 32)?.array("digest")
 }
@@ -160,7 +221,7 @@ fn decode_digest(bytes: &[u8]) -> Result<[u8; 32], DecodeError> {
 struct Ledger {
     /// The hash of the latest idempotency key, and the digest of its batch.
     latest: (RequestId, [u8; 32]),
-    /// Charged amounts, by counter and expiry.
+    /// Charged amounts and credits, by name and expiry.
     totals: BTreeMap<(String, u64), u128>,
 }
 
@@ -176,20 +237,65 @@ impl Ledger {
             let why = "a batch takes at most 64 charges, with counter names of 1 to 64 bytes";
             return Err(Misuse::InvalidRequest(why));
         }
-        let totals = &mut self.totals;
-        totals.retain(|(_, expiry_ms), _| *expiry_ms > now_ms);
+        if charges.iter().any(|charge| is_credit(&charge.counter)) {
+            let why = "counter names that start with the bytes 0 and 1 are reserved";
+            return Err(Misuse::InvalidRequest(why));
+        }
+
+        self.totals.retain(|(_, expiry_ms), _| *expiry_ms > now_ms);
         for charge in charges {
-            let place = (charge.counter.clone(), charge.expiry_ms(now_ms)?);
-            let mut own = totals.iter().filter(|((counter, _), _)| *counter == charge.counter);
-            let sum = own.try_fold(charge.amount, |sum, (_, amount)| sum.checked_add(*amount));
-            let total = totals.entry(place).or_default();
-            *total = total.saturating_add(charge.amount);
-            // A full ledger declines: evicting a total would refund it.
-            if sum.is_none_or(|sum| sum > charge.limit) || totals.len() > MAX_TOTALS {
-                return Ok(Some(Decline::LimitExceeded(charge.counter.clone())));
+            let is_added = self.add_within_limit(charge, now_ms)?;
+            self.evict_credits();
+            // A full ledger declines: evicting a counter's total would refund it.
+            if !is_added || self.totals.len() > MAX_TOTALS {
+                return Ok(Some(charge.decline()));
             }
         }
         Ok(None)
+    }
+
+    /// Adds a charge, and returns whether all its parts fit its limit.
+    fn add_within_limit(&mut self, charge: &Charge, now_ms: u64) -> Result<bool, Misuse> {
+        let expiry_ms = charge.expiry_ms(now_ms)?;
+        for (credit_id, amount) in charge.parts() {
+            let credit = match &credit_id {
+                Some(id) => self.sum(|name| is_credit(name) && name.ends_with(id.as_str())),
+                None => 0,
+            };
+
+            // The whole amount is checked, because the credit may have had a higher limit.
+            let others = self.sum(|name| name == charge.counter).saturating_sub(credit);
+            if others.checked_add(amount).is_none_or(|sum| sum > charge.limit) {
+                return Ok(false);
+            }
+
+            let increase = amount.saturating_sub(credit);
+            self.increase(charge.counter.clone(), expiry_ms, increase);
+            if let Some(id) = credit_id
+                && increase > 0
+            {
+                self.increase(format!("{CREDIT_PREFIX}{now_ms:016x}{id}"), expiry_ms, increase);
+            }
+        }
+        Ok(true)
+    }
+
+    fn sum(&self, is_counted: impl Fn(&str) -> bool) -> u128 {
+        let counted = self.totals.iter().filter(|((name, _), _)| is_counted(name));
+        counted.fold(0, |sum, (_, amount)| sum.saturating_add(*amount))
+    }
+
+    fn increase(&mut self, name: String, expiry_ms: u64, amount: u128) {
+        let total = self.totals.entry((name, expiry_ms)).or_default();
+        *total = total.saturating_add(amount);
+    }
+
+    /// Removes the oldest credits that exceed their own bound or the ledger's.
+    fn evict_credits(&mut self) {
+        let credits = self.totals.keys().filter(|(name, _)| is_credit(name)).count();
+        let overflow = self.totals.len().saturating_sub(MAX_TOTALS);
+        let excess = credits.saturating_sub(MAX_CREDITS).max(overflow);
+        self.totals.extract_if(.., |(name, _), _| is_credit(name)).take(excess).for_each(drop);
     }
 
     fn encode(&self) -> Vec<u8> {

@@ -179,3 +179,89 @@ fn the_remaining_limit_counts_one_counters_unexpired_charges() {
     };
     parties.run(deliver, async |_| (), server);
 }
+
+fn replaceable(nonce: u16, amount: u128, limit: u128) -> Charge {
+    let mut key = [0; 32];
+    key[..2].copy_from_slice(&nonce.to_be_bytes());
+    Charge::new("eth", amount, limit, DAY_MS).with_conflict_key(key, amount)
+}
+
+/// Checks for each batch of a new key, with its charges and time, whether it is signed.
+#[track_caller]
+fn assert_signed(batches: Vec<(Vec<Charge>, u64, bool)>) {
+    let (parties, _) = TwoParties::with_key(Purpose::Ed25519);
+    let (steps, expected): (Vec<_>, Vec<_>) = batches
+        .into_iter()
+        .enumerate()
+        .map(|(key, (charges, now_ms, is_signed))| ((key, charges, now_ms), is_signed))
+        .unzip();
+    let outcomes = approve_all(&parties, &steps).into_iter();
+    assert_eq!(
+        Vec::from_iter(outcomes.map(|outcome| outcome.unwrap() == Outcome::Signed)),
+        expected
+    );
+}
+
+#[test]
+fn a_replacement_is_charged_its_increase_for_a_full_window() {
+    let eth = |nonce, amount| vec![replaceable(nonce, amount, 10)];
+    assert_signed(vec![
+        (eth(0, 6), 0, true),
+        (eth(0, 1), 0, true),
+        (eth(1, 5), 0, false),
+        (eth(0, 11), 0, false),
+        (eth(0, 8), DAY_MS / 2, true),
+        (eth(1, 3), DAY_MS - 1, false),
+        // Only the increase of 2 is left, so the other 6 are charged again.
+        (eth(1, 9), DAY_MS, false),
+        (eth(0, 8), DAY_MS, true),
+        (eth(1, 3), DAY_MS, false),
+        (eth(1, 5), DAY_MS * 3 / 2, false),
+        (eth(1, 4), DAY_MS * 3 / 2, true),
+    ]);
+}
+
+#[test]
+fn a_replacement_inherits_no_raised_limit() {
+    assert_signed(vec![
+        (vec![replaceable(0, 50, 100)], 0, true),
+        (vec![replaceable(0, 11, 10)], 0, false),
+        (vec![replaceable(0, 10, 10)], 0, true),
+        (vec![replaceable(1, 1, 10)], 0, false),
+        (vec![replaceable(1, 50, 100)], 0, true),
+        // This batch and its mirror image would let 18 leave.
+        (vec![replaceable(0, 9, 10), replaceable(1, 1, 10)], 0, false),
+        (vec![replaceable(0, 50, 100)], 0, true),
+    ]);
+}
+
+#[test]
+fn a_replacement_has_no_credit_for_another_counter_or_an_unmarked_amount() {
+    let usd =
+        |amount, part| Charge::new("usd", amount, 10, DAY_MS).with_conflict_key([0; 32], part);
+    assert_signed(vec![
+        (vec![replaceable(0, 10, 10)], 0, true),
+        (vec![usd(7, 4)], 0, true),
+        (vec![usd(7, 4)], 0, true),
+        (vec![usd(5, 4)], 0, false),
+        (vec![usd(4, 4)], 0, true),
+    ]);
+
+    let (parties, _) = TwoParties::with_key(Purpose::Ed25519);
+    let reserved = Charge::new("\0\x01", 1, 1, DAY_MS);
+    assert_eq!(approve_all(&parties, &[(0, vec![reserved], 0)]), [None]);
+}
+
+#[test]
+fn the_replacement_of_an_evicted_credit_is_charged_in_full() {
+    let eth = |batch: u16| Vec::from_iter((0..64).map(|at| replaceable(batch * 64 + at, 1, 320)));
+    let mut batches = Vec::from_iter((0..5).map(|batch| (eth(batch), batch.into(), true)));
+    batches.extend([(vec![replaceable(63, 1, 320)], 5, false), (eth(1), 5, true)]);
+
+    // Credits give way to the totals of counters.
+    let counter = |number| Charge::new(format!("{number}"), 1, 1, DAY_MS);
+    let counters = Vec::from_iter((0..1022).map(counter));
+    batches.extend(counters.chunks(64).map(|charges| (charges.to_vec(), 5, true)));
+    batches.push((eth(4), 5, false));
+    assert_signed(batches);
+}
