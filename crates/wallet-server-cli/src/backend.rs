@@ -10,7 +10,7 @@ use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use quorate_core::party::channel::Charge;
 use quorate_core::party::wallet::PendingRecovery;
-use quorate_wallet_server::review::{Refusal, Reviewer};
+use quorate_wallet_server::review::{Limit, Refusal, Reviewer};
 use quorate_wallet_server::{Backend, Login, ServerEvent, SigningBatch};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 use crate::config::Config;
 use crate::events;
 use crate::failure::Result;
-use crate::hook::Hook;
+use crate::hook::{Hook, RaisedLimits};
 use crate::login::TokenVerifier;
 use crate::metrics::Metrics;
 use crate::output::extend;
@@ -92,6 +92,13 @@ impl ConfiguredBackend {
         fields
     }
 
+    fn raisable_limits(&self, charges: &[Charge]) -> Vec<&Limit> {
+        let raisable = self.reviewer.limits().iter().filter(|limit| limit.ceiling > limit.amount);
+        raisable
+            .filter(|limit| charges.iter().any(|charge| charge.counter() == limit.counter))
+            .collect()
+    }
+
     async fn deliver(&self, webhook: &Webhook, message: &Message) -> Result<(), String> {
         let result = webhook.post(message).await;
         result.map(drop).inspect_err(|error| {
@@ -117,23 +124,37 @@ impl Backend for ConfiguredBackend {
         let may_delegate = self.hook.as_ref().is_some_and(|hook| hook.approves_undecoded);
         let (mut charges, payloads, undecoded) = match self.reviewer.review(batch) {
             Ok(review) => (review.charges, review.payloads, None),
-            Err(Refusal::Undecoded { reason, payload, .. }) if may_delegate => {
-                (Vec::new(), vec![*payload], Some(reason))
+            // The reviewer reports the other unchecked parts only if `[hook]` asks for them.
+            Err(Refusal::Undecoded { reason, payload, charges, unchecked, .. })
+                if may_delegate || !unchecked.has_unknown_effect =>
+            {
+                (charges, vec![*payload], Some((reason, unchecked)))
             }
             Err(refusal) => return Err(refusal.to_string()),
         };
         charges.push(Charge::new(BATCH_COUNTER, 1, self.batches_per_day.into(), DAY_MS));
 
-        if let Some(hook) = &self.hook {
-            let fields = json!({
-                "batch": events::batch(batch),
-                "payloads": payloads,
-                "charges": events::charges(&charges),
-                "undecoded": undecoded,
-            });
-            hook.review(&self.data(batch.wallet, fields)).await?;
-        }
-        Ok(charges)
+        let (undecoded, unchecked) = undecoded.unzip();
+        let raised = match &self.hook {
+            Some(hook) => {
+                let fields = json!({
+                    "batch": events::batch(batch),
+                    "payloads": payloads,
+                    "charges": events::charges(&charges),
+                    "undecoded": undecoded,
+                    "unchecked": unchecked,
+                });
+                hook.review(self.data(batch.wallet, fields), &self.raisable_limits(&charges))
+                    .await?
+            }
+            None => undecoded.map_or_else(|| Ok(RaisedLimits::new()), Err)?,
+        };
+
+        let grant = |charge: Charge| {
+            let raised = raised.get(charge.counter()).copied();
+            self.reviewer.grant(charge, raised).map_err(|refusal| refusal.to_string())
+        };
+        charges.into_iter().map(grant).collect()
     }
 
     async fn notify(&self, wallet: &str, recovery: &PendingRecovery) -> io::Result<()> {

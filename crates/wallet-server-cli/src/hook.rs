@@ -1,20 +1,26 @@
 //! The questions to the operator's review hook.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_wallet_server::review::Limit;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::config::HookSettings;
 use crate::failure::Result;
 use crate::keys::KeyFolder;
 use crate::metrics::Metrics;
+use crate::output::extend;
 use crate::webhook::{Message, Webhook};
 
 /// The most bytes of a reason that a channel carries.
 const MAX_REASON: usize = 256;
 const UNAVAILABLE: &str = "the review is unavailable; retry later with the same idempotency key";
+
+/// The limits that the hook asks for, in base units by counter.
+pub(crate) type RaisedLimits = BTreeMap<String, u128>;
 
 pub(crate) struct Hook {
     webhook: Webhook,
@@ -35,15 +41,33 @@ impl Hook {
     }
 
     /// Succeeds only on an explicit approval. The error is the reason for the device.
-    pub(crate) async fn review(&self, data: &Value) -> Result<(), String> {
+    pub(crate) async fn review(
+        &self,
+        mut data: Value,
+        raisable: &[&Limit],
+    ) -> Result<RaisedLimits, String> {
         #[derive(Deserialize)]
         struct Decision {
             approve: bool,
             reason: Option<String>,
+            /// Has no type, because it is ignored unless a limit can be raised.
+            limits: Option<Value>,
         }
 
-        match self.ask("batch.review", data).await.ok_or(UNAVAILABLE)? {
-            Decision { approve: true, .. } => Ok(()),
+        let limits: Value = raisable.iter().copied().map(describe).collect();
+        extend(&mut data, json!({"limits": limits}));
+
+        match self.ask("batch.review", &data).await.ok_or(UNAVAILABLE)? {
+            Decision { approve: true, limits: Some(limits), .. } if !raisable.is_empty() => {
+                read_limits(&limits).ok_or_else(|| {
+                    self.metrics.call_failures.count("hook");
+                    tracing::warn!(
+                        "the hook's limits are invalid; map counters to decimal strings"
+                    );
+                    UNAVAILABLE.to_owned()
+                })
+            }
+            Decision { approve: true, .. } => Ok(RaisedLimits::new()),
             Decision { reason, .. } => {
                 let mut reason = reason.unwrap_or_else(|| "declined by the operator".to_owned());
                 reason.truncate(reason.floor_char_boundary(MAX_REASON));
@@ -77,4 +101,22 @@ impl Hook {
         }
         result.ok()
     }
+}
+
+fn describe(limit: &Limit) -> Value {
+    json!({
+        "counter": limit.counter,
+        "chain": limit.chain,
+        "asset": limit.asset,
+        "window": limit.window,
+        "amount": limit.amount.to_string(),
+        "ceiling": limit.ceiling.to_string(),
+    })
+}
+
+fn read_limits(limits: &Value) -> Option<RaisedLimits> {
+    let entries = limits.as_object()?.iter();
+    entries
+        .map(|(counter, amount)| Some((counter.clone(), amount.as_str()?.parse().ok()?)))
+        .collect()
 }

@@ -15,6 +15,7 @@ mod device;
 mod help;
 mod http;
 mod keys;
+mod limits;
 mod login;
 mod namespace;
 mod outages;

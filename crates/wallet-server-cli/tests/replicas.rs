@@ -30,7 +30,7 @@ async fn relay() -> (String, watch::Sender<String>) {
     (url, sender)
 }
 
-async fn start(installation: &Installation, name: &str) -> Server {
+pub(crate) async fn start(installation: &Installation, name: &str) -> Server {
     let (url, target) = relay().await;
     let table = format!("[replica]\nname = \"{name}\"\nurl = \"{url}\"");
     installation.configure(&table);

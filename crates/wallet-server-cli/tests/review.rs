@@ -63,7 +63,9 @@ async fn ether_is_signed_up_to_the_limit_and_reported_by_signed_events() {
     let (amount, fee) = (ETHER / 10 * 6, 21_000 * 1000);
 
     device.sign(&server, "1", ether_payment(31337, amount)).await.unwrap();
-    let second = device.sign(&server, "2", ether_payment(31337, amount)).await;
+    let mut from_other_address = ether_payment(31337, amount);
+    from_other_address.path = DerivationPath::new([1]).unwrap();
+    let second = device.sign(&server, "2", from_other_address).await;
     assert!(matches!(decline(second), Decline::LimitExceeded(_)));
     let other_chain = device.sign(&server, "3", ether_payment(1, 1)).await;
     assert!(matches!(decline(other_chain), Decline::Application(_)));

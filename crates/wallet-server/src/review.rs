@@ -1,8 +1,8 @@
 //! Decodes a [`SigningBatch`] with the signer nodes' decoders, and returns its charges. Needs the
 //! cargo feature `review`.
 //!
-//! A batch is charged only if its items are exactly the signatures of payloads whose whole effect is
-//! known. [`Reviewer::review`] is the call, and `docs/reference/wallet-review.md` has the cases.
+//! A batch passes only if its items are exactly the signatures of payloads whose whole effect is
+//! charged. [`Reviewer::review`] is the call, and `docs/reference/wallet-review.md` has the cases.
 
 mod keys;
 mod payloads;
@@ -12,13 +12,12 @@ mod summary;
 use std::collections::BTreeMap;
 
 use quorate_core::party::channel::Charge;
-use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Asset, Chain};
 use quorate_policy::internal::spending::AssetList;
 
 use self::payloads::Payload;
 pub use self::settings::{AssetSettings, Limit, LimitSettings, ReviewSettings, SettingsError};
-pub use self::summary::{AssetTotal, PayloadSummary, TransferSummary};
+pub use self::summary::{AssetTotal, PayloadSummary, TransferSummary, UncheckedParts};
 use crate::SigningBatch;
 
 /// The most charges that the ledger takes for one batch.
@@ -34,6 +33,8 @@ pub struct Reviewer {
     positions: BTreeMap<(Chain, Asset), Vec<usize>>,
     assets: AssetList,
     signs_texts: bool,
+    refers_call_suffixes: bool,
+    refers_unlisted_assets: bool,
     bitcoin_path: Vec<u32>,
 }
 
@@ -47,7 +48,7 @@ pub struct Review {
     pub payloads: Vec<PayloadSummary>,
 }
 
-/// The reason why a batch has no charges. It displays as at most 256 bytes.
+/// The reason why a batch does not pass. It displays as at most 256 bytes.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
@@ -58,8 +59,8 @@ pub enum Refusal {
         /// The text for the device.
         reason: String,
     },
-    /// The batch is one payload for a listed chain, and a part of its effect is unknown. Whoever
-    /// approves it must check all of it, because no limit applies.
+    /// The batch is one payload for a listed chain, and no limit covers a part of its effect.
+    /// Its approver must check that part, and charge the rest.
     #[error("{reason}")]
     #[non_exhaustive]
     Undecoded {
@@ -67,6 +68,10 @@ pub enum Refusal {
         reason: String,
         /// The part that is known.
         payload: Box<PayloadSummary>,
+        /// The charges of the known part, for [`Backend::review`](crate::Backend::review).
+        charges: Vec<Charge>,
+        /// The parts that the charges leave out.
+        unchecked: UncheckedParts,
     },
 }
 
@@ -91,36 +96,59 @@ impl Reviewer {
             (Some(unknown), [payload]) => Err(Refusal::Undecoded {
                 reason: shorten(unknown.clone()),
                 payload: Box::new(summarize(payload)),
+                charges,
+                unchecked: payload.unchecked.clone(),
             }),
-            // An approval of the unknown payload would take the others past their limits.
+            // The approver is shown only one payload.
             (Some(unknown), _) => {
                 Err(declined(format!("send undecoded payloads one at a time: {unknown}")))
             }
         }
     }
 
+    /// Sets the limit that a reviewed charge must fit, and describes it for the device. The limit is
+    /// the configured one, or `raised` as far as its ceiling allows. A charge of another counter is
+    /// returned unchanged.
+    ///
+    /// # Errors
+    /// [`Refusal::Declined`] for an unlimited amount, which no limit can allow.
+    pub fn grant(&self, charge: Charge, raised: Option<u128>) -> Result<Charge, Refusal> {
+        let Some(limit) = self.limits.iter().find(|limit| limit.counter == charge.counter()) else {
+            return Ok(charge);
+        };
+        let granted = raised.unwrap_or(0).min(limit.ceiling).max(limit.amount);
+        let (chain, asset) = limit.chain_and_asset;
+        let rate = format!("{} per {}", self.assets.format(chain, asset, granted), limit.window);
+
+        if charge.amount() == u128::MAX {
+            return Err(declined(format!(
+                "an unlimited amount exceeds the limit of {rate} on {chain}; name an amount within it"
+            )));
+        }
+
+        // The ledger decides on other amounts, because it lets a charged batch be repeated.
+        let description = if charge.amount() > granted {
+            format!("({rate}; the request alone is above it, so waiting will not help)")
+        } else {
+            format!("({rate})")
+        };
+        Ok(charge.with_limit(granted, description))
+    }
+
     /// Adds up the payloads' totals under each limit.
     fn charges(&self, payloads: &[Payload]) -> Result<Vec<Charge>, Refusal> {
-        let mut sums: BTreeMap<usize, Amount> = BTreeMap::new();
-        for Payload { chain, totals, .. } in payloads {
-            // Every payload has a total of the coin. A token's zero may be the id of an NFT.
-            let spent = totals.iter().filter(|it| *it != (&Asset::Native, &Amount::ZERO));
-            for (asset, amount) in spent {
-                let positions = self.positions.get(&(*chain, *asset)).ok_or_else(|| {
-                    declined(format!(
-                        "the server has no limit for asset {asset} on {chain}; ask its operator to add one"
-                    ))
-                })?;
-                for position in positions {
-                    let sum = sums.entry(*position).or_insert(Amount::ZERO);
-                    *sum = sum.saturating_add(*amount);
+        let mut parts: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+        for Payload { chain, totals, conflict_key, .. } in payloads {
+            for (asset, amount) in totals.iter().filter(|(_, amount)| !amount.is_zero()) {
+                for position in self.positions.get(&(*chain, *asset)).into_iter().flatten() {
+                    parts.entry(*position).or_default().push((*conflict_key, *amount));
                 }
             }
         }
 
-        let sums = sums.into_iter().filter(|(_, sum)| !sum.is_zero());
-        let charges: Vec<_> = sums
-            .filter_map(|(position, sum)| Some(self.limits.get(position)?.charge(sum)))
+        let charges: Vec<_> = parts
+            .iter()
+            .filter_map(|(position, parts)| Some(self.limits.get(*position)?.charge(parts)))
             .collect();
         if charges.len() > MAX_CHARGES {
             let reason = format!("the batch counts against over {MAX_CHARGES} limits; split it");

@@ -50,6 +50,9 @@ mod names;
 #[cfg(not(quorate_node_only))]
 mod nonce;
 mod open;
+#[cfg(feature = "ethereum")]
+#[cfg(not(quorate_node_only))]
+pub(crate) mod plain_text;
 mod program;
 mod refusal;
 mod render;

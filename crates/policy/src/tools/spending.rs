@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ruint::aliases::U256;
+
 use crate::base::amount::Amount;
 use crate::base::id::{RuleId, WalletId};
 use crate::base::path::parse_path;
@@ -10,17 +12,22 @@ use crate::chains::context::entries::{AssetEntry, SmartAccounts};
 use crate::chains::context::queries::PolicyQueries;
 use crate::chains::context::{DecodeContext, SummaryVersion, WalletPolicy};
 use crate::chains::evm::accounts::safe::EXEC_TRANSACTION;
+use crate::chains::evm::decoder::suffix::split_calldata;
 use crate::chains::family::WalletRef;
 use crate::chains::payload::PayloadKind;
 use crate::chains::refusal::DecodeError;
-use crate::chains::token_address;
+use crate::chains::solana::plain_text;
 use crate::chains::transaction::{Remarks, Transaction, WalletKeys};
-use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
+use crate::chains::types::{Address, Asset, Chain, Family, Kind, Selector};
+use crate::chains::{message, token_address};
 use crate::rules::decode::counting::add_outflows;
 use crate::rules::decode::decode_with_remarks;
 use crate::rules::document::asset::{check_decimals, check_on_chain, parse_name};
-use crate::rules::document::units::format::network_unit_among;
+use crate::rules::document::units::format::{in_unit, network_unit_among};
 use crate::rules::evaluate::request::add_up;
+
+/// The most calldata before a suffix: a selector and 16 words.
+const MAX_SUFFIXED_CALL: usize = 516;
 
 /// A decoded payload and the amounts that limits count for it.
 #[derive(Clone, Debug)]
@@ -31,6 +38,16 @@ pub struct Spending {
     pub totals: BTreeMap<Asset, Amount>,
     /// Whether it has an unknown call or unknown typed data, so that it may spend more.
     pub has_unknown_effect: bool,
+}
+
+impl Spending {
+    /// Makes this the spending of `raw`, after an equivalent payload was decoded in its place.
+    fn signing(mut self, raw: &[u8]) -> Self {
+        for task in &mut self.transaction.tasks {
+            task.message = raw.to_vec();
+        }
+        self
+    }
 }
 
 /// The reason why a payload cannot be counted.
@@ -77,6 +94,30 @@ impl AssetList {
         network_unit_among(&self.0, chain, asset)
     }
 
+    /// Formats an amount with its asset's symbol, or else with the asset itself.
+    #[must_use]
+    pub fn format(&self, chain: Chain, asset: Asset, amount: u128) -> String {
+        in_unit(self.unit(chain, asset), asset, Amount::from_u256(U256::from(amount)))
+    }
+
+    /// Counts an EVM transaction whose call of a known function has bytes after its arguments, and
+    /// returns those bytes. Use it only after [`Self::count`] has refused the arguments.
+    #[must_use]
+    pub fn count_with_suffix(
+        &self,
+        chain: Chain,
+        raw: &[u8],
+        keys: &dyn WalletKeys,
+        path: &[u32],
+    ) -> Option<(Spending, Vec<u8>)> {
+        // Arguments must be canonically encoded, so at most one length decodes.
+        let lengths = (4..=MAX_SUFFIXED_CALL).step_by(32);
+        lengths.map_while(|len| split_calldata(raw, len)).find_map(|(shortened, suffix)| {
+            let spending = self.count(chain, &shortened, keys, path).ok()?;
+            Some((spending.signing(raw), suffix))
+        })
+    }
+
     /// Decodes a transaction or message for the wallet at `path`, and counts it. Never panics.
     ///
     /// # Errors
@@ -90,6 +131,14 @@ impl AssetList {
     ) -> Result<Spending, SpendingError> {
         if PayloadKind::of(raw).is_some() {
             return Err(violation("this is a relayer's payload; send the transaction itself"));
+        }
+
+        if chain.family() == Family::Solana
+            && let Some(text) = plain_text::read(raw)
+        {
+            plain_text::check(text).map_err(violation)?;
+            let offchain = message::from_text(Family::Solana, text);
+            return Ok(self.count(chain, &offchain, keys, path)?.signing(raw));
         }
 
         let id = WalletId::parse("wallet").map_err(violation)?;

@@ -47,9 +47,22 @@ impl Tables<'_> {
         settings.assets.clone_from(&lists.asset);
         settings.bitcoin_path = self.optional("", "bitcoin_path");
         settings.texts = self.reader.flag("", "texts", false)?;
+        if self.reader.has_table("hook") {
+            settings.call_suffixes = self.is_left_to_hook("call_suffixes");
+            settings.unlisted_assets = self.is_left_to_hook("unlisted_assets");
+        }
 
         // The message names the setting, so the problem needs no line.
         let reviewer = Reviewer::new(&settings);
         reviewer.inspect_err(|error| self.reader.complain("", "", error.to_string())).ok()
+    }
+
+    /// Reads whether the hook decides on a kind of request that is otherwise declined.
+    pub(super) fn is_left_to_hook(&mut self, key: &str) -> bool {
+        let Some(choice) = self.reader.text("hook", key, Some("decline")) else { return false };
+        if !["decline", "hook"].contains(&choice.as_str()) {
+            self.reader.complain("hook", key, format!("hook.{key} must be decline or hook"));
+        }
+        choice == "hook"
     }
 }

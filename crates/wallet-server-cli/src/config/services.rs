@@ -51,16 +51,8 @@ impl Tables<'_> {
         }
         let webhook = self.webhook("hook");
         let has_exit_keys = self.reader.flag("hook", "exit_keys", false);
-
-        let undecoded = self.reader.text("hook", "undecoded", Some("decline"))?;
-        if !["decline", "hook"].contains(&undecoded.as_str()) {
-            self.reader.complain("hook", "undecoded", "hook.undecoded must be decline or hook");
-        }
-        Some(HookSettings {
-            webhook: webhook?,
-            approves_undecoded: undecoded == "hook",
-            has_exit_keys: has_exit_keys?,
-        })
+        let approves_undecoded = self.is_left_to_hook("undecoded");
+        Some(HookSettings { webhook: webhook?, approves_undecoded, has_exit_keys: has_exit_keys? })
     }
 
     pub(super) fn database(&mut self, table: &str, default_file: &str) -> DatabaseSettings {

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::slice;
 
+use bitcoin::hex::DisplayHex as _;
 use quorate_core::party::channel::{Item, Scheme};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Asset, Chain, Family, Kind};
+use quorate_policy::conflict::ConflictKey;
 use quorate_policy::internal::spending::{Spending, SpendingError};
-use quorate_policy::transaction::{self, Transfer};
+use quorate_policy::transaction::{self, Transaction, Transfer};
 use quorate_policy::{ethereum, message, solana};
 
 use super::keys::{BatchKeys, are_same};
-use super::{Refusal, Reviewer, declined};
+use super::{Refusal, Reviewer, UncheckedParts, declined};
 use crate::SigningBatch;
 
 /// The start of the preimage of typed data (EIP-712).
@@ -25,8 +27,11 @@ pub(super) struct Payload {
     pub(super) lines: Vec<String>,
     pub(super) transfers: Vec<Transfer>,
     pub(super) totals: BTreeMap<Asset, Amount>,
-    /// The reason why it may spend more than its totals.
+    /// The hash of an EVM transaction's chain, sender and nonce.
+    pub(super) conflict_key: Option<[u8; 32]>,
+    /// The reason why it may spend more than its charges.
     pub(super) unknown: Option<String>,
+    pub(super) unchecked: UncheckedParts,
 }
 
 impl Reviewer {
@@ -97,8 +102,22 @@ impl Reviewer {
                 lines: Vec::new(),
                 transfers: Vec::new(),
                 totals: BTreeMap::new(),
+                conflict_key: None,
                 unknown: Some(error.to_string()),
+                unchecked: UncheckedParts { has_unknown_effect: true, ..UncheckedParts::default() },
             }),
+            Err(error) if self.refers_call_suffixes && has_malformed_arguments(&error) => {
+                let counted = self.assets.count_with_suffix(chain, raw, keys, path);
+                let (spending, suffix) = counted.ok_or_else(|| declined(&error))?;
+
+                let mut payload = self.check(chain, spending, items)?;
+                payload
+                    .lines
+                    .push(format!("{} unchecked bytes follow the arguments", suffix.len()));
+                payload.unknown.get_or_insert_with(|| error.to_string());
+                payload.unchecked.call_suffix = Some(suffix.to_lower_hex_string());
+                Ok(payload)
+            }
             Err(error) => Err(declined(error)),
         }
     }
@@ -114,11 +133,31 @@ impl Reviewer {
             return Err(declined("the server does not sign texts; ask its operator to allow them"));
         }
 
-        let unknown = has_unknown_effect.then(|| {
+        let mut unknown = has_unknown_effect.then(|| {
             "the server cannot count this contract call or typed data; use a transfer, an approval or a permit".to_owned()
         });
-        let (lines, transfers) = (transaction.rendering, transaction.transfers);
-        Ok(Payload { chain, lines, transfers, totals, unknown })
+        let mut unchecked = UncheckedParts { has_unknown_effect, ..UncheckedParts::default() };
+
+        // Every payload has a total of the coin. A token's zero may be the id of an NFT.
+        let spent = totals.iter().filter(|total| *total != (&Asset::Native, &Amount::ZERO));
+        for (asset, _) in spent.filter(|(asset, _)| !self.positions.contains_key(&(chain, **asset)))
+        {
+            let reason = format!(
+                "the server has no limit for asset {asset} on {chain}; ask its operator to add one"
+            );
+            if !self.refers_unlisted_assets {
+                return Err(declined(reason));
+            }
+            unknown.get_or_insert(reason);
+            unchecked.unlisted_assets.push(asset.to_string());
+        }
+
+        let conflict_key = match transaction.conflicts.as_slice() {
+            [nonce @ ConflictKey::Nonce { .. }] => Some(nonce.digest()),
+            _ => None,
+        };
+        let Transaction { rendering: lines, transfers, .. } = transaction;
+        Ok(Payload { chain, lines, transfers, totals, conflict_key, unknown, unchecked })
     }
 
     fn listed_chain(&self, is_wanted: impl Fn(Chain) -> bool) -> Option<Chain> {
@@ -149,6 +188,11 @@ fn other_chain_id(error: &SpendingError) -> Option<String> {
         transaction::Refusal::Message(message::Refusal::ChainId { got, .. }) => Some(got),
         _ => None,
     }
+}
+
+fn has_malformed_arguments(error: &SpendingError) -> bool {
+    let SpendingError::Refused(error) = error else { return false };
+    matches!(error.released(), transaction::Refusal::Ethereum(ethereum::Refusal::Arguments { .. }))
 }
 
 /// Returns whether the decoder has stopped at accounts or instructions that it cannot interpret.

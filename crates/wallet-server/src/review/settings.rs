@@ -23,7 +23,7 @@ const MAX_ENTRIES: usize = 256;
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReviewSettings {
-    /// The tables `[[limit]]`, 1 to 256. Chains and assets without one are declined.
+    /// The tables `[[limit]]`, 1 to 256. Chains without one are declined.
     #[serde(rename = "limit")]
     pub limits: Vec<LimitSettings>,
     /// The tables `[[asset]]`, at most 256.
@@ -31,6 +31,12 @@ pub struct ReviewSettings {
     pub assets: Vec<AssetSettings>,
     /// Whether texts are signed, such as those of `personal_sign`. Default: no.
     pub texts: bool,
+    /// Whether a known EVM call with bytes after its arguments is
+    /// [`Undecoded`](super::Refusal::Undecoded) instead of declined. Default: no.
+    pub call_suffixes: bool,
+    /// Whether spending an asset without a limit is [`Undecoded`](super::Refusal::Undecoded) instead
+    /// of declined. Default: no.
+    pub unlisted_assets: bool,
     /// The path at or below which Bitcoin inputs and change must be. Default: `m`.
     pub bitcoin_path: Option<String>,
 }
@@ -46,6 +52,8 @@ pub struct LimitSettings {
     pub asset: String,
     /// A number and the asset's symbol, such as `0.5 ETH`, or an integer in base units.
     pub amount: String,
+    /// The most that [`Reviewer::grant`] raises the limit to. Default: `amount`.
+    pub ceiling: Option<String>,
     /// A duration, such as `24h`.
     pub window: String,
 }
@@ -91,12 +99,15 @@ pub struct Limit {
     pub decimals: Option<u8>,
     /// The limit in base units.
     pub amount: u128,
+    /// The most that one batch can be granted, in base units.
+    pub ceiling: u128,
     /// The window, as the settings write it.
     pub window: String,
     /// The window in milliseconds.
     pub window_ms: u64,
     /// The name of the limit counter. It depends only on chain, asset and window.
     pub counter: String,
+    pub(super) chain_and_asset: (Chain, Asset),
 }
 
 impl Reviewer {
@@ -114,6 +125,8 @@ impl Reviewer {
             positions: BTreeMap::new(),
             assets: read_assets(&settings.assets)?,
             signs_texts: settings.texts,
+            refers_call_suffixes: settings.call_suffixes,
+            refers_unlisted_assets: settings.unlisted_assets,
             bitcoin_path: path.map_err(invalid("bitcoin_path", ""))?,
         };
 
@@ -146,16 +159,25 @@ impl Reviewer {
         }
 
         let unit = self.assets.unit(chain, asset);
-        let amount = read_amount(&written.amount, (chain, asset), unit);
+        let read =
+            |text, field| read_amount(text, (chain, asset), unit).map_err(invalid(table, field));
+        let amount = read(written.amount.as_str(), ".amount")?;
+        let ceiling = read(written.ceiling.as_deref().unwrap_or(&written.amount), ".ceiling")?;
+        if ceiling < amount {
+            return Err(invalid(table, ".ceiling")("ceiling is below amount; raise or remove it"));
+        }
+
         let limit = Limit {
             chain: chain.to_string(),
             asset: asset.to_string(),
             symbol: unit.map(|(symbol, _)| symbol.to_owned()),
             decimals: unit.map(|(_, decimals)| decimals),
-            amount: amount.map_err(invalid(table, ".amount"))?,
+            amount,
+            ceiling,
             window: written.window.clone(),
             window_ms: window.as_ms(),
             counter,
+            chain_and_asset: (chain, asset),
         };
         self.positions.entry((chain, asset)).or_default().push(self.limits.len());
         self.limits.push(limit);
@@ -164,8 +186,14 @@ impl Reviewer {
 }
 
 impl Limit {
-    pub(super) fn charge(&self, amount: Amount) -> Charge {
-        Charge::new(&self.counter, saturating_u128(amount), self.amount, self.window_ms)
+    /// Builds one charge from the conflict key and the amount of each payload.
+    pub(super) fn charge(&self, parts: &[(Option<[u8; 32]>, Amount)]) -> Charge {
+        let sum = parts.iter().fold(Amount::ZERO, |sum, (_, amount)| sum.saturating_add(*amount));
+        let charge = Charge::new(&self.counter, saturating_u128(sum), self.amount, self.window_ms);
+        parts.iter().fold(charge, |charge, (conflict_key, amount)| match conflict_key {
+            Some(key) => charge.with_conflict_key(*key, saturating_u128(*amount)),
+            None => charge,
+        })
     }
 }
 

@@ -54,6 +54,18 @@ pub struct AssetTotal {
     pub decimals: Option<u8>,
 }
 
+/// The parts of a payload that no limit covers, which its approver must check.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct UncheckedParts {
+    /// Whether it has a call, an instruction or typed data of unknown effect.
+    pub has_unknown_effect: bool,
+    /// The bytes after the arguments of its call, in hexadecimal.
+    pub call_suffix: Option<String>,
+    /// The assets without a limit that it spends.
+    pub unlisted_assets: Vec<String>,
+}
+
 impl PayloadSummary {
     pub(super) fn new(payload: &Payload, assets: &AssetList) -> Self {
         let total = |(asset, amount): (&Asset, &Amount)| {

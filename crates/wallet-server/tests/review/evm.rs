@@ -6,7 +6,8 @@ use alloy_primitives::utils::eip191_message;
 use alloy_primitives::{Address, Bytes, TxKind, U256, address};
 use alloy_sol_types::{SolCall, sol};
 use quorate_core::id::Purpose;
-use quorate_core::party::channel::Scheme;
+use quorate_core::party::channel::{Charge, Scheme};
+use quorate_wallet_server::review::Refusal;
 use serde_json::{Value, json};
 
 use super::{ART, Batch, ETH, POL, REVIEWER, SETTINGS, USD, reviewer};
@@ -317,4 +318,62 @@ fn a_batch_fits_the_ledger() {
     };
     assert_eq!(review(64).unwrap().charges.len(), 64);
     assert!(review(65).unwrap_err().to_string().contains("over 64 limits"));
+}
+
+/// Returns the charged amounts and the unchecked parts of a batch, if a setting makes it undecoded.
+fn referred(setting: &str, batch: &Batch) -> Option<(Vec<u128>, Value)> {
+    match batch.review(&reviewer(&format!("{setting} = true\n{SETTINGS}")).unwrap()).unwrap_err() {
+        Refusal::Undecoded { charges, unchecked, .. } => {
+            Some((charges.iter().map(Charge::amount).collect(), json!(unchecked)))
+        }
+        _ => None,
+    }
+}
+
+#[test]
+fn a_call_with_a_suffix_is_charged_as_without_it() {
+    let amount = U256::from(250);
+    let transfer = transferCall { to: BOB, amount }.abi_encode();
+    let nft = safeTransferFromCall { from: BOB, to: BOB, id: amount }.abi_encode();
+    let suffixed = |contract: Address, data: &[u8], len| {
+        let input = [data, &vec![0x80; len]].concat().into();
+        batch(&TxEip1559 { to: contract.into(), input, ..payment(0) })
+    };
+
+    for len in [1, 32, 1000] {
+        for (contract, data, charged) in [(TOKEN, &transfer, 250), (COLLECTION, &nft, 1)] {
+            let batch = suffixed(contract, data, len);
+            let unchecked = json!({"has_unknown_effect": false, "call_suffix": "80".repeat(len), "unlisted_assets": []});
+            assert_eq!(referred("call_suffixes", &batch), Some((vec![FEE, charged], unchecked)));
+            assert_eq!(referred("unlisted_assets", &batch), None);
+        }
+    }
+
+    let mut dirty = transfer.clone();
+    dirty[4] = 1;
+    for batch in [
+        suffixed(TOKEN, &dirty, 1),
+        suffixed(TOKEN, &transfer[..60], 1),
+        suffixed(UNLISTED, &transfer, 1),
+        suffixed(TOKEN, &transfer, 1).and(batch(&payment(1))),
+        listed_permit(1).with_context(suffixed(TOKEN, &transfer, 1).items.remove(0).preimage),
+    ] {
+        assert_eq!(referred("call_suffixes", &batch), None);
+    }
+}
+
+#[test]
+fn an_unlisted_asset_takes_no_listed_one_past_its_limit() {
+    let both = permit2(&[(TOKEN, U256::from(7)), (UNLISTED, U256::ONE)]);
+    let (charges, unchecked) = referred("unlisted_assets", &both).unwrap();
+    assert_eq!(charges, [7]);
+    assert_eq!(unchecked["unlisted_assets"], json!([format!("erc20:{UNLISTED}")]));
+    assert_eq!(referred("unlisted_assets", &permit((10, UNLISTED), 1)), None);
+}
+
+#[test]
+fn a_permit_has_no_conflict_key() {
+    let limit = &REVIEWER.limits()[USD];
+    let plain = Charge::new(&limit.counter, 40, limit.amount, limit.window_ms);
+    assert_eq!(listed_permit(40).review(&REVIEWER).unwrap().charges, [plain]);
 }

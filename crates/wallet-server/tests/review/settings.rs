@@ -69,6 +69,8 @@ fn an_invalid_setting_is_named() {
         (limit("ethereum:1", TOKEN, "5 USD", "1d"), "limit[0].amount"),
         (limit("ethereum:31337", "native", "5 ETH", "1d"), "limit[0].amount"),
         (amount("0,5 ETH"), "limit[0].amount"),
+        (amount("5") + "ceiling = '4'", "limit[0].ceiling"),
+        (amount("5") + "ceiling = '6 SOL'", "limit[0].ceiling"),
         (amount("5 SOL"), "limit[0].amount"),
         (amount(&u128::MAX.to_string()), "limit[0].amount"),
         (SETTINGS.replace("m/84", "m/84h"), "bitcoin_path"),

@@ -161,7 +161,23 @@ fn a_message_is_decoded_for_the_key_that_signs_it() {
 }
 
 #[test]
-fn only_offchain_messages_are_texts() {
+fn offchain_messages_and_plain_texts_are_texts() {
     ed25519(*b"\xffsolana offchain\0\0\x05\0Hello").assert_text();
-    ed25519("example.com wants you to sign in with your Solana account").assert_declined("");
+    ed25519("example.com wants you to sign in with your Solana account:\n\nNonce: 1").assert_text();
+    ed25519("Grüße, 世界").assert_text();
+    ed25519("You accept these terms. ".repeat(150)).assert_text();
+}
+
+#[test]
+fn no_text_can_be_a_transaction_or_a_hash() {
+    // A legacy message with 33 signers, 65 accounts and 32 instructions, which solders sanitizes.
+    let accounts = String::from_iter((0..65).map(|number| format!("{number:032}")));
+    let legacy = format!("!  A{accounts}{}", " ".repeat(32 + 1 + 32 * 67));
+    ed25519(legacy.clone()).assert_declined("could be a transaction");
+    ed25519(format!("{legacy}.")).assert_declined("could be a transaction");
+    ed25519(legacy.strip_suffix(' ').unwrap()).assert_text();
+
+    ed25519("é is version 67").assert_declined("versioned transaction");
+    ed25519("a".repeat(32)).assert_declined("could be a hash");
+    ed25519("Hello\0").assert_declined("truncated");
 }

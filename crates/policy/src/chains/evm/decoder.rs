@@ -6,6 +6,8 @@ mod delegation;
 mod error;
 mod render;
 pub(crate) mod replacement;
+#[cfg(not(quorate_node_only))]
+pub(crate) mod suffix;
 
 use alloy_consensus::transaction::{RlpEcdsaDecodableTx, RlpEcdsaEncodableTx};
 use alloy_consensus::{SignableTransaction, TxEip1559, TxEip2930, TxEip7702, TxLegacy};
