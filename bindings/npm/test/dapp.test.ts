@@ -64,3 +64,18 @@ test("a payment that is repeated after a reload during its broadcast is made onc
   await node.mine({ blocks: 1 });
   assert.equal(await node.getBalance({ address }), 1n);
 });
+
+test("a lost broadcast is repeated after a reload, and a retry does not pay twice", async () => {
+  const address = bytesToHex(randomBytes(20));
+  await second.page.close();
+  const [hash = assert.fail()] = await failing(
+    "eth_sendRawTransaction",
+    () => undefined,
+    () => pay(tab, address).finally(() => tab.page.reload()),
+  );
+
+  await pay(tab, address, 0);
+  await node.waitForTransactionReceipt({ hash, timeout: 60_000 });
+  await assert.rejects(pay(tab, address), /may have been sent late/);
+  assert.equal(await node.getBalance({ address }), 1n);
+});

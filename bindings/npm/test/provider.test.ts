@@ -312,15 +312,99 @@ test("a transaction that the RPC has taken gives its hash, whatever the answer",
   }
 });
 
-test("a transaction that never arrived fails a concurrent one, and yields its nonce to a later one", async (t) => {
-  const { pay, received } = await setUp();
-  const [lost, concurrent] = [failing(SEND, () => undefined, pay), pay({ value: "0x2" })];
-  const hash = await lost;
-  skipTime(t);
-  await rejects(concurrent, -32003, new RegExp(`not signed.*${hash}`));
+const unanswered: RpcFault = () => undefined;
+const dropped: RpcFault = ({ params }) => ({ result: viem.keccak256(params[0] as viem.Hex) });
+const mined = (hash: viem.Hex) => node.waitForTransactionReceipt({ hash, timeout: 60_000 });
 
-  assert.equal((await node.getTransaction({ hash: await pay() })).nonce, 0);
+test("a lost broadcast is repeated without a request, and an equal request then gets a warning", async () => {
+  const { pay, received } = await setUp();
+  const hash = await failing(SEND, unanswered, pay);
+  await mined(hash);
+  await assert.rejects(pay(), { code: -32003, data: { hash } });
   assert.equal(await received(), 1n);
+  await pay();
+  assert.equal(await received(), 2n);
+});
+
+test("a retry of a lost broadcast signs nothing, and a request after its receipt is a new payment", async () => {
+  const { call, pay, received } = await setUp();
+  const hash = await failing(SEND, unanswered, async () => {
+    const hash = await pay();
+    assert.deepEqual(await intercept(async () => assert.equal(await pay(), hash)), []);
+    return hash;
+  });
+  await mined(hash);
+  assert.equal(await received(), 1n);
+
+  await call("eth_getTransactionReceipt", hash);
+  await pay();
+  assert.equal(await received(), 2n);
+});
+
+test("a retry is not signed if the receipt arrives while the user confirms it", async () => {
+  let reading: (() => Promise<unknown>) | undefined;
+  const { call, pay, received } = await setUp({ confirm: () => reading?.().then(() => true) ?? true });
+  const hash = await failing(SEND, unanswered, pay);
+  reading = () => mined(hash).then(() => call("eth_getTransactionReceipt", hash));
+  await assert.rejects(pay(), { code: -32003, data: { hash } });
+  assert.equal(await received(), 1n);
+});
+
+test("another payment does not take the nonce of a lost broadcast", async (t) => {
+  const { pay, received } = await setUp();
+  const payOther = () => pay({ value: "0x2" });
+  await failing(SEND, unanswered, async () => {
+    const lost = pay();
+    const concurrent = payOther();
+    const hash = await lost;
+    skipTime(t);
+    await rejects(concurrent, -32003, new RegExp(`not signed.*${hash}`));
+    for (const _ of [1, 2]) await rejects(payOther(), -32003, new RegExp(`${hash} is still being sent`));
+  });
+  await payOther();
+  assert.equal(await received(), 3n);
+});
+
+test("a transaction that the RPC accepts and drops is sent again", async (t) => {
+  const { pay, received } = await setUp();
+  const hash = await failing(SEND, dropped, pay);
+  skipTime(t);
+  await mined(hash);
+  assert.equal(await received(), 1n);
+});
+
+test("a lost broadcast that the node refuses yields its nonce: to another payment, after a warning", async (t) => {
+  const same = await setUp();
+  const other = await setUp();
+  const tooLittleGas = { gas: "0x1" };
+  await failing(SEND, unanswered, () => same.pay(tooLittleGas));
+  const hash = await failing(SEND, unanswered, () => other.pay(tooLittleGas));
+  skipTime(t);
+
+  await same.pay();
+  await assert.rejects(other.pay({ value: "0x2" }), { code: -32003, data: { hash } });
+  await other.pay({ value: "0x2" });
+  assert.deepEqual([await same.received(), await other.received()], [1n, 2n]);
+});
+
+test("a transaction that was replaced or has expired is not sent again", async (t) => {
+  const { pay, from, received } = await setUp();
+  const cancellation = await failing(SEND, unanswered, () => pay().then(() => pay({ to: from, nonce: "0x0" })));
+  await mined(cancellation);
+
+  await failing(SEND, unanswered, () => pay({ value: "0x2" }));
+  skipTime(t, 3_600_000);
+  await pay({ value: "0x4" });
+  assert.equal(await received(), 4n);
+});
+
+test("viem's sendCalls falls back to transactions", async () => {
+  const { provider, from, to, received } = await setUp();
+  const client = viem.createWalletClient({ account: from, chain: first.chain, transport: viem.custom(provider) });
+  const calls = [1n, 2n].map((value) => ({ to, value }));
+  const { id } = await client.sendCalls({ calls, experimental_fallback: true });
+  assert.equal(await received(), 3n);
+  assert.equal((await client.getCallsStatus({ id })).status, "success");
 });
 
 test("a refusal has the node's reason, and leaves no gap", async () => {

@@ -38,6 +38,11 @@ export function check(condition: unknown, code: number, message: string): assert
   if (!condition) throw new ProviderRpcError(code, message);
 }
 
+/** Returns the error of a request that conflicts with an earlier transaction. */
+export function notSignedError(hash: string, reason: string): ProviderRpcError {
+  return new ProviderRpcError(Code.rejected, `this transaction was not signed, because ${hash} ${reason}`, { hash });
+}
+
 function rootCause(error: unknown): unknown {
   const causes = new Set([error]);
   for (const cause of causes) if (cause instanceof Error && cause.cause) causes.add(cause.cause);

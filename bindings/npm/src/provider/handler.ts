@@ -28,6 +28,8 @@ const FORWARDED = [
   "web3_clientVersion",
 ];
 const FORWARDED_PREFIX = "eth_get";
+/** viem falls back from these methods to `eth_sendTransaction`, or to its error, only after the code -32601. */
+const NOT_FOUND = ["wallet_sendCalls", "wallet_sendTransaction"];
 
 /** Answers a dapp's JSON-RPC requests. Those that need the user's consent run one at a time, in their order. */
 export class RequestHandler {
@@ -81,8 +83,7 @@ export class RequestHandler {
     }
 
     if (FORWARDED.includes(method) || method.startsWith(FORWARDED_PREFIX)) return this.#forward(method, params);
-    // viem tries this method after invalid parameters, and reports the first error only after this code.
-    const code = method === "wallet_sendTransaction" ? Code.methodNotFound : Code.unsupportedMethod;
+    const code = NOT_FOUND.includes(method) ? Code.methodNotFound : Code.unsupportedMethod;
     throw new ProviderRpcError(code, `the method ${method.slice(0, 64)} is not supported by this wallet`);
   }
 
@@ -202,6 +203,8 @@ export class RequestHandler {
       // Dapps have their own rules for retries.
       const result = await sender.client.request({ method, params } as never, { retryCount: 0 });
       this.#setReachable(sender, true);
+      if (method === "eth_getTransactionReceipt" && result)
+        sender.outbox.acknowledge(Object(result).transactionHash).catch(() => {});
       return result;
     } catch (error) {
       const nodeError = nodeErrorOf(error);

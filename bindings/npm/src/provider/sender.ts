@@ -1,26 +1,16 @@
 import type { Chain, Client, Hex, LocalAccount, RpcTransaction, TransactionSerializable, Transport } from "viem";
 import { keccak256, stringify, stringToBytes } from "viem";
 import { getTransactionCount } from "viem/actions";
-import { IndexedDbSlot } from "../browser/slot.js";
-import type { SealedSnapshot, Slot } from "../worker/store.js";
-import { Code, check, nodeErrorOf, ProviderRpcError } from "./error.js";
+import type { Slot } from "../worker/store.js";
+import { Code, check, nodeErrorOf, notSignedError, ProviderRpcError } from "./error.js";
+import { COUNT_WAIT_MS, type LoggedTransaction, MAX_ENTRIES, Outbox, RETRY_WINDOW_MS } from "./outbox.js";
+import { openSlot } from "./storage.js";
 
-const DATABASE = "quorate-wallet-provider";
-/** An RPC has this long to count a transaction. Afterwards, a new request can take its nonce. */
-const COUNT_WAIT_MS = 30_000;
 const POLL_MS = 250;
-/** After this time, an equal request is more likely a new payment than a retry. */
-const RETRY_WINDOW_MS = 3_600_000;
-const MAX_ENTRIES = 64;
 
 export type ChainClient = Client<Transport, Chain>;
 
-interface Broadcast {
-  hash: Hex;
-  nonce: number;
-  /** The hash of the recipient, value and data. */
-  payment: Hex;
-  atMs: number;
+interface Broadcast extends LoggedTransaction {
   /** The dapp has had its hash as a result if `reported`, and in the error of a later request if `warned`. */
   state: "unreported" | "warned" | "reported";
 }
@@ -32,26 +22,14 @@ interface BroadcastLog {
   entries: Broadcast[];
 }
 
-function memorySlot(): Slot {
-  let stored: SealedSnapshot | undefined;
-  return {
-    read: async () => stored,
-    async swap(next) {
-      stored = next;
-      return true;
-    },
-    exclusively: (operation) => operation(),
-  };
-}
-
 /**
  * Signs and broadcasts one account's transactions on one chain, one call at a time.
  *
  * A transaction is in the log from before its broadcast until the dapp has its hash. While it is there, a later one
- * either takes its nonce, so that at most one executes, or is not signed. In a browser, the log is shared by all tabs
- * and survives a reload.
+ * either takes its nonce, so that at most one executes, or is not signed. Afterwards, the outbox delivers it.
  */
 export class TransactionSender {
+  readonly outbox: Outbox;
   readonly #slot: Slot;
 
   constructor(
@@ -59,7 +37,8 @@ export class TransactionSender {
     private readonly account: LocalAccount,
   ) {
     const key = `${client.chain.id}/${account.address}`;
-    this.#slot = globalThis.indexedDB ? new IndexedDbSlot(DATABASE, key) : memorySlot();
+    this.#slot = openSlot(key);
+    this.outbox = new Outbox(client, account.address, openSlot(`${key}/outbox`));
   }
 
   send(transaction: TransactionSerializable, requestedAtMs: number): Promise<Hex> {
@@ -72,9 +51,17 @@ export class TransactionSender {
       if (transaction.nonce !== undefined)
         return this.#broadcast(log, transaction, payment, transaction.nonce === (await this.#count()));
 
+      // A request from before the dapp had the hash is a payment of its own.
+      const delayed = await this.outbox.rebroadcast();
+      const retried = delayed.find((entry) => entry.payment === payment && entry.atMs <= requestedAtMs);
+      if (retried) return retried.hash;
+
       const nonce = await this.#nextNonce(log, requestedAtMs);
       const earlier = await this.#reportEarlier(log, nonce, payment);
-      return earlier ?? this.#broadcast(log, { ...transaction, nonce }, payment, true);
+      if (earlier) return earlier;
+
+      await this.outbox.checkConflicts(nonce, payment, requestedAtMs);
+      return this.#broadcast(log, { ...transaction, nonce }, payment, true);
     });
   }
 
@@ -137,13 +124,11 @@ export class TransactionSender {
 
     entry.state = retried ? "reported" : "warned";
     await this.#save(log);
-    const { hash } = entry;
-    if (retried) return hash;
-    const message = `this transaction was not signed, because ${hash} may have been sent despite an error`;
-    throw new ProviderRpcError(Code.rejected, `${message}; check whether it has made this payment`, { hash });
+    if (retried) return entry.hash;
+    throw notSignedError(entry.hash, "may have been sent despite an error; check whether it has made this payment");
   }
 
-  /** Fails after the broadcast only if the RPC both refuses the transaction and says that it does not have it. */
+  /** Returns the hash only if the RPC or the outbox has the transaction. */
   async #broadcast(log: BroadcastLog, transaction: TransactionSerializable, payment: Hex, isNext: boolean) {
     const serializer = this.client.chain.serializers?.transaction;
     const signed = await this.account.signTransaction(transaction, { serializer });
@@ -155,14 +140,23 @@ export class TransactionSender {
     await this.#save(next);
 
     // The transport may repeat this request, which is safe: the same bytes execute once.
-    const refusal = await this.client
+    const failure = await this.client
       .request({ method: "eth_sendRawTransaction", params: [signed] })
-      .then(() => undefined, nodeErrorOf);
-    if (refusal && !(await this.#find(hash).catch(() => true))) {
+      .then(() => undefined)
+      .catch((error: Error) => error);
+    const found = failure && (await this.#find(hash).catch(() => undefined));
+    const refusal = nodeErrorOf(failure);
+    if (refusal && found === null) {
       await this.#save({ ...next, last: log.last }).catch(() => {});
       const message = `the RPC refused transaction ${hash}: ${refusal.message}`;
       throw new ProviderRpcError(Code.rejected, message, { hash });
     }
+
+    const isDelayed = failure !== undefined && !found;
+    await this.outbox.add({ hash, nonce, payment, atMs: Date.now(), signed, isDelayed }).catch(() => {
+      const message = `transaction ${hash} could not be stored, and may not have been sent; check it`;
+      if (isDelayed) throw new ProviderRpcError(Code.rejected, message, { hash });
+    });
 
     entry.state = "reported";
     entry.atMs = Date.now();
