@@ -78,8 +78,14 @@ export class Payments {
     const { address } = this.account;
     const [balance, fees] = [await this.balance(), await this.#chain.estimateFeesPerGas()];
     const gas = value < balance ? await this.#chain.estimateGas({ account: address, to, value }) : 1n;
-    if (value + gas * fees.maxFeePerGas > balance)
-      throw new Error("Your balance does not cover this amount and its fee. Send less.");
+    const cost = value + gas * fees.maxFeePerGas;
+    if (cost > balance) throw new Error("Your balance does not cover this amount and its fee. Send less.");
+
+    // The server enforces the limit, so a failure to read it need not stop the payment.
+    const limit = await this.limit().catch(() => undefined);
+    if (limit && cost > limit.remaining)
+      throw new Error("This amount and its fee would exceed your daily limit. Send less.");
+
     await this.open.lock(async (open) => {
       if (open) return;
       const nonce = await this.count();

@@ -130,8 +130,18 @@ test("a payment whose confirmation was lost is paid and charged once", async () 
   await assertReceived("0.6");
 });
 
-test("the daily limit counts fees", async () => {
-  await phone.review("0.4");
+test("a payment that exceeds the daily limit with its fee is not offered", async () => {
+  await phone.submit("Send");
+  await phone.submit("Review", RECIPIENT, "0.4");
+  await phone.sees("its fee would exceed your daily limit");
+  assert.equal(await phone.page.getByRole("button", { name: "Pay", exact: true }).count(), 0);
+});
+
+test("the server declines that payment if the page cannot read the limit", async () => {
+  await phone.page.route("**/v1/limits/*", (route) => route.abort());
+  await phone.submit("Review", RECIPIENT, "0.4");
+  await phone.sees("Review your payment");
+  await phone.page.unroute("**/v1/limits/*");
   await phone.submit("Pay");
   await phone.sees("would exceed your daily limit", "limit");
   await phone.submit("Back");
