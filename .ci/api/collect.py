@@ -17,7 +17,16 @@ FACADES = {
     "quorate_coordinator_web": "coordinator",
 }
 # Packages whose libraries no external program uses.
-WITHOUT_API = {"all-chains", "benches", "quickstart", "quorate-cluster-testkit", "quorate-fuzz", "quorate-node-cli", "quorate-testkit"}
+WITHOUT_API = {
+    "all-chains",
+    "benches",
+    "quickstart",
+    "quorate-cluster-testkit",
+    "quorate-fuzz",
+    "quorate-net",
+    "quorate-node-cli",
+    "quorate-testkit",
+}
 
 
 def ids_in(value):

@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use libfuzzer_sys::fuzz_target;
-use quorate_coordinator_store::fuzzing::postgres_tls_config;
 use quorate_fuzz::{files, script::Script};
+use quorate_net::postgres::{PemReader, Verification, client_config};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::crypto::aws_lc_rs::{default_provider, sign::any_supported_type};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
@@ -50,7 +50,9 @@ static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
         (vec![version_1(&leaf(other, &[], &root))], false),
         (vec![leaf("db", &[HOST], &server), leaf("other", &[], &root)], false),
     ];
-    Fixture { client: Arc::new(postgres_tls_config(file.path()).expect("valid")), chains }
+    let verification = Verification::File { path: file.path(), checks_host: true };
+    let client = client_config(verification, None, PemReader::default()).expect("valid");
+    Fixture { client: Arc::new(client), chains }
 });
 
 fuzz_target!(|bytes: &[u8]| {

@@ -27,14 +27,10 @@
 //! | lists and search | `store/steps/pages.rs`, `store/steps/search/` |
 //! | which pages join the books; forks; running sums | `store/steps/books/{append,sums}.rs` |
 //! | several coordinators on one database | `store/postgres/`, `store/steps/ownership.rs` |
-//! | authenticating the database server | `store/postgres/address.rs`, `store/postgres/tls.rs` |
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod failure;
-#[cfg(any(test, feature = "fuzzing"))]
-#[doc(hidden)]
-pub mod fuzzing;
 #[doc(hidden)]
 pub mod log;
 pub mod state;

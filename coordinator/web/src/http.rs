@@ -2,7 +2,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `listener` | connections: TLS, limits, timeouts, shutdown |
+//! | `listener` | connections: their TLS, accounts and limits |
 //! | `guard` | checks on every call (host, origin, rate, time) and response headers |
 //! | `auth` | authentication of API callers |
 //! | `budget` | the memory budget for request bodies |
@@ -32,7 +32,6 @@ mod listener;
 mod openapi;
 mod problem;
 mod route;
-mod stream;
 mod v1;
 
 /// The state shared by all handlers.

@@ -24,6 +24,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ("quorate-policy", BTreeSet::new()),
         ("quorate-proto", BTreeSet::from(["quorate-core", "quorate-policy"])),
         ("quorate-audit", BTreeSet::new()),
+        ("quorate-net", BTreeSet::new()),
         ("quorate-service", BTreeSet::from(["quorate-audit", "quorate-proto"])),
         (
             "quorate-keystore",
@@ -31,9 +32,9 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ),
         ("quorate-node-state", BTreeSet::from(["quorate-core", "quorate-policy", "quorate-proto"])),
         ("quorate-signer-node", base.into_iter().chain(["quorate-node-state"]).collect()),
-        (store, BTreeSet::from(base)),
+        (store, base.into_iter().chain(["quorate-net"]).collect()),
         (engine, base.into_iter().chain([store]).collect()),
-        (web, base.into_iter().chain([store, engine]).collect()),
+        (web, base.into_iter().chain(["quorate-net", store, engine]).collect()),
         ("quorate-coordinator", base.into_iter().chain([store, engine, web]).collect()),
         ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
         ("quorate-node-cli", base.into_iter().chain(["quorate-signer-node"]).collect()),
@@ -42,6 +43,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             BTreeSet::from([
                 "quorate-audit",
                 "quorate-client",
+                "quorate-net",
                 "quorate-policy",
                 "quorate-proto",
                 "quorate-service",
@@ -51,13 +53,19 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ("quorate-wallet-client", BTreeSet::from(["quorate-core"])),
         (
             "quorate-wallet-server",
-            BTreeSet::from(["quorate-core", "quorate-policy", "quorate-wallet-client"]),
+            BTreeSet::from([
+                "quorate-core",
+                "quorate-net",
+                "quorate-policy",
+                "quorate-wallet-client",
+            ]),
         ),
         (
             "quorate-wallet-server-cli",
             BTreeSet::from([
                 "quorate-core",
                 "quorate-keystore",
+                "quorate-net",
                 "quorate-proto",
                 "quorate-service",
                 "quorate-wallet-server",

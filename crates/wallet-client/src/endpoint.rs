@@ -163,16 +163,12 @@ async fn handshake<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 's
 }
 
 /// Returns whether `host` is this machine.
-#[must_use]
-pub fn is_loopback(host: &str) -> bool {
+fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 /// A TLS configuration that trusts the system's CAs.
-///
-/// # Errors
-/// The system has none.
-pub fn system_tls() -> Result<Arc<ClientConfig>, ConfigError> {
+fn system_tls() -> Result<Arc<ClientConfig>, ConfigError> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if roots.is_empty() {

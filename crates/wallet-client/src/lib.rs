@@ -19,5 +19,5 @@ pub struct ConfigError(pub &'static str);
 /// Serves `quorate-wallet-server`, whose replicas forward requests. Not API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::endpoint::{Endpoint, OCTET_STREAM, is_loopback, system_tls};
+    pub use crate::endpoint::{Endpoint, OCTET_STREAM};
 }

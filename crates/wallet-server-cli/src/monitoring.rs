@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use quorate_service::internal::prometheus_text;
 use tokio::time::timeout;
 
-use crate::listener::{Handler, Request, Response, response};
+use crate::http::{Request, Response, response};
 use crate::metrics::{CONNECTIONS, ISSUER_KEYS, RESERVED_MEMORY};
 use crate::routes::Routes;
 
@@ -15,8 +15,8 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Monitoring(pub(crate) Routes);
 
-impl Handler for Monitoring {
-    async fn handle(self, request: Request) -> Response {
+impl Monitoring {
+    pub(crate) async fn handle(self, request: Request) -> Response {
         let text = |status, text: &str| response(status, "text/plain", format!("{text}\n"));
         match request.uri().path() {
             "/health" if self.databases_answer().await => text(StatusCode::OK, "ok"),
@@ -28,9 +28,7 @@ impl Handler for Monitoring {
             _ => text(StatusCode::NOT_FOUND, "not found; use /metrics or /health"),
         }
     }
-}
 
-impl Monitoring {
     async fn databases_answer(&self) -> bool {
         let storage = &self.0.storage;
         // Opening any wallet's store reads the vault, and writes nothing.

@@ -40,5 +40,7 @@ pub(crate) fn print_failure(failure: &Failure, as_json: bool) {
 }
 
 pub(crate) fn start_logging(level: Level) {
-    tracing_subscriber::fmt().json().with_max_level(level).with_writer(io::stderr).init();
+    let logger = tracing_subscriber::fmt().json().with_max_level(level).with_writer(io::stderr);
+    // Reporting a failed write would panic, because the report also goes to standard error.
+    logger.log_internal_errors(false).init();
 }

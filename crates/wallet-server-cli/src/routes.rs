@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::backend::ConfiguredBackend;
 use crate::config::WALLETS_PATH;
-use crate::listener::{Handler, Request, Response, response};
+use crate::http::{Request, Response, response};
 use crate::token::{Account, LoginError};
 
 const JSON: &str = "application/json";
@@ -60,8 +60,8 @@ impl RouteError {
     }
 }
 
-impl Handler for Routes {
-    async fn handle(self, request: Request) -> Response {
+impl Routes {
+    pub(crate) async fn handle(self, request: Request) -> Response {
         let is_listed = |origin: &&HeaderValue| self.origins.iter().any(|it| it == *origin);
         let origin = request.headers().get(ORIGIN).filter(is_listed).cloned();
         let is_preflight = request.method() == Method::OPTIONS;
@@ -82,9 +82,7 @@ impl Handler for Routes {
         headers.extend(origin.map(|origin| (ACCESS_CONTROL_ALLOW_ORIGIN, origin)));
         response
     }
-}
 
-impl Routes {
     async fn route(&self, request: Request) -> Result<Response, RouteError> {
         let (method, path) = (request.method().clone(), request.uri().path().to_owned());
         let authorization = request.headers().get(AUTHORIZATION).cloned();

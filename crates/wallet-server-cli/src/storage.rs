@@ -1,13 +1,14 @@
 //! Opens the configured databases with the keys of the key folder.
 
-use quorate_service::internal::read_secret_line;
-use quorate_wallet_server::internal::checkpoint_sqlite;
+use quorate_net::postgres::{Connector, PemReader, TlsRules};
+use quorate_proto::internal::disk::folder_of;
+use quorate_service::internal::{certificates, private_key, read_secret_line};
+use quorate_wallet_server::internal::{checkpoint_sqlite, postgres_database};
 use quorate_wallet_server::{Database, MasterKey, ServerSecret, Storage};
 
 use crate::config::{Config, DatabaseSettings};
 use crate::failure::{Failure, Result};
 use crate::keys::{SECRET, master_key_name};
-use crate::tls;
 
 const RESTORE_DATABASE: &str = "correct database.path, or restore a backup there";
 
@@ -65,9 +66,9 @@ fn locate(settings: &DatabaseSettings) -> Result<Database> {
     };
 
     let url = read_secret_line(url_file).map_err(Failure::Invalid)?;
-    let database = Database::postgres(url.as_str());
-    Ok(match ca {
-        Some(ca) => database.with_tls(tls::client(ca)?),
-        None => database,
-    })
+    let reader = PemReader { certificates, private_key };
+    let connector =
+        Connector::load(&url, TlsRules::WalletServer, ca.as_deref(), folder_of(url_file), reader)
+            .map_err(|error| Failure::Invalid(format!("{}: {error}", url_file.display())))?;
+    Ok(postgres_database(connector))
 }

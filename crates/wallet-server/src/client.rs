@@ -6,7 +6,6 @@ use std::sync::Arc;
 use hyper::HeaderMap;
 use quorate_core::party::remote::HttpPost;
 use quorate_wallet_client::ConfigError;
-pub(crate) use quorate_wallet_client::internal::is_loopback;
 use rustls::ClientConfig;
 
 use crate::error::{Result, ServerError};
@@ -70,8 +69,4 @@ impl From<ConfigError> for ServerError {
     fn from(error: ConfigError) -> Self {
         Self::Config(error.0)
     }
-}
-
-pub(crate) fn system_tls() -> Result<Arc<ClientConfig>> {
-    Ok(quorate_wallet_client::internal::system_tls()?)
 }

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::{fmt, thread};
 
+use quorate_net::postgres::Connector;
 use rustls::ClientConfig;
 use tokio::sync::{mpsc, oneshot};
 use zeroize::Zeroizing;
@@ -33,6 +34,7 @@ pub struct Database {
 enum Location {
     Sqlite(PathBuf),
     Postgres(Zeroizing<String>),
+    Connector(Box<Connector>),
 }
 
 impl fmt::Debug for Database {
@@ -49,7 +51,8 @@ impl Database {
     }
 
     /// An existing PostgreSQL database. TLS with a verified certificate is required, unless the
-    /// host is this machine or the URL has `sslmode=disable`.
+    /// host is this machine or the URL has `sslmode=disable`. The URL may name PEM files with
+    /// `sslrootcert`, `sslcert` and `sslkey`.
     #[must_use]
     pub fn postgres(url: impl Into<String>) -> Self {
         let location = Location::Postgres(Zeroizing::new(url.into()));
@@ -71,9 +74,18 @@ impl Database {
     fn connect(&self) -> Result<Box<dyn SqlConnection>> {
         Ok(match &self.location {
             Location::Sqlite(path) => Box::new(sqlite::connect(path)?),
-            Location::Postgres(url) => Box::new(postgres::connect(url, self.tls.clone())?),
+            Location::Postgres(url) => {
+                Box::new(postgres::connect(postgres::connector(url, self.tls.clone())?)?)
+            }
+            Location::Connector(connector) => Box::new(postgres::connect(*connector.clone())?),
         })
     }
+}
+
+/// Returns a PostgreSQL database whose URL and TLS files are already loaded.
+#[must_use]
+pub fn postgres_database(connector: Connector) -> Database {
+    Database { location: Location::Connector(Box::new(connector)), ..Database::postgres("") }
 }
 
 #[derive(Clone, Copy)]

@@ -29,6 +29,7 @@ pub mod internal {
     #[cfg(feature = "review")]
     pub use quorate_policy::address;
 
+    pub use crate::database::postgres_database;
     pub use crate::database::sqlite::{checkpoint_sqlite, copy_sqlite};
     pub use crate::storage::maintenance::{WalletCount, count_wallets};
 }

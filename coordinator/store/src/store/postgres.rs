@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use quorate_net::postgres::{TlsRules, check_url};
+
 use super::{
     StoreError,
     runner::{Runner, Runs},
@@ -13,8 +15,6 @@ use super::{
 mod address;
 mod connection;
 mod peers;
-pub(crate) mod tls;
-mod url;
 
 pub use address::Address;
 use connection::Server;
@@ -63,7 +63,7 @@ impl Postgres {
     /// A description of the problem, without the password.
     #[doc(hidden)]
     pub fn check_url(url: &str) -> Result<(), String> {
-        url::parse(url).map(drop)
+        check_url(url, TlsRules::Coordinator)
     }
 
     fn connect(address: &Address) -> Result<Self, StoreError> {

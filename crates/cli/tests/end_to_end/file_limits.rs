@@ -128,6 +128,7 @@ fn no_source_file_reads_without_a_limit() {
         "coordinator/engine",
         "coordinator/store",
         "coordinator/web",
+        "crates/net",
         "crates/node-cli",
         "signer-node/state",
         "coordinator",

@@ -1,28 +1,25 @@
 //! A small HTTP server for programs on this machine.
 
-use std::{convert::Infallible, net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{
     Request, Response, StatusCode,
     body::{Buf, Bytes, Incoming},
     header::{CONTENT_TYPE, HeaderValue},
-    server::conn::http1,
-    service::service_fn,
 };
-use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::{
-    net::TcpListener,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use quorate_net::http::{CancellationToken, Eviction, Limits, Listener};
+use tokio::{net::TcpListener, time::timeout};
 
-/// The maximum number of open connections.
-const MAX_CONNECTIONS: usize = 512;
-/// The time in which a request's head, and then its body, must arrive.
+const LIMITS: Limits = Limits {
+    // hyper's default.
+    buffer: 408 << 10,
+    // A call may wait for approvals as long as its operator allows.
+    lifetime: Duration::MAX,
+    ..Limits::new(512)
+};
+/// The time in which a request's body must arrive.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after a failed `accept`, such as for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) type JsonResponse<B = Bytes> = Response<Full<B>>;
 
@@ -38,38 +35,15 @@ pub(crate) fn check_address(listen: SocketAddr) -> Result<(), String> {
 
 /// Answers requests until the future is dropped.
 pub(crate) async fn serve<B, F>(
-    listener: TcpListener,
-    respond: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
-) -> Infallible
-where
+    socket: TcpListener,
+    respond: impl Fn(Request<Incoming>) -> F + Send + Sync + 'static,
+) where
     B: Buf + Send + 'static,
     F: Future<Output = JsonResponse<B>> + Send + 'static,
 {
-    let mut connections = JoinSet::new();
-    loop {
-        while connections.try_join_next().is_some() {}
-        if connections.len() >= MAX_CONNECTIONS {
-            connections.join_next().await;
-        }
-
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-
-        let respond = respond.clone();
-        let handler = service_fn(move |request| {
-            let response = respond(request);
-            async move { Ok::<_, Infallible>(response.await) }
-        });
-
-        // When the caller disconnects, hyper drops the call, so its answer counts as not delivered.
-        let mut builder = http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).half_close(false);
-        // Without this, hyper may copy a body to a buffer, and it would look written too early.
-        builder.writev(true);
-        connections.spawn(builder.serve_connection(TokioIo::new(stream), handler));
-    }
+    // A caller whose request is interrupted cannot tell whether it has paid.
+    let listener = Listener { socket, tls: None, limits: LIMITS, eviction: Eviction::Silent };
+    listener.serve(respond, CancellationToken::new()).await;
 }
 
 /// Reads a body of at most `limit` bytes.

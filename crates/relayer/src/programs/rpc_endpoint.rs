@@ -150,7 +150,7 @@ impl RpcServer {
                 let service = Arc::clone(&service);
                 async move { service.respond(request).await }
             };
-            match crate::programs::loopback::serve(self.listener, respond).await {}
+            crate::programs::loopback::serve(self.listener, respond).await;
         })
     }
 }

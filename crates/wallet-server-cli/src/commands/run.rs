@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use quorate_net::http::Listener;
 use quorate_service::systemd::{self, Supervision};
 use quorate_wallet_server::WalletServer;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -15,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 use crate::backend::ConfiguredBackend;
 use crate::config::Config;
 use crate::failure::{Failure, Result};
-use crate::listener::Listener;
 use crate::monitoring::Monitoring;
 use crate::output::Report;
 use crate::routes::Routes;
@@ -27,16 +27,17 @@ const MAX_MONITORING_SOCKETS: usize = 16;
 
 pub(super) async fn run(config: &Config, as_json: bool) -> Result<()> {
     let _supervision = Supervision::begin();
+    ignore_hangups().map_err(Failure::system("handle signals"))?;
     raise_file_limit();
 
     // Before the replica registers its URL, so that a second start changes nothing.
     let tls = config.tls.as_ref().map(|(cert, key)| tls::acceptor(cert, key)).transpose()?;
     let tcp = bind(config.listen).await?;
-    let devices = Listener { tcp, tls, max_sockets: config.replica.max_sockets };
+    let devices = Listener::new(tcp, tls, config.replica.max_sockets);
     let mut monitoring = None;
     if let Some(address) = config.metrics_listen {
         let tcp = bind(address).await?;
-        monitoring = Some(Listener { tcp, tls: None, max_sockets: MAX_MONITORING_SOCKETS });
+        monitoring = Some(Listener::new(tcp, None, MAX_MONITORING_SOCKETS));
     }
 
     let routes = open_routes(config).await?;
@@ -46,9 +47,13 @@ pub(super) async fn run(config: &Config, as_json: bool) -> Result<()> {
 
     let stop = CancellationToken::new();
     if let Some(listener) = monitoring {
-        tokio::spawn(listener.serve(Monitoring(routes.clone()), stop.clone()));
+        let monitoring = Monitoring(routes.clone());
+        tokio::spawn(
+            listener.serve(move |request| monitoring.clone().handle(request), stop.clone()),
+        );
     }
-    let serving = tokio::spawn(devices.serve(routes, stop.clone()));
+    let respond = move |request| routes.clone().handle(request);
+    let serving = tokio::spawn(devices.serve(respond, stop.clone()));
     tokio::spawn(maintain(backend.clone()));
     systemd::ready(|| async { true });
 
@@ -82,14 +87,21 @@ async fn bind(address: SocketAddr) -> Result<TcpListener> {
     })
 }
 
+fn url_of(listener: &Listener) -> Result<String> {
+    let scheme = if listener.tls.is_some() { "https" } else { "http" };
+    let address =
+        listener.socket.local_addr().map_err(Failure::system("read the listener's address"))?;
+    Ok(format!("{scheme}://{address}"))
+}
+
 fn announce(
     routes: &Routes,
     devices: &Listener,
     monitoring: Option<&Listener>,
     as_json: bool,
 ) -> Result<()> {
-    let url_of = |it: &Listener| it.url().map_err(Failure::system("read the listener's address"));
-    let (url, metrics_url) = (url_of(devices)?, monitoring.map(url_of).transpose()?);
+    let url = url_of(devices)?;
+    let metrics_url = monitoring.map(url_of).transpose()?;
     let server_key = hex::encode(routes.storage.identity().as_bytes());
 
     let text = format!("Listening on {url} with the server key {server_key}");
@@ -106,6 +118,17 @@ async fn maintain(backend: ConfiguredBackend) {
         }
     };
     tokio::join!(backend.tokens.issuer.keep_fresh(&backend.metrics), prune);
+}
+
+/// Log rotation sends SIGHUP, and systemd would not restart a service that the signal has ended.
+fn ignore_hangups() -> std::io::Result<()> {
+    let mut hangup = signal(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            tracing::info!("SIGHUP is ignored; restart the service to apply a new configuration");
+        }
+    });
+    Ok(())
 }
 
 fn stop_signal() -> std::io::Result<impl Future<Output = ()>> {

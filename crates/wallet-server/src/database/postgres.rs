@@ -2,18 +2,15 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use postgres::config::{Host, SslMode, TargetSessionAttrs};
 use postgres::types::{ToSql, Type};
-use postgres::{Client, Config, NoTls, Statement};
+use postgres::{Client, Statement};
+use quorate_net::postgres::{Connector, PemReader, TlsRules};
 use rustls::ClientConfig;
-use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{Column, Parameter, Row, SqlConnection, failure};
-use crate::client::{is_loopback, system_tls};
 use crate::error::{Result, ServerError};
 
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,23 +28,26 @@ pub(super) struct PostgresConnection {
     client: Client,
 }
 
-pub(super) fn connect(url: &str, tls: Option<Arc<ClientConfig>>) -> Result<PostgresConnection> {
-    let mut config: Config = url.parse().map_err(|_| {
-        ServerError::Config("the PostgreSQL URL is invalid; use postgres://USER@HOST/DATABASE")
-    })?;
-    config.connect_timeout(NETWORK_TIMEOUT).tcp_user_timeout(NETWORK_TIMEOUT);
-    config.keepalives_idle(NETWORK_TIMEOUT).target_session_attrs(TargetSessionAttrs::ReadWrite);
-    let is_remote = |host: &Host| matches!(host, Host::Tcp(name) if !is_loopback(name));
-    let is_local = !config.get_hosts().iter().any(is_remote)
-        && config.get_hostaddrs().iter().all(IpAddr::is_loopback);
-    let client = match (tls, config.get_ssl_mode(), is_local) {
-        (None, SslMode::Disable, _) | (None, SslMode::Prefer, true) => config.connect(NoTls),
-        (tls, ..) => {
-            let tls = Arc::unwrap_or_clone(tls.map_or_else(system_tls, Ok)?);
-            config.ssl_mode(SslMode::Require).connect(MakeRustlsConnect::new(tls))
+pub(super) fn connector(url: &str, tls: Option<Arc<ClientConfig>>) -> Result<Connector> {
+    let loaded = match tls {
+        Some(tls) => Connector::with_tls(url, tls),
+        None => {
+            Connector::load(url, TlsRules::WalletServer, None, "".as_ref(), PemReader::default())
         }
     };
-    let client = client.map_err(describe)?;
+    loaded.map_err(|error| {
+        // The released error holds only static text.
+        tracing::error!(error, "cannot use the PostgreSQL URL");
+        ServerError::Config(
+            "the PostgreSQL URL is invalid, or its certificates are unusable; see the log",
+        )
+    })
+}
+
+pub(super) fn connect(mut connector: Connector) -> Result<PostgresConnection> {
+    connector.config.connect_timeout(NETWORK_TIMEOUT).tcp_user_timeout(NETWORK_TIMEOUT);
+    let client = connector.connect().map_err(describe)?;
+
     let mut connection = PostgresConnection { statements: HashMap::new(), client };
     connection.batch(SETTINGS)?;
     Ok(connection)

@@ -3,7 +3,6 @@
 
 use std::{
     cell::RefCell,
-    error::Error as _,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -14,6 +13,7 @@ use postgres::{
     error::{DbError, Severity, SqlState},
     types::{IsNull, ToSql, Type, private::BytesMut, to_sql_checked},
 };
+use quorate_net::postgres::describe;
 
 use super::{
     super::{
@@ -61,12 +61,6 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Maximum number of prepared statements per connection. Searches have thousands of shapes, and
 /// each uses server memory.
 const STATEMENTS: usize = 128;
-
-/// Describes a driver error, including its source.
-pub(super) fn describe(error: &postgres::Error) -> String {
-    let cause = error.source().map(|cause| format!(": {cause}"));
-    format!("{error}{}", cause.unwrap_or_default())
-}
 
 pub(super) fn failed(error: &postgres::Error) -> StoreError {
     StoreError::Unavailable(format!("postgres: {}", describe(error)))

@@ -6,7 +6,6 @@
 
 use std::{path::Path, sync::Arc};
 
-use quorate_service::internal::{certificates, private_key, system_certificates};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
@@ -24,21 +23,34 @@ use x509_parser::{
     x509::X509Version,
 };
 
+use super::PemReader;
+
 /// The checks of the server's certificate.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Verification<'a> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification<'a> {
     /// None: the server is on this machine.
     None,
     /// It must be in this file, or be issued by a CA in it.
-    File { path: &'a Path, checks_host: bool },
+    File {
+        /// The PEM file.
+        path: &'a Path,
+        /// The certificate must also name the host.
+        checks_host: bool,
+    },
+    /// It must be issued for the host by a CA in this file, under rustls's own rules.
+    WebPki(&'a Path),
     /// It must be issued for the host by one of the system's CAs.
     System,
 }
 
 /// Loads the files. `identity` is a client certificate and its key.
-pub(crate) fn client_config(
+///
+/// # Errors
+/// A message with the file and the problem.
+pub fn client_config(
     verification: Verification<'_>,
     identity: Option<(&Path, &Path)>,
+    PemReader { certificates, private_key }: PemReader,
 ) -> Result<ClientConfig, String> {
     let provider = Arc::new(crypto::aws_lc_rs::default_provider());
     let algorithms = provider.signature_verification_algorithms;
@@ -59,9 +71,16 @@ pub(crate) fn client_config(
             }
             custom(Some(trusted), checks_host)
         }
+        Verification::WebPki(path) => {
+            let mut roots = RootCertStore::empty();
+            for certificate in certificates(path)? {
+                roots.add(certificate).map_err(|error| format!("{}: {error}", path.display()))?;
+            }
+            builder.with_root_certificates(roots)
+        }
         Verification::System => {
             let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates(system_certificates());
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             if roots.is_empty() {
                 return Err("the system has no CA certificates; set sslrootcert=FILE".to_owned());
             }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use postgres::Config;
 use zeroize::Zeroizing;
 
-use super::connection::describe;
+use super::{TlsRules, describe};
 
 /// The value of `sslmode`, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,8 +29,9 @@ pub(super) enum Roots {
 }
 
 /// The TLS parameters of a connection string.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct TlsParameters {
+    pub(super) rules: TlsRules,
     pub(super) mode: Option<Mode>,
     pub(super) roots: Option<Roots>,
     pub(super) cert: Option<PathBuf>,
@@ -54,11 +55,13 @@ impl TlsParameters {
             ("sslrootcert", _) => self.roots = path().map(Roots::File),
             ("sslcert", _) => self.cert = path(),
             ("sslkey", _) => self.key = path(),
-            // A coordinator always connects to a writable primary, and never uses GSSAPI.
+            // A service always connects to a writable primary, and never uses GSSAPI.
             ("target_session_attrs", "any" | "primary" | "read-write")
             | ("gssencmode", "disable" | "prefer") => {}
+            // Released wallet servers accepted this value, and ignored it.
+            ("target_session_attrs", "read-only") if self.rules == TlsRules::WalletServer => {}
             ("target_session_attrs", _) => {
-                return Err("target_session_attrs must be primary, read-write or any, because a coordinator writes".to_owned());
+                return Err("target_session_attrs must be primary, read-write or any, because the service writes".to_owned());
             }
             _ => return Ok(false),
         }
@@ -78,8 +81,8 @@ impl TlsParameters {
 }
 
 /// Returns the driver's settings and the TLS parameters. It reads no file.
-pub(super) fn parse(text: &str) -> Result<(Config, TlsParameters), String> {
-    let mut tls = TlsParameters::default();
+pub(super) fn parse(text: &str, rules: TlsRules) -> Result<(Config, TlsParameters), String> {
+    let mut tls = TlsParameters { rules, mode: None, roots: None, cert: None, key: None };
     let mut rest = Zeroizing::new(String::with_capacity(text.len().saturating_add(1)));
     if text.starts_with("postgres://") || text.starts_with("postgresql://") {
         split_url(text, &mut tls, &mut rest)?;

@@ -5,7 +5,6 @@ use std::{
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
 use tokio::{
@@ -13,8 +12,10 @@ use tokio::{
     time::{Sleep, sleep},
 };
 
+use super::Limits;
+
 /// TCP or TLS as one type, so that the server is compiled once.
-pub(super) trait Transport: AsyncRead + AsyncWrite + Send {}
+pub trait Transport: AsyncRead + AsyncWrite + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Send> Transport for T {}
 
@@ -52,15 +53,16 @@ impl Calls {
 /// flushed. Sending or reading a byte now and then resets neither.
 pub(super) struct TimedStream {
     transport: Pin<Box<dyn Transport>>,
-    timeout: Duration,
+    limits: Limits,
     deadline: Option<Pin<Box<Sleep>>>,
     pub(super) calls: Calls,
 }
 
 impl TimedStream {
-    pub(super) fn new(transport: Pin<Box<dyn Transport>>, timeout: Duration) -> Self {
-        let calls = Calls(Arc::new(Mutex::new(Phase::Headers(Box::pin(sleep(timeout))))));
-        Self { transport, timeout, deadline: None, calls }
+    pub(super) fn new(transport: Pin<Box<dyn Transport>>, limits: Limits) -> Self {
+        let phase = Phase::Headers(Box::pin(sleep(limits.header_timeout)));
+        let calls = Calls(Arc::new(Mutex::new(phase)));
+        Self { transport, limits, deadline: None, calls }
     }
 
     fn timed<T>(
@@ -71,7 +73,8 @@ impl TimedStream {
         if polled.is_ready() {
             return polled;
         }
-        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        let deadline =
+            self.deadline.get_or_insert_with(|| Box::pin(sleep(self.limits.write_timeout)));
         ready!(deadline.as_mut().poll(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
@@ -87,7 +90,7 @@ impl AsyncRead for TimedStream {
         let mut phase = self.calls.phase();
         match &mut *phase {
             Phase::Idle if polled.is_ready() => {
-                *phase = Phase::Headers(Box::pin(sleep(self.timeout)));
+                *phase = Phase::Headers(Box::pin(sleep(self.limits.header_timeout)));
             }
             Phase::Headers(deadline) if polled.is_pending() => {
                 ready!(deadline.as_mut().poll(cx));
@@ -117,7 +120,7 @@ impl AsyncWrite for TimedStream {
         self.timed(cx, polled)
     }
 
-    /// Without vectored writes hyper copies a response, and the copy is not counted as unread.
+    /// Without vectored writes hyper copies a response, which would then look written too early.
     fn is_write_vectored(&self) -> bool {
         true
     }

@@ -1,0 +1,14 @@
+//! The HTTP listener and the PostgreSQL connector that Quorate's services share. Any item may
+//! change in any release.
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | connection limits, shutdown and certificate reloading | `http.rs`, `http/listener.rs` |
+//! | timeouts for slow clients | `http/stream.rs` |
+//! | the meaning of `sslmode` | `postgres/rules.rs` |
+//! | the checks of a database's certificate | `postgres/tls.rs` |
+
+pub mod http;
+#[cfg(feature = "postgres")]
+pub mod postgres;
