@@ -12,12 +12,14 @@
     reason = "test code: a panic fails the test"
 )]
 
+pub mod disk;
 #[cfg(unix)]
 pub mod files;
 pub mod help;
 pub mod imports;
 pub mod postgres;
 pub mod process;
+pub mod serving;
 pub mod size;
 pub mod skip;
 pub mod sources;

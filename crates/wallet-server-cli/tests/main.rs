@@ -24,4 +24,5 @@ mod replicas;
 mod retirement;
 mod review;
 mod services;
+mod serving;
 mod token_fuzzing;
