@@ -220,6 +220,7 @@ impl TransferRecord {
             // Without `unpaid`, the relayer does not know which transaction used it.
             text.push_str(match report.problem.as_str() {
                 "conflict_key_used" => "its nonce or coin is in use, and it may be paid",
+                "expired" => "a transfer of its batch has stopped, but it can still be paid",
                 problem => describe_problem(problem).0,
             });
         }

@@ -348,9 +348,11 @@ impl Requests {
             let Some(copy) = self.authenticate_copy(bytes, &transfer.signed, found) else {
                 continue;
             };
-            // A contradiction stops the transfer, which one node with a former key must not achieve.
+            // One node with a former key must neither stop the transfer nor end its current round.
             let is_doubtful = copy.intake.is_err() && !self.has_honest_witness(bytes, found);
-            if is_doubtful && transfer.has_other_conflict_key(claim.round(), &claim.conflict_key) {
+            let contradicts = transfer.has_other_conflict_key(claim.round(), &claim.conflict_key);
+            let skips_round = claim.round() > transfer.round() && !found.may_be_acknowledged(bytes);
+            if is_doubtful && (contradicts || skips_round) {
                 continue;
             }
 

@@ -37,8 +37,10 @@ const LONG_PAUSE: Duration = Duration::from_secs(5);
 const CONCURRENT_RECALLS: usize = 16;
 /// The longest time for which a call waits for the coordinator to catch up.
 const CALLER_WAIT: Duration = Duration::from_secs(2);
-/// The longest time for which a node beyond the majority is awaited.
+/// The time for which a node beyond the majority is awaited.
 const GRACE_TIME: Duration = Duration::from_secs(20);
+/// For this long after the first connection, each entry that a node adds renews that time.
+const RENEWAL_TIME: Duration = Duration::from_secs(600);
 
 /// The progress of reading one node's index for the first time since the start.
 #[derive(Clone, Copy)]
@@ -140,7 +142,8 @@ impl Requests {
             cursor = page.last.unwrap_or(cursor);
             *is_complete &= page.is_complete;
 
-            if !page.has_more {
+            if !page.has_more && !self.has_read_index(node) {
+                log::info!(node, "caught up with a node's transfers");
                 self.note_progress(node, IndexProgress::Read { is_complete: *is_complete });
             }
             if !page.has_more || started.elapsed() > PASS_TIME {
@@ -158,8 +161,10 @@ impl Requests {
     /// asked for their idempotency keys.
     async fn relearn_page(&self, node: u16, page: &CopyPage) -> Result<(), Failure> {
         let listed = page.signed_intents.iter().filter_map(|copy| SignedIntent::decode(copy).ok());
-        let mut forgotten = self.transfers.forgotten(listed.collect()).await.map_err(from_store)?;
-        if forgotten.is_empty() {
+        let listed: Vec<SignedIntent> = listed.collect();
+        let mut forgotten = self.transfers.forgotten(listed.clone()).await.map_err(from_store)?;
+        let mut lacking = forgotten.len();
+        if lacking == 0 {
             return Ok(());
         }
 
@@ -180,6 +185,13 @@ impl Requests {
             let results =
                 join_all(batch.iter().map(|signed| self.relearn(node, signed.intent()))).await;
             results.into_iter().collect::<Result<(), Failure>>()?;
+
+            let left = self.transfers.forgotten(listed.clone()).await.map_err(from_store)?.len();
+            let first_connection = self.recalls.first_connection.get();
+            if left < lacking && first_connection.is_some_and(|at| at.elapsed() < RENEWAL_TIME) {
+                self.note_progress(node, IndexProgress::Awaited(Instant::now()));
+            }
+            lacking = left;
         }
         Ok(())
     }

@@ -19,6 +19,8 @@ use crate::{engine::requests::Requests, links::Link};
 
 /// Timeout for a node to read its copies.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same for a node that has listed the transfer. It may be the only honest one that has it.
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time for which answers beyond a majority's are awaited. Only a signer knows that it has signed.
 const LATE_ANSWER_WAIT: Duration = Duration::from_millis(500);
 
@@ -88,11 +90,17 @@ impl Histories {
 }
 
 /// Asks one node. An older build has kept nothing, and so has nothing to add.
-async fn ask(link: Arc<Link>, query: HistoryQuery) -> Option<(u16, TransferHistory)> {
+async fn ask(
+    link: Arc<Link>,
+    query: HistoryQuery,
+    witness: Option<u16>,
+) -> Option<(u16, TransferHistory)> {
     if link.version() < CERTIFICATES {
         return Some((link.index(), TransferHistory { is_complete: true, ..Default::default() }));
     }
-    match link.query(node_query::Kind::History(query), NODE_TIMEOUT).await {
+
+    let timeout = if witness == Some(link.index()) { WITNESS_TIMEOUT } else { NODE_TIMEOUT };
+    match link.query(node_query::Kind::History(query), timeout).await {
         Ok(node_reply::Kind::History(history)) => Some((link.index(), history)),
         _ => None,
     }
@@ -107,7 +115,8 @@ impl Requests {
     ) -> Histories {
         let _slot = self.node_calls.all.acquire().await;
         let links = self.links.all().into_iter();
-        let mut answers: FuturesUnordered<_> = links.map(|link| ask(link, query.clone())).collect();
+        let mut answers: FuturesUnordered<_> =
+            links.map(|link| ask(link, query.clone(), witness)).collect();
         let holders = self.current_holders();
         let mut found = Histories { by_node: BTreeMap::new(), holders, is_settled: false };
 
