@@ -77,6 +77,7 @@ mod risk;
 mod rpc_endpoint;
 mod runbooks;
 mod seals;
+mod serving;
 mod sinks;
 mod spellings;
 mod statements;

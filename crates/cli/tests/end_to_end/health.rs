@@ -9,7 +9,6 @@ use std::{
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpStream},
     path::{Path, PathBuf},
-    process::Command,
     time::{Duration, Instant},
 };
 
@@ -18,7 +17,7 @@ use cli::{
     local::{LocalCluster, free_address, scrape},
 };
 use quorate_core::identity::ExchangeKey;
-use quorate_testkit::skip;
+use quorate_testkit::disk::SmallDisk;
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
@@ -116,39 +115,6 @@ impl Checks {
     }
 }
 
-/// A small file system that can be filled; unmounted when dropped.
-struct SmallDisk(tempfile::TempDir);
-
-impl SmallDisk {
-    /// Mounts one, or reports a skip.
-    fn mount() -> Option<Self> {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", "size=16m,mode=700", "tmpfs"]);
-        let mounted = mount.arg(folder.path()).output();
-        if !mounted.is_ok_and(|output| output.status.success()) {
-            skip::report("root", "run the tests with the right to mount a tmpfs");
-            return None;
-        }
-        Some(Self(folder))
-    }
-
-    fn fill(&self) {
-        let mut ballast = fs::File::create(self.0.path().join("ballast")).expect("a file");
-        while ballast.write_all(&[0; 4_096]).is_ok() {}
-    }
-
-    fn clear(&self) {
-        fs::remove_file(self.0.path().join("ballast")).expect("it was there");
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _unmounted = Command::new("umount").arg("-l").arg(self.0.path()).status();
-    }
-}
-
 fn edit(path: &Path, change: impl FnOnce(String) -> String) {
     let text = fs::read_to_string(path).expect("a configuration");
     fs::write(path, change(text)).expect("written");
@@ -221,17 +187,18 @@ async fn a_restored_node_without_quota_is_no_spare() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
-    let Some((logs, store)) = SmallDisk::mount().zip(SmallDisk::mount()) else {
+    let mount = || SmallDisk::mount(tempfile::tempdir().expect("a temporary directory"));
+    let Some((logs, store)) = mount().zip(mount()) else {
         return;
     };
     let (mut cluster, dir) = stopped_cluster();
     let checks = Checks::enable(&cluster);
     for node in [2, 3] {
-        let folder = logs.0.path().join(node.to_string());
+        let folder = logs.path().join(node.to_string());
         let table = format!("\n[audit]\nfolder = \"{}\"\n", folder.display());
         edit(&cluster.layout().node_config(node), |text| text + &table);
     }
-    let moved = format!("\"{}/coordinator.db\"", store.0.path().display());
+    let moved = format!("\"{}/coordinator.db\"", store.path().display());
     edit(&cluster.layout().coordinator_config(), |text| text.replace("\"coordinator.db\"", &moved));
     cluster.start().await.expect("all services come up");
     let mut world = TestCluster::of(cluster, dir, LIMITS).await;
