@@ -86,3 +86,20 @@ async fn two_tenants_of_one_host_are_refused() {
     set(&installation, "issuer", &json!([issuer, "https://login.example/b"]));
     assert!(installation.fails("check", 3).contains("two tenants"));
 }
+
+#[tokio::test]
+async fn a_list_of_issuers_refuses_the_key_set_of_another_provider() {
+    let installation = Installation::new().await;
+    let (own, other) = ("https://login.example", "https://login.example.test");
+    set(&installation, "namespace", &json!(own));
+    set(&installation, "issuer", &json!([own, other]));
+
+    set(&installation, "jwks_url", &json!(format!("{own}/keys")));
+    installation.succeeds("check");
+    set(&installation, "jwks_url", &json!(format!("{other}/keys")));
+    assert!(installation.fails("check", 3).contains("another provider's keys"));
+
+    // The check of `iss` then refuses the other provider's tokens.
+    set(&installation, "issuer", &json!(own));
+    installation.succeeds("check");
+}

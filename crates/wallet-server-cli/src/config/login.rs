@@ -32,6 +32,10 @@ impl Tables<'_> {
             let message =
                 "login.issuer has two paths on one host, which may be two tenants; keep one";
             self.reader.complain("login", "issuer", message);
+        } else if issuers.len() > 1 && !has_own_keys(&issuer) {
+            let message = "login.jwks_url is not under the first of several issuers, so it may \
+                have another provider's keys; remove it, or keep one issuer";
+            self.reader.complain("login", "jwks_url", message);
         } else if let Err(error) = issuer.target(&issuer.first_url()) {
             let key = if issuer.jwks_url.is_some() { "jwks_url" } else { "issuer" };
             self.reader.complain("login", key, format!("login.{key}: {error}"));
@@ -90,6 +94,11 @@ impl Tables<'_> {
 
 fn is_space(character: char) -> bool {
     character.is_control() || character.is_whitespace()
+}
+
+/// Only the first issuer is checked against the namespace, so no other may supply the keys.
+fn has_own_keys(issuer: &IssuerSettings) -> bool {
+    issuer.first_url().starts_with(&format!("{}/", issuer.name.trim_end_matches('/')))
 }
 
 /// Tenants of one host can share signing keys, and then only `iss` separates their users.
