@@ -44,7 +44,8 @@ impl fmt::Debug for Database {
 }
 
 impl Database {
-    /// A SQLite file on a local disk, created if missing. Replicas on one machine can share it.
+    /// A SQLite file on a local disk, created if it is missing when the storage opens. Replicas on
+    /// one machine can share it.
     #[must_use]
     pub fn sqlite(path: impl Into<PathBuf>) -> Self {
         Self { location: Location::Sqlite(path.into()), connections: 1, tls: None }
@@ -195,6 +196,10 @@ impl fmt::Debug for Pool {
 
 impl Pool {
     pub(crate) async fn open(database: Database, schema: &'static str) -> Result<Self> {
+        if let Location::Sqlite(path) = &database.location {
+            sqlite::create(path)?;
+        }
+
         let (sender, jobs) = mpsc::channel(QUEUE_LENGTH);
         let jobs = Arc::new(Mutex::new(jobs));
         for _ in 0..database.connections {

@@ -2,7 +2,7 @@
 
 use quorate_core::party::shared::{FencedStore, StaleHandle, check_shared_store};
 use quorate_core::party::{ConformanceError, RecordStore as _};
-use quorate_wallet_server::{ServerError, ServerSecret, Storage};
+use quorate_wallet_server::{Database, ServerError, ServerSecret, Storage};
 
 use crate::cluster::{Cluster, SECRET, TestDatabase};
 use crate::memory_store::MemoryStore;
@@ -94,4 +94,21 @@ async fn sqlite_files_hold_neither_a_share_nor_a_destroyed_key() {
     assert!(contains(&cluster.vault, "the epoch key"));
     storage.destroy_keys(crate::cluster::rotate_and_list(&storage).await.unwrap()).await.unwrap();
     assert!(!contains(&cluster.vault, "the epoch key"));
+}
+
+#[tokio::test]
+async fn a_reconnect_does_not_create_a_deleted_sqlite_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("wallets.db");
+    let vault = Database::sqlite(folder.path().join("vault.db"));
+    let secret = ServerSecret::from_bytes(SECRET.into());
+    let storage = Storage::open(Database::sqlite(&path), vault, secret).await.unwrap();
+
+    // A failed statement closes the connection.
+    rusqlite::Connection::open(&path).unwrap().execute_batch("DROP TABLE quorate_wallets").unwrap();
+    storage.wallets(None, 1).await.unwrap_err();
+    std::fs::remove_file(&path).unwrap();
+
+    assert_fails!(storage.wallets(None, 1).await, ServerError::Database(_));
+    assert!(!path.exists());
 }

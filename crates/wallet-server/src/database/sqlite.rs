@@ -16,7 +16,8 @@ const BUSY_RETRY: Duration = Duration::from_millis(10);
 const SETTINGS: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
     PRAGMA fullfsync = ON; PRAGMA secure_delete = ON";
 
-pub(super) fn connect(path: &Path) -> Result<Connection> {
+/// Creates the file unless it exists.
+pub(super) fn create(path: &Path) -> Result<()> {
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
@@ -26,7 +27,10 @@ pub(super) fn connect(path: &Path) -> Result<Connection> {
     {
         return Err(failure(format!("cannot create {}: {error}", path.display())));
     }
-    open(path, OpenFlags::default())
+
+    // SQLite also creates the missing target of a symbolic link.
+    let path = std::path::absolute(path).map_err(failure)?;
+    Connection::open(path).map(drop).map_err(failure)
 }
 
 /// Writes a snapshot of the database at `path` to the empty file `copy`, and blocks no writer.
@@ -36,7 +40,7 @@ pub(super) fn connect(path: &Path) -> Result<Connection> {
 pub fn copy_sqlite(path: &Path, copy: &Path) -> Result<()> {
     let copy = std::path::absolute(copy).map_err(failure)?;
     let copy = Parameter::Bytes(copy.as_os_str().as_encoded_bytes());
-    let mut connection = open(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+    let mut connection = connect(path)?;
     connection.query("VACUUM INTO CAST($1 AS TEXT)", &[copy]).map(drop)
 }
 
@@ -45,10 +49,12 @@ pub fn copy_sqlite(path: &Path, copy: &Path) -> Result<()> {
 /// # Errors
 /// A failure of the file, or another connection that keeps using the log.
 pub fn checkpoint_sqlite(path: &Path) -> Result<()> {
-    open(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?.purge()
+    connect(path)?.purge()
 }
 
-fn open(path: &Path, flags: OpenFlags) -> Result<Connection> {
+/// Opens an existing file, so that a reconnect never replaces a lost database with an empty one.
+pub(super) fn connect(path: &Path) -> Result<Connection> {
+    let flags = OpenFlags::default().difference(OpenFlags::SQLITE_OPEN_CREATE);
     // SQLite would read some relative paths as a URI or as a database in memory.
     let path = std::path::absolute(path).map_err(failure)?;
     let connection = Connection::open_with_flags(path, flags).map_err(failure)?;
