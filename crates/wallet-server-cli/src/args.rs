@@ -113,7 +113,8 @@ pub(crate) enum WalletCommand {
         /// The wallet's name.
         wallet: String,
     },
-    /// Thaw one wallet, and revoke its device if it lost more than charges. First reach the owner.
+    /// Thaw one wallet, and revoke its device if it lost more than charges. First reach the owner,
+    /// and repeat any retirement or erasure since the backup.
     AcceptRollback {
         /// The wallet's name.
         wallet: String,

@@ -65,3 +65,22 @@ async fn erasing_names_the_address_and_asks() {
         assert_eq!(installation.succeeds("verify")["wallets"], wallets);
     }
 }
+
+#[tokio::test]
+async fn a_frozen_wallet_is_retired_and_erased_before_its_rollback_is_accepted() {
+    let installation = Installation::new().await;
+    let server = installation.run();
+    let (device, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
+    let line = |command: &str| format!("{command} {}", device.name);
+    let state = |command: &str| installation.succeeds(&line(command))["wallets"][0]["state"].take();
+
+    state("freeze");
+    let output = installation.command(&line("accept-rollback")).output().unwrap();
+    assert!(String::from_utf8(output.stderr).unwrap().contains("retired or erased"));
+
+    for (command, expected) in [("retire", "retired"), ("retire --erase --yes", "absent")] {
+        state("freeze");
+        assert_eq!(state(command), "frozen");
+        assert_eq!(state("accept-rollback"), expected);
+    }
+}

@@ -32,6 +32,7 @@ pub mod internal {
     pub use crate::database::postgres_database;
     pub use crate::database::sqlite::{checkpoint_sqlite, copy_sqlite};
     pub use crate::storage::maintenance::{WalletCount, count_wallets};
+    pub use crate::storage::retirement::wallet_even_if_frozen;
 }
 
 /// No critical section of this crate can leave its data inconsistent, so poisoning is ignored.

@@ -5,7 +5,7 @@ mod limits;
 pub(crate) mod maintenance;
 mod master_key;
 mod record_set;
-mod retirement;
+pub(crate) mod retirement;
 mod revocation;
 mod rollback;
 mod rotation;

@@ -16,6 +16,8 @@ on_both_databases!(
     undoing_keeps_idempotency_keys_and_revocations_but_no_recovery,
     erasing_keeps_the_charges_and_spares_other_wallets,
     a_restore_that_loses_any_step_freezes_the_name,
+    a_lost_retirement_or_erasure_is_repeated_while_frozen,
+    a_replayed_log_does_not_thaw_a_name_that_was_retired_while_frozen,
     a_lost_undo_revives_no_device,
     retired_shares_are_rewrapped_and_verified,
     a_failure_of_either_database_leaves_the_old_state_or_the_new,
@@ -147,6 +149,44 @@ async fn a_restore_that_loses_any_step_freezes_the_name(cluster: Cluster) {
         assert_fails!(other.undo_retirement("alice", key).await, ServerError::Frozen);
         cluster.restore(&format!("after_{step}"));
     }
+}
+
+async fn a_lost_retirement_or_erasure_is_repeated_while_frozen(cluster: Cluster) {
+    let [storage, other] = &cluster.storages;
+
+    for step in ["erase", "retire"] {
+        let (device, key) = create(&cluster).await;
+        let card = storage.wallet("alice").await.unwrap().unwrap().card();
+        device.pay(&cluster, "order", 10).await.unwrap();
+        let remove = async || match step {
+            "retire" => storage.retire_wallet("alice", key).await.unwrap(),
+            _ => storage.erase_wallets("alice", &[key]).await.unwrap(),
+        };
+        cluster.back_up(step);
+        remove().await;
+
+        cluster.restore(step);
+        remove().await;
+        assert_eq!(other.thaw_all().await.unwrap().frozen, ["alice"]);
+        other.accept_rollback("alice").await.unwrap();
+        assert_eq!(other.wallet("alice").await.unwrap(), None);
+        Device::new(&cluster, "alice").start_recovery(&cluster, &card).await.unwrap_err();
+    }
+    assert_eq!(other.retired_wallets("alice").await.unwrap().len(), 1);
+    create(&cluster).await.0.assert_remaining(&cluster, LIMIT - 20).await;
+}
+
+async fn a_replayed_log_does_not_thaw_a_name_that_was_retired_while_frozen(cluster: Cluster) {
+    let [storage, other] = &cluster.storages;
+    let (device, key) = create(&cluster).await;
+    cluster.back_up("early");
+    device.pay(&cluster, "order", 10).await.unwrap();
+    cluster.back_up("late");
+
+    cluster.restore("early");
+    storage.retire_wallet("alice", key).await.unwrap();
+    cluster.restore("late");
+    assert_eq!(other.thaw_all().await.unwrap().frozen, ["alice"]);
 }
 
 async fn a_lost_undo_revives_no_device(cluster: Cluster) {

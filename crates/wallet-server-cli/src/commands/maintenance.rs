@@ -38,7 +38,8 @@ pub(super) async fn thaw(config: &Config) -> Result<Report> {
 
     let mut text = format!("Wallets thawed: {}.", report.thawed.len());
     if !report.frozen.is_empty() {
-        text += " These stay frozen; reach each owner before `accept-rollback`:\n";
+        text += " These stay frozen; before `accept-rollback`, reach each owner and repeat any \
+            retirement or erasure since the backup:\n";
         text += &report.frozen.join("\n");
     }
     Ok(Report { text, json: json!({"thawed": report.thawed, "frozen": report.frozen}) })

@@ -69,10 +69,23 @@ pub(super) async fn change(config: &Config, command: &WalletCommand) -> Result<R
         WalletCommand::Reinstate { .. } => storage.reinstate_device(wallet).await,
         WalletCommand::Unblock { .. } => storage.unblock(wallet).await,
         WalletCommand::CancelRecovery { .. } => storage.cancel_recovery(wallet).await,
-        WalletCommand::AcceptRollback { .. } => storage.accept_rollback(wallet).await,
+        WalletCommand::AcceptRollback { .. } => accept_rollback(&storage, wallet).await,
         WalletCommand::Freeze { .. } => storage.freeze_wallet(wallet).await,
     }?;
     report(&storage, std::slice::from_ref(wallet)).await
+}
+
+/// The vault does not record which change was lost, so only the operator knows of a retirement.
+async fn accept_rollback(storage: &Storage, wallet: &str) -> Result<(), ServerError> {
+    storage.accept_rollback(wallet).await?;
+    if storage.wallet(wallet).await?.is_some() {
+        tracing::warn!(
+            wallet,
+            "the restored guardians can recover this wallet; if it was retired or erased since the \
+            backup, repeat that now, and for other wallets before `accept-rollback`"
+        );
+    }
+    Ok(())
 }
 
 fn device_key(text: &str) -> Result<IdentityPublic> {
@@ -96,9 +109,7 @@ pub(super) async fn report(storage: &Storage, names: &[String]) -> Result<Report
 async fn describe(storage: &Storage, name: &str) -> Result<Report> {
     let retired = match storage.retired_wallets(name).await {
         // `verify` reports damaged ones.
-        Err(ServerError::Frozen | ServerError::Corrupt | ServerError::EpochKeyDestroyed) => {
-            Vec::new()
-        }
+        Err(ServerError::Corrupt | ServerError::EpochKeyDestroyed) => Vec::new(),
         result => Vec::from_iter(result?.iter().map(public_key)),
     };
     let (state, wallet) = match storage.wallet(name).await {

@@ -34,8 +34,11 @@ impl Storage {
     /// signs nor recovers, and **anyone with the login can create the next one**, which inherits
     /// the charges. Repeating the call is safe: it retires no later wallet.
     ///
+    /// Works on a frozen name too, which then thaws only by [`Self::accept_rollback`].
+    ///
     /// # Errors
-    /// [`WalletError::NotFound`] if the name has no such key. Otherwise as [`Self::party`].
+    /// [`WalletError::NotFound`] if the name has no such key, an invalid name, or a failure of
+    /// either database.
     pub async fn retire_wallet(&self, wallet: &str, key: KeyId) -> Result<()> {
         retry_if_stale(|| self.try_retire(wallet, key)).await
     }
@@ -44,7 +47,8 @@ impl Storage {
     /// pending recovery, because nobody could veto it. Repeating the call is safe.
     ///
     /// # Errors
-    /// [`WalletError::NameTaken`] if the name is in use. Otherwise as [`Self::retire_wallet`].
+    /// [`WalletError::NameTaken`] if the name is in use, and [`ServerError::Frozen`]. Otherwise
+    /// as [`Self::retire_wallet`].
     pub async fn undo_retirement(&self, wallet: &str, key: KeyId) -> Result<()> {
         retry_if_stale(|| self.try_undo(wallet, key)).await
     }
@@ -52,18 +56,24 @@ impl Storage {
     /// Deletes the name's wallets that have these keys, whether retired or not. **Only an exit kit
     /// can move their funds afterwards.** Other keys are ignored, so repeating the call is safe.
     ///
+    /// Works on a frozen name as [`Self::retire_wallet`] does.
+    ///
     /// # Errors
-    /// As [`Self::party`].
+    /// An invalid name, or a failure of either database.
     pub async fn erase_wallets(&self, wallet: &str, keys: &[KeyId]) -> Result<()> {
         retry_if_stale(|| self.try_erase(wallet, keys)).await
     }
 
-    /// Reads the public state of the name's retired wallets.
+    /// Reads the public state of the name's retired wallets, even if the name is frozen.
     ///
     /// # Errors
-    /// As [`Self::party`].
+    /// An invalid name, or a failure of either database.
     pub async fn retired_wallets(&self, wallet: &str) -> Result<Vec<Wallet>> {
-        self.retired_in(&mut self.store(wallet).await?, wallet).await
+        retry_if_stale(|| async {
+            let (mut fence, _) = self.store_even_if_frozen(wallet).await?;
+            self.retired_in(&mut fence, wallet).await
+        })
+        .await
     }
 
     pub(super) async fn retired_in(
@@ -81,7 +91,7 @@ impl Storage {
     }
 
     async fn try_retire(&self, wallet: &str, key: KeyId) -> Result<()> {
-        let mut fence = self.fenced_store(wallet).await?;
+        let (mut fence, _) = self.store_even_if_frozen(wallet).await?;
         let is_active = self.active_key(&mut fence, wallet).await? == Some(key);
         let is_retired = !retired_names(&mut fence, key).await?.is_empty();
         match (is_active, is_retired) {
@@ -129,7 +139,7 @@ impl Storage {
     }
 
     async fn try_erase(&self, wallet: &str, keys: &[KeyId]) -> Result<()> {
-        let mut fence = self.fenced_store(wallet).await?;
+        let (mut fence, _) = self.store_even_if_frozen(wallet).await?;
         let mut names = Vec::new();
         if self.active_key(&mut fence, wallet).await?.is_some_and(|key| keys.contains(&key)) {
             detach_latest_idempotency_key(&mut fence, wallet).await?;
@@ -182,7 +192,16 @@ impl Storage {
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_deref().map(Vec::as_slice)))
             .collect();
-        if self.store(wallet).await?.compare_and_swap(REVISION, Some(&revision), &changes).await? {
+
+        let mut store = match self.rollback(wallet).await? {
+            Some(rollback) => {
+                // No replay of the log has this change, so none may thaw the name.
+                self.0.vault.raise_mark(wallet, rollback.mark.beyond_log(true)).await?;
+                WalletStore::frozen(self.clone(), wallet, rollback.mark.sequence)
+            }
+            None => self.store(wallet).await?,
+        };
+        if store.compare_and_swap(REVISION, Some(&revision), &changes).await? {
             return Ok(());
         }
 
@@ -190,6 +209,18 @@ impl Storage {
         fence.get(REVISION).await?;
         Err(ServerError::Conflict)
     }
+}
+
+/// Reads a wallet as [`Storage::wallet`] does, or its restored state if it is frozen.
+///
+/// # Errors
+/// An invalid name, or a failure of either database.
+pub async fn wallet_even_if_frozen(storage: &Storage, wallet: &str) -> Result<Option<Wallet>> {
+    retry_if_stale(|| async {
+        let (mut fence, _) = storage.store_even_if_frozen(wallet).await?;
+        storage.read_wallet(&mut fence, wallet, &wallet_record(wallet)).await
+    })
+    .await
 }
 
 /// Moves the idempotency key at the head of the ledger to its own record, as the next charge would.

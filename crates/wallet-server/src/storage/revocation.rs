@@ -98,7 +98,7 @@ impl Storage {
         retry_if_stale(|| async { Ok(self.fenced_store(wallet).await?.erase(record).await?) }).await
     }
 
-    async fn store_even_if_frozen(
+    pub(super) async fn store_even_if_frozen(
         &self,
         wallet: &str,
     ) -> Result<(FencedStore<WalletStore>, Option<Rollback>)> {

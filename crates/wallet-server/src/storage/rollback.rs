@@ -70,6 +70,8 @@ impl Storage {
     /// also removes the owner's veto, so reach the owner first, and never automate the call. The
     /// owner then recovers the wallet, unless you call [`Self::undo_rollback_revocation`].
     ///
+    /// **First repeat any lost retirement or erasure**, or the old guardians can recover the wallet.
+    ///
     /// # Errors
     /// An invalid name, or a failure of either database. Repeating the call is safe.
     pub async fn accept_rollback(&self, wallet: &str) -> Result<()> {
