@@ -1,0 +1,125 @@
+//! The crate's error type.
+
+use std::fmt;
+
+use quorate_core::party::PartyError;
+
+/// The cause of an [`Error`]. It never tells whether a signature exists: use
+/// [`Error::may_be_signed`] for that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// A member failed an ECDSA check: see [`Committee::unblock`](crate::Committee::unblock).
+    Blocked,
+    /// This host has 256 unfinished requests.
+    Busy,
+    /// An approval callback declined, panicked or ran out of time.
+    Declined,
+    /// A member broke the protocol, or could not complete it.
+    Failed,
+    /// An argument, a file or the listening address is wrong.
+    InvalidInput,
+    /// There were too many ceremonies, or too many aborted refreshes.
+    LimitReached,
+    /// The members files differ from each other, or in more than one member from the key.
+    MembersMismatch,
+    /// The members file has a new member: see [`Committee::replace`](crate::Committee::replace).
+    ReplacementPending,
+    /// The host was shut down.
+    Stopped,
+    /// The store failed or is damaged, or the store key is wrong. The host has stopped.
+    Store,
+    /// A member did not answer in time.
+    TimedOut,
+    /// Too few members are connected.
+    Unavailable,
+    /// A member does not have the key.
+    UnknownKey,
+}
+
+impl ErrorKind {
+    pub(crate) fn with(self, message: impl Into<String>) -> Error {
+        Error { kind: self, message: message.into(), payload_sent: None }
+    }
+}
+
+/// A failed call. After [`Committee::sign`](crate::Committee::sign), check
+/// [`may_be_signed`](Self::may_be_signed) first.
+#[derive(Clone)]
+pub struct Error {
+    kind: ErrorKind,
+    pub(crate) message: String,
+    /// `None` unless the call asked for a signature.
+    pub(crate) payload_sent: Option<bool>,
+}
+
+impl Error {
+    /// The cause. If another member reported it, it is only that member's claim.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Returns whether a signature may exist although the call failed. If so, count the item as
+    /// signed, and repeat it only unchanged.
+    ///
+    /// This is true once the item has left this host, even if every member declined: one of them
+    /// can propose the same bytes later. It says nothing about earlier calls.
+    #[must_use]
+    pub fn may_be_signed(&self) -> bool {
+        self.payload_sent == Some(true)
+    }
+
+    pub(crate) fn unavailable(member: u16) -> Self {
+        ErrorKind::Unavailable.with(format!(
+            "member {member} is not connected; check that it runs, and compare the members files"
+        ))
+    }
+
+    pub(crate) fn timed_out(members: &[u16]) -> Self {
+        ErrorKind::TimedOut.with(format!(
+            "timed out waiting for members {members:?}; check those hosts, use optimised builds, \
+             or raise the time scale"
+        ))
+    }
+
+    pub(crate) fn unknown_key(name: &str) -> Self {
+        ErrorKind::UnknownKey.with(format!(
+            "key {name} is missing or unconfirmed; generate it, or call replace at a member that \
+             has it"
+        ))
+    }
+
+    /// Not a `From` implementation, which would make the conversion public.
+    pub(crate) fn from_party(error: impl Into<PartyError>) -> Self {
+        let error = error.into();
+        let kind = match &error {
+            PartyError::Store(_) | PartyError::CorruptRecord { .. } => ErrorKind::Store,
+            PartyError::PeerBlocked(_) => ErrorKind::Blocked,
+            PartyError::Transport(_) => ErrorKind::Unavailable,
+            PartyError::Protocol(quorate_core::Error::TimedOut { .. }) => ErrorKind::TimedOut,
+            _ => ErrorKind::Failed,
+        };
+        kind.with(error.to_string())
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let outcome = match self.payload_sent {
+            Some(true) => " (a signature may exist: repeat the item only unchanged)",
+            Some(false) => " (not sent: this call made no signature)",
+            None => "",
+        };
+        write!(f, "{}{outcome}", self.message)
+    }
+}
+
+/// Shows the whole message, because `main` prints its error in this form.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {self}", self.kind)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,152 @@
+//! Opens and starts a host.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use quorate_core::party::NodeKeys;
+use tokio::net::{TcpListener, ToSocketAddrs};
+use tokio::sync::{Mutex as AsyncMutex, watch};
+
+use crate::limits::Timeouts;
+use crate::node::{Callback, Node};
+use crate::store::HostStore;
+use crate::tls::TlsConfig;
+use crate::worker::Worker;
+use crate::{Card, Committee, Error, ErrorKind, Members, Request, StoreKey, blocking, network};
+
+/// One member's identity and encrypted store, before it joins the others.
+///
+/// ```no_run
+/// use quorate_committee::{Action, Host, Members, Request, StoreKey};
+///
+/// # async fn example() -> Result<(), quorate_committee::Error> {
+/// let host = Host::open("state", StoreKey::read("/run/secrets/store.key")?).await?;
+/// println!("{}", host.card());
+///
+/// let approve = |request: Request| async move {
+///     match request.action() {
+///         Action::Generate(_) if request.key() == "main" => Ok(()),
+///         _ => Err("outside the policy"),
+///     }
+/// };
+/// let committee = host.start("10.0.0.1:7100", Members::read("members.txt")?, approve).await?;
+/// # Ok(()) }
+/// ```
+pub struct Host {
+    pub(crate) keys: NodeKeys,
+    store: HostStore,
+    timeouts: Timeouts,
+}
+
+impl Host {
+    /// Opens the store in `directory`. The first call creates the directory, whose parent must
+    /// exist, and the host's identity.
+    ///
+    /// # Security
+    /// Never restore the directory from a copy or a snapshot. That goes undetected, and undoes
+    /// records that protect the share. Use [`Committee::replace`] and [`Committee::backup`].
+    ///
+    /// # Errors
+    /// [`ErrorKind::Store`] if the key is wrong, or the store is damaged, open elsewhere or
+    /// accessible to other users.
+    pub async fn open(directory: impl AsRef<Path>, key: StoreKey) -> Result<Self, Error> {
+        let directory = directory.as_ref().to_owned();
+        blocking(async move {
+            let mut store = HostStore::open(&directory, &key).await.map_err(Error::from_party)?;
+            let keys = NodeKeys::load_or_generate(&mut store).await.map_err(Error::from_party)?;
+            Ok(Self { keys, store, timeouts: Timeouts { scale: 1 } })
+        })
+        .await
+    }
+
+    /// This host's public keys, for the [members file](Members).
+    #[must_use]
+    pub fn card(&self) -> Card {
+        let identity = *self.keys.identity.public().as_bytes();
+        Card { identity, exchange: self.keys.exchange.public() }
+    }
+
+    /// Multiplies all [time limits](Committee#limits) by `factor`, for slow hosts, links or
+    /// callbacks. Use the same factor on every host. The default and minimum is 1.
+    #[must_use]
+    pub fn with_time_scale(mut self, factor: u8) -> Self {
+        self.timeouts.scale = factor.max(1);
+        self
+    }
+
+    /// Listens on `listen`, and serves the other members in tasks of the current Tokio runtime.
+    /// Returns without waiting for them.
+    ///
+    /// This host uses its share only for a request for which `approve` returned `Ok`. That includes
+    /// its own requests. The callback:
+    ///
+    /// * declines with an error, whose text goes to the proposer. A panic or taking over 10 seconds
+    ///   also declines.
+    /// * can run concurrently, see the same request again, and be cancelled at any `await`. It must
+    ///   not block its thread.
+    /// * does not learn the result. Count an approved item as signed.
+    ///
+    /// # Errors
+    /// [`ErrorKind::InvalidInput`] if `members` lacks this host's card or the address cannot be
+    /// bound. [`ErrorKind::Store`] if the store is damaged.
+    pub async fn start<F, E>(
+        self,
+        listen: impl ToSocketAddrs,
+        members: Members,
+        approve: impl Fn(Request) -> F + Send + Sync + 'static,
+    ) -> Result<Committee, Error>
+    where
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: fmt::Display,
+    {
+        let callback: Callback = Arc::new(move |request| {
+            let approval = approve(request);
+            Box::pin(async move { approval.await.map_err(|reason| reason.to_string()) })
+        });
+        let index = members.index_of(&self.card()).ok_or_else(|| {
+            ErrorKind::InvalidInput.with(format!(
+                "the members file lacks this host; check the store's path, or list the card {}",
+                self.card()
+            ))
+        })?;
+        let tls = TlsConfig::new(&self.keys.identity, index, &members)
+            .map_err(|error| ErrorKind::Failed.with(format!("TLS setup failed: {error}")))?;
+        let listener = TcpListener::bind(listen).await.map_err(|error| {
+            ErrorKind::InvalidInput
+                .with(format!("cannot listen: {error}; pass a free host:port of this machine"))
+        })?;
+
+        let node = blocking(self.into_node(index, members, callback)).await?;
+        Ok(Committee::spawn(Arc::clone(&node), network::run(node, listener, tls)))
+    }
+
+    pub(crate) async fn into_node(
+        self,
+        index: u16,
+        members: Members,
+        callback: Callback,
+    ) -> Result<Arc<Node>, Error> {
+        let damaged = |error| ErrorKind::Store.with(format!("cannot load the keys: {error}"));
+        let Self { keys, store, timeouts } = self;
+        let mut worker = Worker::open(keys.identity, store, timeouts).await.map_err(damaged)?;
+        let keys = worker.keys().await.map_err(damaged)?;
+        Ok(Arc::new(Node {
+            index,
+            members,
+            timeouts,
+            callback,
+            router: Mutex::default(),
+            worker: Arc::new(AsyncMutex::new(Some(worker))),
+            keys: Mutex::new(keys),
+            ceremonies: Mutex::default(),
+            stop_cause: watch::Sender::new(None),
+        }))
+    }
+}
+
+impl fmt::Debug for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Host").field("card", &self.card().to_string()).finish_non_exhaustive()
+    }
+}

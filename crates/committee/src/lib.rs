@@ -1,0 +1,76 @@
+#![doc = include_str!("../README.md")]
+//!
+//! [`Action`]: Action
+//! [`Committee`]: Committee
+//! [`Committee::backup`]: Committee::backup
+//! [`Committee::generate`]: Committee::generate
+//! [`Committee::refresh`]: Committee::refresh
+//! [`Committee::replace`]: Committee::replace
+//! [`Committee::sign`]: Committee::sign
+//! [`Error::may_be_signed`]: Error::may_be_signed
+//! [`Host::start`]: Host::start
+//! [`Host::with_time_scale`]: Host::with_time_scale
+//! [`Members`]: Members
+//! [`RecoveryKey`]: RecoveryKey
+//!
+//! # A complete program: payments on Ethereum
+//!
+//! It also depends on `alloy-consensus = "2"`, `alloy-primitives = "1"` and `alloy-rlp = "0.3"`.
+//! Send the transactions that it prints with `eth_sendRawTransaction`.
+//!
+//! ```no_run
+#![doc = include_str!("../examples/ethereum_host.rs")]
+//! ```
+#![cfg(all(unix, not(quorate_node_only)))]
+
+mod attempt;
+mod backup;
+mod committee;
+mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
+mod host;
+mod limits;
+mod members;
+mod message;
+mod network;
+mod node;
+mod request;
+mod router;
+mod store;
+#[cfg(test)]
+mod tests;
+mod text_file;
+mod tls;
+mod worker;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use quorate_core::ecdsa::EcdsaSignature;
+pub use quorate_core::hd::{ChildKey, DerivationPath};
+pub use quorate_core::id::Purpose;
+pub use quorate_core::keys::PublicKeyPackage;
+pub use quorate_core::party::channel::{Item, Scheme, Signed};
+
+pub use self::backup::{RecoveredKey, RecoveryKey, RecoveryPublicKey, ShareBackup};
+pub use self::committee::Committee;
+pub use self::error::{Error, ErrorKind};
+pub use self::host::Host;
+pub use self::members::{Card, Members};
+pub use self::request::{Action, Request};
+pub use self::store::StoreKey;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs `work` on a thread that may block. It continues if the returned future is dropped.
+async fn blocking<T: Send + 'static>(
+    work: impl Future<Output = Result<T, Error>> + Send + 'static,
+) -> Result<T, Error> {
+    let runtime = tokio::runtime::Handle::current();
+    let work = Box::pin(work);
+    let result = tokio::task::spawn_blocking(move || runtime.block_on(work)).await;
+    result.map_err(|error| ErrorKind::Stopped.with(format!("{error}; restart the host")))?
+}

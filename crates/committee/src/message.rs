@@ -1,0 +1,180 @@
+//! The messages between hosts: `u16 proposer | nonce 16 | u8 type | body`.
+
+use quorate_core::codec::{DecodeError, Problem, Reader, Writer};
+use quorate_core::id::{Epoch, KeyId};
+use quorate_core::party::MAX_FRAME;
+
+use crate::limits::MAX_PREIMAGE;
+use crate::request::MAX_KEY_NAME;
+use crate::{Action, Error, ErrorKind, Item, Purpose, Request};
+
+pub(crate) const MAX_MESSAGE: usize = MAX_FRAME + 32;
+const MAX_ITEM: usize = MAX_PREIMAGE + 128;
+const MAX_REASON: usize = 256;
+
+/// The causes that a member reports, with their codes. Any other is sent as 0, without details.
+const REPORTED: [(u8, ErrorKind); 8] = [
+    (1, ErrorKind::Blocked),
+    (2, ErrorKind::Declined),
+    (3, ErrorKind::LimitReached),
+    (4, ErrorKind::MembersMismatch),
+    (5, ErrorKind::ReplacementPending),
+    (6, ErrorKind::TimedOut),
+    (7, ErrorKind::Unavailable),
+    (8, ErrorKind::UnknownKey),
+];
+
+/// Routes messages to an attempt. It enters no session id and no signature nonce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AttemptId {
+    pub(crate) proposer: u16,
+    pub(crate) nonce: [u8; 16],
+}
+
+/// A request, with the proposer's view of the committee.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Proposal {
+    pub(crate) request: Request,
+    /// The fingerprint of the members file. It only serves to report a mismatch early.
+    pub(crate) fingerprint: [u8; 32],
+    /// The key and its active epoch. Only a new member, which has no record of them, uses these.
+    pub(crate) active: Option<(KeyId, Epoch)>,
+}
+
+/// The steps that follow a proposal, in order. Participant and proposer alternate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Approved,
+    Reserve,
+    Reserved,
+    Start,
+    Done,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Body {
+    Propose(Box<Proposal>),
+    Step(Step),
+    /// A frame of the core's `Party`.
+    Frame(Vec<u8>),
+    Cancel {
+        code: u8,
+        reason: String,
+    },
+}
+
+impl Body {
+    pub(crate) fn cancel(error: Option<&Error>) -> Self {
+        if let Some(error) = error
+            && let Some(&(code, _)) = REPORTED.iter().find(|(_, kind)| *kind == error.kind())
+        {
+            let mut reason = error.message.clone();
+            reason.truncate(reason.floor_char_boundary(MAX_REASON));
+            return Self::Cancel { code, reason };
+        }
+        Self::Cancel { code: 0, reason: String::new() }
+    }
+}
+
+/// Converts a peer's cancellation to an error. Its text is untrusted, so it is quoted and escaped.
+pub(crate) fn reported_error(peer: u16, code: u8, reason: &str) -> Error {
+    match REPORTED.iter().find(|(known, _)| *known == code) {
+        Some((_, kind)) => kind.with(format!("member {peer} reports {reason:?}")),
+        None => ErrorKind::Failed.with(format!("member {peer} ended the attempt; see its log")),
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Message {
+    pub(crate) id: AttemptId,
+    pub(crate) body: Body,
+}
+
+impl Message {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        out.u16(self.id.proposer).bytes(&self.id.nonce);
+        match &self.body {
+            Body::Propose(proposal) => proposal.write(out.u8(1)),
+            Body::Step(Step::Approved) => out.u8(2),
+            Body::Step(Step::Reserve) => out.u8(3),
+            Body::Step(Step::Reserved) => out.u8(4),
+            Body::Step(Step::Start) => out.u8(5),
+            Body::Step(Step::Done) => out.u8(6),
+            Body::Frame(frame) => out.u8(7).var(frame),
+            Body::Cancel { code, reason } => out.u8(8).u8(*code).var(reason.as_bytes()),
+        };
+        out.finish()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        let id = AttemptId { proposer: reader.u16("proposer")?, nonce: reader.array("nonce")? };
+        let body = match reader.u8("type")? {
+            1 => Body::Propose(Box::new(Proposal::read(&mut reader, id.proposer)?)),
+            2 => Body::Step(Step::Approved),
+            3 => Body::Step(Step::Reserve),
+            4 => Body::Step(Step::Reserved),
+            5 => Body::Step(Step::Start),
+            6 => Body::Step(Step::Done),
+            7 => Body::Frame(reader.var("frame", MAX_FRAME)?.to_vec()),
+            8 => Body::Cancel {
+                code: reader.u8("code")?,
+                reason: read_text(&mut reader, "reason", MAX_REASON)?.to_owned(),
+            },
+            _ => return Err(unknown("type")),
+        };
+        reader.finish("message")?;
+        Ok(Self { id, body })
+    }
+}
+
+impl Proposal {
+    fn write<'a>(&self, out: &'a mut Writer) -> &'a mut Writer {
+        out.bytes(&self.fingerprint).var(self.request.key().as_bytes());
+        match self.request.action() {
+            Action::Generate(purpose) => out.u8(1).var(purpose.as_str().as_bytes()),
+            Action::Sign(item) => out.u8(2).var(&item.encode()),
+            Action::Refresh => out.u8(3),
+            Action::Replace => out.u8(4),
+        };
+        match self.active {
+            None => out.u8(0),
+            Some((key_id, epoch)) => out.u8(1).bytes(key_id.as_bytes()).u32(epoch.0),
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>, proposer: u16) -> Result<Self, DecodeError> {
+        let fingerprint = reader.array("fingerprint")?;
+        let key = read_text(reader, "key", MAX_KEY_NAME)?;
+        let action = match reader.u8("action")? {
+            1 => {
+                let purpose = Purpose::parse(read_text(reader, "purpose", 32)?);
+                Action::Generate(purpose.ok_or_else(|| unknown("purpose"))?)
+            }
+            2 => Action::Sign(Item::decode(reader.var("item", MAX_ITEM)?)?),
+            3 => Action::Refresh,
+            4 => Action::Replace,
+            _ => return Err(unknown("action")),
+        };
+        let active = match reader.u8("active")? {
+            0 => None,
+            1 => Some((KeyId::from_bytes(reader.array("key id")?), Epoch(reader.u32("epoch")?))),
+            _ => return Err(unknown("active")),
+        };
+        let request = Request::new(proposer, key, action).map_err(|_| unknown("request"))?;
+        Ok(Self { request, fingerprint, active })
+    }
+}
+
+fn read_text<'a>(
+    reader: &mut Reader<'a>,
+    field: &'static str,
+    max: usize,
+) -> Result<&'a str, DecodeError> {
+    str::from_utf8(reader.var(field, max)?).map_err(|_| unknown(field))
+}
+
+pub(crate) const fn unknown(field: &'static str) -> DecodeError {
+    DecodeError::new(field, Problem::Unknown)
+}

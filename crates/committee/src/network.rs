@@ -1,0 +1,173 @@
+//! Keeps one connection to each peer. It carries `u32 length | message`; length 0 is a heartbeat.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rustls::ClientConfig;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::{AbortHandle, JoinSet, coop};
+use tokio::time::{sleep, timeout};
+
+use crate::limits::{HEARTBEAT_INTERVAL, MAX_HANDSHAKES, RETRY_INTERVAL};
+use crate::message::{MAX_MESSAGE, Message};
+use crate::node::Node;
+use crate::router::{Budget, Buffered};
+use crate::tls::{self, Stream, TlsConfig};
+use crate::{attempt, lock};
+
+/// Dials and accepts peers. Dropping the future closes every connection.
+pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfig) {
+    let mut connections = JoinSet::new();
+    for (peer, address) in &node.members.addresses {
+        if let Some(client) = config.clients.get(peer) {
+            connections.spawn(dial(Arc::clone(&node), *peer, Arc::clone(client), address.clone()));
+        }
+    }
+
+    let config = Arc::new(config);
+    let limit = node.timeouts.silence();
+    let mut handshakes = JoinSet::new();
+    let mut unfinished = Vec::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = connections.join_next() => {}
+            Some(finished) = handshakes.join_next() => match finished {
+                Ok(Ok((peer, stream))) => {
+                    connections.spawn(serve::<Stream>(Arc::clone(&node), peer, stream));
+                }
+                Ok(Err::<_, io::Error>(error)) => tracing::debug!(%error, "TLS handshake failed"),
+                Err(_evicted) => {}
+            },
+            accepted = listener.accept() => match accepted {
+                Ok((socket, source)) => {
+                    evict_handshake(&mut unfinished);
+                    let config = Arc::clone(&config);
+                    let handshake = async move { timeout(limit, config.accept(socket)).await? };
+                    unfinished.push((source.ip(), handshakes.spawn(handshake)));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "accepting a connection failed; will retry");
+                    sleep(RETRY_INTERVAL).await;
+                }
+            },
+        }
+    }
+}
+
+/// At the limit, ends the oldest handshake of the address that has the most.
+fn evict_handshake(unfinished: &mut Vec<(IpAddr, AbortHandle)>) {
+    unfinished.retain(|(_, task)| !task.is_finished());
+    if unfinished.len() < MAX_HANDSHAKES {
+        return;
+    }
+    let count = |source| unfinished.iter().filter(|(other, _)| *other == source).count();
+    let oldest_last = unfinished.iter().enumerate().rev();
+    if let Some((position, _)) = oldest_last.max_by_key(|(_, (source, _))| count(*source)) {
+        unfinished.remove(position).1.abort();
+    }
+}
+
+async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: String) {
+    let mut logged = None;
+    loop {
+        let connecting = async {
+            let mut stream = tls::connect(&config, &address).await?;
+            // In TLS 1.3, only the first data shows that the server has accepted the client's key.
+            match stream.read_u32().await? {
+                0 => Ok(stream),
+                _ => Err(io::Error::other("the first message is not a heartbeat")),
+            }
+        };
+        let connected = timeout(node.timeouts.silence(), connecting).await;
+        match connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(stream) => {
+                logged = None;
+                serve(Arc::clone(&node), peer, stream).await;
+            }
+            Err(error) if logged == Some(error.kind()) => {}
+            Err(error) => {
+                logged = Some(error.kind());
+                tracing::warn!(peer, address, %error, "cannot connect; check the members files");
+            }
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Carries messages over an authenticated stream until it fails or is replaced.
+pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(node: Arc<Node>, peer: u16, stream: S) {
+    let link = lock(&node.router).connect(peer);
+    let connection = Connection { node, peer, serial: link.serial };
+    tracing::info!(peer, "member connected");
+
+    let (reader, writer) = tokio::io::split(stream);
+    let Err(error) = tokio::select! {
+        biased;
+        _ = link.closed => Err(io::Error::other("the peer reconnected, or does not read")),
+        result = write_messages(writer, link.outgoing) => result,
+        result = connection.read_messages(reader) => result,
+    };
+    tracing::warn!(peer, %error, "member disconnected");
+}
+
+/// A registered connection. Dropping it ends the attempts that depend on it.
+struct Connection {
+    node: Arc<Node>,
+    peer: u16,
+    serial: u64,
+}
+
+impl Connection {
+    async fn read_messages(&self, mut reader: impl AsyncRead + Unpin) -> io::Result<Infallible> {
+        let budget = Budget::new();
+        let silence = self.node.timeouts.silence();
+        loop {
+            // Data that TLS has buffered is always ready, so a flood would not yield by itself.
+            coop::consume_budget().await;
+            let length = match usize::try_from(timeout(silence, reader.read_u32()).await??) {
+                Ok(0) => continue,
+                Ok(length @ ..=MAX_MESSAGE) => length,
+                _ => return Err(io::Error::other("the peer's message is too long")),
+            };
+            let charge = budget.charge(length);
+            let charge = charge.ok_or_else(|| io::Error::other("the peer sends too much"))?;
+
+            let mut bytes = vec![0; length];
+            timeout(silence, reader.read_exact(&mut bytes)).await??;
+            let message = Message::decode(&bytes).map_err(io::Error::other)?;
+            attempt::dispatch(&self.node, self.peer, message, charge);
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        let mut router = lock(&self.node.router);
+        if router.connection(self.peer) == Some(self.serial) {
+            router.disconnect(self.peer);
+        }
+    }
+}
+
+/// Writes a heartbeat first, and again whenever the queue stays empty.
+async fn write_messages(
+    mut writer: impl AsyncWrite + Unpin,
+    mut outgoing: UnboundedReceiver<Buffered<Vec<u8>>>,
+) -> io::Result<Infallible> {
+    let mut message = Vec::new();
+    loop {
+        let length = u32::try_from(message.len()).map_err(io::Error::other)?;
+        writer.write_all(&[length.to_be_bytes().as_slice(), &message].concat()).await?;
+        writer.flush().await?;
+
+        message = match timeout(HEARTBEAT_INTERVAL, outgoing.recv()).await {
+            Ok(queued) => queued.ok_or(io::ErrorKind::ConnectionAborted)?.value,
+            Err(_idle) => Vec::new(),
+        };
+    }
+}

@@ -1,0 +1,190 @@
+//! Mutual TLS 1.3 with the members' identities as raw public keys (RFC 7250), without resumption.
+//!
+//! An identity otherwise signs exactly 32 bytes, and TLS signs 130 or 146, so neither kind of
+//! signature can serve as the other.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use quorate_core::Zeroizing;
+use quorate_core::identity::{IdentityKey, IdentityPublic};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
+use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
+use rustls::sign::CertifiedKey;
+use rustls::version::TLS13;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig,
+    SignatureScheme,
+};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+
+use crate::Members;
+
+const ALPN: &[u8] = b"quorate-committee/1";
+// The DER before the 32 bytes of an Ed25519 key (RFC 8410).
+const SPKI_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
+const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+
+pub(crate) type Stream = TlsStream<TcpStream>;
+
+/// A host's TLS settings. It accepts the lower members, and dials the higher ones.
+pub(crate) struct TlsConfig {
+    server: Arc<ServerConfig>,
+    accepted: Arc<PinnedKeys>,
+    pub(crate) clients: BTreeMap<u16, Arc<ClientConfig>>,
+}
+
+impl TlsConfig {
+    pub(crate) fn new(
+        identity: &IdentityKey,
+        index: u16,
+        members: &Members,
+    ) -> Result<Self, rustls::Error> {
+        let pkcs8 =
+            Zeroizing::new([PKCS8_PREFIX, identity.dangerous_to_seed().as_slice()].concat());
+        let signer = aws_lc_rs::sign::any_eddsa_type(&pkcs8.as_slice().into())?;
+        let key = Arc::new(CertifiedKey::new(vec![spki(&identity.public()).into()], signer));
+        let provider = Arc::new(aws_lc_rs::default_provider());
+        let pin = |peers: Vec<u16>| {
+            let peers = peers.into_iter().filter_map(|peer| members.get(peer));
+            let keys = peers.map(|peer| (spki(&peer.identity), peer.index.get())).collect();
+            Arc::new(PinnedKeys { keys, algorithms: provider.signature_verification_algorithms })
+        };
+
+        let accepted = pin(members.addresses.range(..index).map(|(peer, _)| *peer).collect());
+        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&[&TLS13])?
+            .with_client_cert_verifier(accepted.clone())
+            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&key))));
+        server.alpn_protocols = vec![ALPN.to_vec()];
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
+
+        let mut clients = BTreeMap::new();
+        for peer in members.addresses.keys().filter(|peer| **peer > index) {
+            let resolver = AlwaysResolvesClientRawPublicKeys::new(Arc::clone(&key));
+            let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
+                .with_protocol_versions(&[&TLS13])?
+                .dangerous()
+                .with_custom_certificate_verifier(pin(vec![*peer]))
+                .with_client_cert_resolver(Arc::new(resolver));
+            client.alpn_protocols = vec![ALPN.to_vec()];
+            client.resumption = Resumption::disabled();
+            clients.insert(*peer, Arc::new(client));
+        }
+        Ok(Self { server: Arc::new(server), accepted, clients })
+    }
+
+    /// Returns the authenticated member with its stream.
+    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(u16, Stream)> {
+        socket.set_nodelay(true)?;
+        let stream = TlsAcceptor::from(Arc::clone(&self.server)).accept(socket).await?;
+        let Some([key]) = stream.get_ref().1.peer_certificates() else {
+            return Err(io::Error::other("the peer presented no single key"));
+        };
+        let peer = self.accepted.member(key).map_err(io::Error::other)?;
+        Ok((peer, require_alpn(stream.into())?))
+    }
+}
+
+pub(crate) async fn connect(config: &Arc<ClientConfig>, address: &str) -> io::Result<Stream> {
+    let socket = TcpStream::connect(address).await?;
+    socket.set_nodelay(true)?;
+    let name = ServerName::from(socket.peer_addr()?.ip());
+    require_alpn(TlsConnector::from(Arc::clone(config)).connect(name, socket).await?.into())
+}
+
+/// rustls refuses another protocol, but accepts a peer that names none.
+fn require_alpn(stream: Stream) -> io::Result<Stream> {
+    if stream.get_ref().1.alpn_protocol() != Some(ALPN) {
+        return Err(io::Error::other(rustls::Error::NoApplicationProtocol));
+    }
+    Ok(stream)
+}
+
+fn spki(identity: &IdentityPublic) -> Vec<u8> {
+    [SPKI_PREFIX, identity.as_bytes()].concat()
+}
+
+/// Accepts exactly the listed members' keys.
+#[derive(Debug)]
+struct PinnedKeys {
+    keys: BTreeMap<Vec<u8>, u16>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl PinnedKeys {
+    fn member(&self, key: &[u8]) -> Result<u16, rustls::Error> {
+        Ok(*self.keys.get(key).ok_or(CertificateError::ApplicationVerificationFailure)?)
+    }
+}
+
+/// The methods that both verifier traits have.
+macro_rules! signature_methods {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            _: &[u8],
+            _: &CertificateDer<'_>,
+            _: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, rustls::Error> {
+            Err(rustls::PeerIncompatible::Tls12NotOffered.into())
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            key: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, rustls::Error> {
+            let key = key.as_ref().into();
+            verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            vec![SignatureScheme::ED25519]
+        }
+
+        fn requires_raw_public_keys(&self) -> bool {
+            true
+        }
+    };
+}
+
+impl ServerCertVerifier for PinnedKeys {
+    fn verify_server_cert(
+        &self,
+        key: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        self.member(key).map(|_| ServerCertVerified::assertion())
+    }
+
+    signature_methods!();
+}
+
+impl ClientCertVerifier for PinnedKeys {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        key: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        self.member(key).map(|_| ClientCertVerified::assertion())
+    }
+
+    signature_methods!();
+}

@@ -1,0 +1,241 @@
+//! Runs approved requests on the core's `Party`. Every call here blocks its thread.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::RecvTimeoutError;
+use std::time::Duration;
+
+use quorate_core::Transport;
+use quorate_core::id::{Epoch, NodeId};
+use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_core::party::{Party, PartyError, RecordStore as _, ReshareSpec};
+use quorate_core::roster::Roster;
+use quorate_core::session::{Inbound, Outbound, Recipient};
+use tokio::time::Instant;
+
+use crate::limits::{MAX_HELD_SHARES, THRESHOLD, Timeouts};
+use crate::message::{AttemptId, Body, Message, Proposal};
+use crate::node::Node;
+use crate::router::FrameReceiver;
+use crate::store::HostStore;
+use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Signed, lock};
+
+/// The public state of a stored key.
+pub(crate) struct KeyState {
+    pub(crate) public: PublicKeyPackage,
+    pub(crate) roster: Roster,
+    /// Whether all members once agreed on this key. A hostile member can split a generation.
+    pub(crate) is_confirmed: bool,
+    /// Whether the active share is the only one, so that no certificate is outstanding.
+    is_settled: bool,
+}
+
+impl KeyState {
+    /// The key's members that `members` lists unchanged.
+    pub(crate) fn remaining(&self, members: &Members) -> Vec<IdentityPublic> {
+        let holders = self.roster.members();
+        let remaining = holders.filter(|holder| members.get(holder.index.get()) == Some(holder));
+        remaining.map(|member| member.identity).collect()
+    }
+}
+
+pub(crate) struct Worker {
+    pub(crate) party: Party<HostStore, TurnTransport>,
+    store: HostStore,
+}
+
+impl Worker {
+    pub(crate) async fn open(
+        identity: IdentityKey,
+        store: HostStore,
+        timeouts: Timeouts,
+    ) -> Result<Self, PartyError> {
+        let transport = TurnTransport { route: None, opened: Instant::now() };
+        let party = Party::open(identity, store.clone(), transport).await?;
+        Ok(Self { party: party.with_timeout_ms(millis(timeouts.work())), store })
+    }
+
+    /// Loads all keys. Their shares are read too, so that damage shows before they are needed.
+    pub(crate) async fn keys(&mut self) -> Result<BTreeMap<String, Arc<KeyState>>, PartyError> {
+        let mut keys = BTreeMap::new();
+        for name in self.party.key_names().await? {
+            let key = self.key(&name).await?;
+            if key.is_settled {
+                self.party.share(&name).await?;
+            }
+            keys.insert(name, key);
+        }
+        Ok(keys)
+    }
+
+    async fn key(&mut self, name: &str) -> Result<Arc<KeyState>, PartyError> {
+        let lineage = self.party.lineage(name).await?;
+        let confirmed = self.store.get(&confirmation_record(name)).await?;
+        Ok(Arc::new(KeyState {
+            public: lineage.active().clone(),
+            roster: self.party.roster(name).await?,
+            is_confirmed: confirmed.is_some_and(|id| *id == lineage.key_id().as_bytes()),
+            is_settled: lineage.holds_active() && lineage.held().len() == 1,
+        }))
+    }
+
+    /// Runs a proposal, and publishes the key's state even if it fails.
+    pub(crate) async fn run(
+        &mut self,
+        proposal: &Proposal,
+        route: Route,
+    ) -> Result<Option<Signed>, Error> {
+        let node = Arc::clone(&route.node);
+        let mut participants: Vec<NodeId> = route.peer_ids().map(|(_, id)| id).collect();
+        participants.push(self.party.node_id());
+
+        self.party.transport_mut().route = Some(route);
+        let result = self.operate(&node, proposal, &participants).await;
+        self.party.transport_mut().route = None;
+
+        let name = proposal.request.key();
+        if proposal.request.is_ceremony() || node.key(name).is_some_and(|key| !key.is_settled) {
+            match self.key(name).await {
+                Ok(key) => drop(lock(&node.keys).insert(name.to_owned(), key)),
+                Err(PartyError::UnknownKey(_)) => {}
+                Err(error) => return Err(Error::from_party(error)),
+            }
+        }
+        result
+    }
+
+    async fn operate(
+        &mut self,
+        node: &Node,
+        proposal: &Proposal,
+        participants: &[NodeId],
+    ) -> Result<Option<Signed>, Error> {
+        let name = proposal.request.key();
+        match proposal.request.action() {
+            Action::Sign(item) => {
+                let signed = self.party.sign_item(name, participants, item).await;
+                return signed.map(Some).map_err(|error| Error::from_party(error.cause));
+            }
+            Action::Generate(_) if node.key(name).is_some() => {}
+            Action::Generate(purpose) => {
+                let generation =
+                    self.party.generate(name, *purpose, &node.members.roster, THRESHOLD);
+                generation.await.map_err(Error::from_party)?;
+            }
+            Action::Refresh => self.refresh(name).await?,
+            Action::Replace => self.replace(node, proposal).await.map_err(Error::from_party)?,
+        }
+
+        // This also gives the certificate to a member that missed the end of an earlier attempt.
+        let key_id = self.party.sync(name).await.map_err(Error::from_party)?.key_id();
+        let record = confirmation_record(name);
+        self.store.put(&record, key_id.as_bytes()).await.map_err(Error::from_party)?;
+        Ok(None)
+    }
+
+    async fn refresh(&mut self, name: &str) -> Result<(), Error> {
+        // The members agree on the epoch first, so that the proposer need not name one.
+        let active = self.party.sync(name).await.map_err(Error::from_party)?;
+        let lineage = self.party.lineage(name).await.map_err(Error::from_party)?;
+        if lineage.held().len() >= MAX_HELD_SHARES {
+            return Err(ErrorKind::LimitReached.with(format!(
+                "too many refreshes of key {name} were aborted; replace the member that aborts them"
+            )));
+        }
+        self.party.refresh(name, next(active.epoch())).await.map(drop).map_err(Error::from_party)
+    }
+
+    /// Reshares to this host's own members file. No message can name a roster or a threshold.
+    async fn replace(&mut self, node: &Node, proposal: &Proposal) -> Result<(), PartyError> {
+        let name = proposal.request.key();
+        let roster = &node.members.roster;
+        let (key_id, epoch, dealers) = match (node.key(name), proposal.active) {
+            (Some(key), _) if key.roster == *roster => return Ok(()),
+            (Some(key), _) => {
+                (key.public.key_id(), key.public.epoch(), key.remaining(&node.members))
+            }
+            // A new member stores the key only after both dealers have agreed with this claim.
+            (None, Some((key_id, epoch))) => {
+                let others = roster.members().filter(|member| member.index.get() != node.index);
+                (key_id, epoch, others.map(|member| member.identity).collect())
+            }
+            (None, None) => return Err(PartyError::UnknownKey(name.to_owned())),
+        };
+        let spec = ReshareSpec::new(key_id, next(epoch), dealers, roster.clone(), THRESHOLD)?;
+        self.party.reshare(name, &spec).await.map(drop)
+    }
+}
+
+fn confirmation_record(name: &str) -> String {
+    format!("confirmed.{name}")
+}
+
+const fn next(epoch: Epoch) -> Epoch {
+    Epoch(epoch.0.saturating_add(1))
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The path of one attempt's frames.
+pub(crate) struct Route {
+    pub(crate) node: Arc<Node>,
+    pub(crate) id: AttemptId,
+    pub(crate) peers: Vec<u16>,
+    pub(crate) frames: FrameReceiver,
+    pub(crate) deadline: Instant,
+}
+
+impl Route {
+    fn peer_ids(&self) -> impl Iterator<Item = (u16, NodeId)> {
+        let members = self.node.members.roster.by_index().map(|(index, id)| (index.get(), id));
+        members.filter(|(index, _)| self.peers.contains(index))
+    }
+}
+
+/// A transport that reaches only the participants of the current turn.
+pub(crate) struct TurnTransport {
+    route: Option<Route>,
+    opened: Instant,
+}
+
+impl TurnTransport {
+    fn route(&self) -> io::Result<&Route> {
+        let route = self.route.as_ref().filter(|route| Instant::now() < route.deadline);
+        route.ok_or_else(|| io::Error::other("the turn has expired"))
+    }
+}
+
+impl Transport for TurnTransport {
+    type Error = io::Error;
+
+    fn now_ms(&self) -> u64 {
+        millis(self.opened.elapsed())
+    }
+
+    async fn send(&mut self, outbound: Outbound) -> io::Result<()> {
+        let route = self.route()?;
+        let message = Message { id: route.id, body: Body::Frame(outbound.bytes) };
+        for (peer, id) in route.peer_ids() {
+            if [Recipient::Everyone, Recipient::One(id)].contains(&outbound.to) {
+                lock(&route.node.router).send(peer, &message);
+            }
+        }
+        Ok(())
+    }
+
+    async fn receive(&mut self, deadline_ms: u64) -> io::Result<Option<Inbound>> {
+        let route = self.route()?;
+        let remaining = Duration::from_millis(deadline_ms.saturating_sub(self.now_ms()));
+        match route.frames.recv_timeout(remaining) {
+            Ok(frame) => {
+                let sender = route.peer_ids().find(|(peer, _)| *peer == frame.peer);
+                Ok(sender.map(|(_, from)| Inbound { from, bytes: frame.value }))
+            }
+            Err(RecvTimeoutError::Timeout) => Ok(None),
+            Err(RecvTimeoutError::Disconnected) => Err(io::Error::other("the attempt has ended")),
+        }
+    }
+}
