@@ -22,6 +22,24 @@
 //! no protocol verifies it automatically. Verification does not show that the recovery key still
 //! exists; only a restore does. A backup defeats a refresh for anyone who can decrypt it, so
 //! destroy the backups of an epoch together with its shares.
+//!
+//! # Examples
+//! ```no_run
+//! # use quorate_core::io::{FileStore, UnixTransport};
+//! use quorate_core::{backup, identity::ExchangeKey, os_rng};
+//!
+//! # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, recovery_public_key: [u8; 32], recovery_key: ExchangeKey) -> Result<(), Box<dyn std::error::Error>> {
+//! let share = party.share("wallet").await?;
+//! let backup = backup::create(&share, &recovery_public_key, &mut os_rng())?;
+//! // Keep both with the backup.
+//! let package = share.public();
+//! let index = share.index();
+//! backup.verify(package, index, &recovery_public_key)?;
+//!
+//! // On the offline machine that has the recovery key:
+//! let restored = backup.restore(package, index, &recovery_key)?;
+//! # Ok(()) }
+//! ```
 
 mod encryption;
 mod node_keys;

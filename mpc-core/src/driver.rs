@@ -61,7 +61,17 @@ pub enum DriveError<T, S> {
 /// it depends on is stored. Messages that the session rejects are dropped, including those of the
 /// next session.
 ///
-/// `examples/three_nodes.rs` generates a key this way.
+/// # Examples
+/// ```no_run
+/// # use std::sync::Arc;
+/// # use quorate_core::{dkg::Setup, identity::IdentityKey, io::{FileStore, UnixTransport}};
+/// use quorate_core::{Transport, dkg::KeyGeneration, drive, os_rng};
+///
+/// # async fn example(setup: Setup, identity: Arc<IdentityKey>, mut transport: UnixTransport, mut store: FileStore) -> Result<(), Box<dyn std::error::Error>> {
+/// let started = KeyGeneration::start(setup, identity, &mut os_rng(), transport.now_ms(), 30_000)?;
+/// let share = drive(started, &mut transport, &mut store).await?.share;
+/// # Ok(()) }
+/// ```
 ///
 /// # Security
 /// **Prefer [`Party`](crate::party::Party)**, which does all of the following. This function leaves

@@ -25,7 +25,7 @@ pub enum Error {
     #[error("input refused: {0}")]
     Rejected(Rejection),
     /// The deadline passed. The session has ended; silence is not treated as a fault.
-    #[error("timed out waiting for {} parties", missing.len())]
+    #[error("timed out waiting for {}", name_peers(missing))]
     TimedOut {
         /// The parties whose messages are missing.
         missing: BTreeSet<NodeId>,
@@ -33,6 +33,11 @@ pub enum Error {
     /// An internal invariant was violated: a bug in this library.
     #[error("internal error, please report it: {0}")]
     Unreachable(&'static str),
+}
+
+fn name_peers(peers: &BTreeSet<NodeId>) -> String {
+    let names: Vec<_> = peers.iter().map(|peer| format!("peer {peer}")).collect();
+    if names.is_empty() { "a peer".to_owned() } else { names.join(", ") }
 }
 
 impl Error {

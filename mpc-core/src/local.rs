@@ -1,9 +1,28 @@
-//! A whole committee in one process, for tests and experiments. The [crate documentation](crate)
-//! has examples.
+//! A whole committee in one process, for tests and experiments.
 //!
 //! It runs the same sessions as real nodes, with signed messages. But all shares are in one process
 //! and none is stored, so it offers no protection. A key that holds funds needs one process per
 //! member: see [`crate::party`].
+//!
+//! # Examples
+//! Preprocessing computes a presignature, which is most of the work, before the message is known.
+//!
+//! ```rust
+//! use k256::ecdsa::{Signature, VerifyingKey, signature::Verifier};
+//! use quorate_core::{ecdsa::Payload, id::Purpose, local::Committee, os_rng};
+//!
+//! fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let rng = &mut os_rng();
+//!     let committee = Committee::generate(Purpose::Ecdsa, 2, 3, rng)?;
+//!     let presignature = committee.preprocess(&[1, 2], rng)?;
+//!
+//!     let path = "m/0/7".parse()?;
+//!     let signature = committee.sign_ecdsa(presignature, &path, &Payload::Sha256(b"hello"), rng)?;
+//!     let key = VerifyingKey::from_sec1_bytes(&committee.public().derive(&path)?.public_key)?;
+//!     key.verify(b"hello", &Signature::from_slice(&signature.to_bytes())?)?;
+//!     Ok(())
+//! }
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

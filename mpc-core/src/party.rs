@@ -23,6 +23,7 @@
 //! | `share.<name>.<epoch>.<sharing>` | share and ECDSA pair setups (**secret**) | when [`Lineage::held`] no longer lists it |
 //! | `replay.<session>` | a joined key generation or reshare; create-once | never |
 //! | `replay.p<period>.<session>`, `entry.p<period>.<entry>` | the session and spent entry of an ECDSA signature; create-once | in a later period |
+//! | `encryption` | the wrapped data key of an [`EncryptedStore`] | never |
 //! | `period` | the current period | never |
 //! | `channels.<name>`, `ledger.<name>`, `ledger.<name>.<hash>` | counters, open channels and idempotency keys: see [`channel`] | never |
 //! | `recheck.<peer>`, `recheck.<peer>.<name>` | a peer's first ECDSA messages | when their check has a durable result |
@@ -43,41 +44,51 @@
 //! * Approve one committee for each epoch. If two reshares have no honest participant in common, a
 //!   dishonest member can complete both. The conflict stops the key.
 
+// Rustdoc lists the methods of `Party` in the order of these modules. The blank lines keep rustfmt
+// from sorting them.
+mod open;
+
+mod generate;
+mod sign_ecdsa;
+mod sign_frost;
+mod sign_item;
+
+mod key_state;
+mod resharing;
+
+mod decline;
+pub mod migration;
+mod poison;
+
 mod active;
 pub mod channel;
 mod conformance;
-mod decline;
+mod encrypted_store;
 mod error;
 mod frame;
-mod generate;
 mod handshake;
 mod history;
 mod identity;
 mod inbox;
 mod link;
-pub mod migration;
-mod poison;
 mod records;
 pub mod remote;
 mod reshare_spec;
-mod resharing;
 pub mod shared;
-mod sign_ecdsa;
-mod sign_frost;
 mod spend;
 mod store;
 pub mod wallet;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rand_core::{CryptoRng, Rng as _};
 
 use self::active::ActiveKey;
 pub use self::conformance::{ConformanceError, check_store};
+pub use self::encrypted_store::EncryptedStore;
 pub use self::error::{PartyError, SignError};
 pub use self::frame::MAX_FRAME;
-use self::handshake::Operation;
 pub use self::identity::NodeKeys;
 use self::link::Link;
 use self::poison::PoisonList;
@@ -88,18 +99,26 @@ pub use self::store::{MAX_RECORD_KEY, RecordStore};
 use self::wallet::CopySettings;
 use crate::id::NodeId;
 use crate::identity::IdentityKey;
-use crate::keys::{KeyShare, PublicKeyPackage};
+#[cfg(doc)]
 use crate::lineage::Lineage;
 use crate::roster::Roster;
 use crate::{Transport, os_rng};
-
-const DEFAULT_TIMEOUT_MS: u64 = 30_000;
 
 /// One node's keys, and the operations on them. See the [module documentation](self).
 ///
 /// Keys have names of 1 to 64 characters from `a-z`, `0-9`, `-` and `_`, the same at every member.
 /// Randomness comes from the operating system. Dropping the future of a call is safe: the next
 /// call recovers as after a crash.
+///
+/// | task | start with |
+/// |---|---|
+/// | open a party | [`open`](Self::open) |
+/// | create a key | [`generate`](Self::generate), [`migrate`](Self::migrate) |
+/// | sign | [`sign_item`](Self::sign_item), for every scheme |
+/// | read a key | [`lineage`](Self::lineage), [`roster`](Self::roster), [`share`](Self::share) |
+/// | renew shares, change members | [`refresh`](Self::refresh), [`reshare`](Self::reshare), [`sync`](Self::sync) |
+/// | sign between a device and a server | [`channel`] |
+/// | recover a device's key | [`wallet`] |
 #[derive(Debug)]
 pub struct Party<S, T> {
     identity: Arc<IdentityKey>,
@@ -118,131 +137,6 @@ pub struct Party<S, T> {
 }
 
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
-    /// Opens a party and finishes what a crash left undone: checks of ECDSA messages, and erasures.
-    /// Missing certificates are fetched from peers by the next operation on their key.
-    ///
-    /// # Errors
-    /// [`PartyError::Store`] or [`PartyError::CorruptRecord`].
-    pub async fn open(identity: IdentityKey, store: S, transport: T) -> Result<Self, PartyError> {
-        let mut records = Records::new(store);
-        let mut party = Self {
-            me: identity.public().node_id(),
-            identity: Arc::new(identity),
-            poison: PoisonList::load(&mut records).await?,
-            records,
-            link: Link::new(transport),
-            spend_log: SpendLog::default(),
-            copies: CopySettings::default(),
-            timeout_ms: DEFAULT_TIMEOUT_MS,
-            declines_mismatches: false,
-            attempt_margins: BTreeMap::new(),
-            needs_recovery: true,
-        };
-        party.recover().await?;
-        Ok(party)
-    }
-
-    /// Sets how long to wait for the peers to join an operation, and for each round. Default: 30 s.
-    #[must_use]
-    pub const fn with_timeout_ms(mut self, timeout_ms: u64) -> Self {
-        self.timeout_ms = timeout_ms;
-        self
-    }
-
-    /// This node.
-    #[must_use]
-    pub const fn node_id(&self) -> NodeId {
-        self.me
-    }
-
-    /// The transport. Frames that the caller receives from it are lost to the party.
-    pub const fn transport_mut(&mut self) -> &mut T {
-        &mut self.link.transport
-    }
-
-    /// Closes the party, and returns its store and transport.
-    #[must_use]
-    pub fn into_parts(self) -> (S, T) {
-        (self.records.store, self.link.transport)
-    }
-
-    /// The names of the keys in the store, in ascending order.
-    ///
-    /// # Errors
-    /// [`PartyError::Store`].
-    pub async fn key_names(&mut self) -> Result<Vec<String>, PartyError> {
-        self.records.key_names().await
-    }
-
-    /// The sharings of a key as this node knows them. [`Lineage::active`] has the public key, and
-    /// [`Lineage::held`] lists the shares that are still stored.
-    ///
-    /// # Errors
-    /// [`PartyError::UnknownKey`], or a failure of the store.
-    pub async fn lineage(&mut self, name: &str) -> Result<Lineage, PartyError> {
-        self.records.refuse_wallet(name).await?;
-        Ok(known(name, self.records.key(name).await?)?.lineage)
-    }
-
-    /// The committee of the active sharing.
-    ///
-    /// # Errors
-    /// As [`Self::lineage`].
-    pub async fn roster(&mut self, name: &str) -> Result<Roster, PartyError> {
-        self.records.refuse_wallet(name).await?;
-        Ok(known(name, self.records.active_key(name).await?)?.roster.clone())
-    }
-
-    /// This node's share of the active sharing, for [`crate::backup`] and [`crate::export`].
-    ///
-    /// # Errors
-    /// As [`Self::lineage`], and [`PartyError::NoShare`].
-    pub async fn share(&mut self, name: &str) -> Result<KeyShare, PartyError> {
-        self.records.refuse_wallet(name).await?;
-        let key = known(name, self.records.active_key(name).await?)?;
-        Ok(self.records.secrets(name, &key).await?.share)
-    }
-
-    /// Waits until all members of a key call this method and have the same active sharing. A node
-    /// that learns that it is no longer a member erases its share and returns at once. Afterwards,
-    /// alert an operator if [`Lineage::retained`] lists a share: see [`Self::erase_retained`].
-    ///
-    /// # Errors
-    /// [`PartyError::SharingMismatch`] if certificates cannot bring the members together.
-    pub async fn sync(&mut self, name: &str) -> Result<PublicKeyPackage, PartyError> {
-        let (mut key, deadline_ms) = self.begin(name).await?;
-        loop {
-            let roster = self.committee(name, key.as_ref()).await?;
-            let is_joining = key.as_ref().is_some_and(|key| key.uncertified().next().is_some());
-            if roster.get(&self.me).is_none() && !is_joining {
-                break;
-            }
-            let nodes = roster.nodes().chain([self.me]);
-            let operation = Operation::new(name, "sync", &[], nodes, deadline_ms);
-            if self.agree(&operation, &mut key).await?.is_some() {
-                break;
-            }
-        }
-        self.link.flush().await?;
-        Ok(self.finish(known(name, key)?.lineage.active().clone()))
-    }
-
-    /// Sends missing certificates to peers that ask for them, for `duration_ms`. Joins no
-    /// operation.
-    ///
-    /// # Errors
-    /// A failure of the transport or the store.
-    pub async fn serve(&mut self, duration_ms: u64) -> Result<(), PartyError> {
-        self.recover().await?;
-        let deadline_ms = self.link.now_ms().saturating_add(duration_ms);
-        while self.link.now_ms() < deadline_ms {
-            self.answer_peers(None).await?;
-            self.link.poll(&BTreeSet::new(), deadline_ms).await?;
-        }
-        self.answer_peers(None).await?;
-        self.link.flush().await
-    }
-
     /// Starts an operation. Returns the key, if it exists, and the deadline of the handshake.
     async fn begin(&mut self, name: &str) -> Result<(Option<KeyRecord>, u64), PartyError> {
         self.recover().await?;

@@ -23,6 +23,30 @@ pub struct Member {
     pub exchange: [u8; 32],
 }
 
+#[cfg(not(quorate_node_only))]
+impl Member {
+    /// The canonical encoding: `u16 index | IK 32 | EK 32`.
+    #[must_use]
+    pub fn encode(&self) -> [u8; 66] {
+        entry(self)
+    }
+
+    /// Decodes a member and validates both keys.
+    ///
+    /// # Errors
+    /// A [`DecodeError`] for the first invalid field.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        let index = PartyIndex::new(reader.u16("index")?)
+            .map_err(|_| DecodeError::new("index", Problem::Unknown))?;
+        let identity = IdentityPublic::from_bytes(&reader.array("identity")?)?;
+        let exchange = reader.array("exchange")?;
+        identity::check_exchange(&exchange)?;
+        reader.finish("member")?;
+        Ok(Self { index, identity, exchange })
+    }
+}
+
 /// 2 to 32 nodes with the indices 1..=n, each node once. Valid by construction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Roster {

@@ -231,7 +231,7 @@ const LAYERS: [&[&str]; 8] = [
     &["import"],
     &["lineage", "evidence"],
     &["local", "party", "testing"],
-    &["io"],
+    &["formats", "io"],
     &["lib"],
 ];
 

@@ -15,6 +15,7 @@ mod decoding;
 mod dkg;
 mod ecdsa;
 mod evidence;
+mod formats;
 mod frost;
 mod gates;
 mod guards;

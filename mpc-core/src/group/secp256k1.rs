@@ -23,6 +23,16 @@ use crate::secret::SecretScalar;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Secp256k1;
 
+#[cfg(not(quorate_node_only))]
+impl Secp256k1 {
+    /// Converts a SEC1 public key to `04 || x || y`.
+    pub(crate) fn decompress_key(key: &[u8]) -> Option<[u8; 65]> {
+        let key = k256::PublicKey::from_sec1_bytes(key).ok()?;
+        let point = key.as_affine();
+        [&[4], point.x().as_slice(), point.y().as_slice()].concat().try_into().ok()
+    }
+}
+
 impl Group for Secp256k1 {
     const NAME: &'static str = "secp256k1";
 }

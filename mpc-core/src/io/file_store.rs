@@ -20,8 +20,9 @@ const TEMPORARY: &str = ".tmp";
 /// [`drive`](crate::drive()). Changes are atomic and synced, and only the owner has access.
 ///
 /// # Security
-/// Files are not encrypted, and erasing unlinks a file without clearing its blocks. Use a local,
-/// encrypted volume, and exclude it from snapshots and backups: they would keep old shares.
+/// Files are not encrypted, and erasing unlinks a file without clearing its blocks. Wrap the store
+/// in an [`EncryptedStore`](crate::party::EncryptedStore), or encrypt its volume. Keep it on a local
+/// disk, and exclude it from snapshots and backups: they would keep old shares.
 #[derive(Debug)]
 pub struct FileStore {
     path: PathBuf,

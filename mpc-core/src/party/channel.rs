@@ -17,6 +17,36 @@
 //!
 //! [`Party::connect`]: super::Party::connect
 //! [`Party::accept`]: super::Party::accept
+//!
+//! # Examples
+//! The device:
+//! ```no_run
+//! # use quorate_core::io::{FileStore, UnixTransport};
+//! use quorate_core::party::channel::{Item, Scheme};
+//!
+//! # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, server: quorate_core::id::NodeId) -> Result<(), Box<dyn std::error::Error>> {
+//! let mut channel = party.connect("wallet", server).await?;
+//! let item = Item::new(Scheme::Ed25519, "m".parse()?, "hello");
+//! let signatures = channel.sign("payment-1", &[item]).await?;
+//! # Ok(()) }
+//! ```
+//! The server:
+//! ```no_run
+//! # use quorate_core::io::{FileStore, UnixTransport};
+//! use quorate_core::party::channel::Item;
+//!
+//! # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, now_unix_ms: fn() -> u64) -> Result<(), Box<dyn std::error::Error>> {
+//! let is_allowed = |item: &Item| item.preimage == b"hello";
+//! let mut channel = party.accept("wallet").await?;
+//! while let Some(proposal) = channel.next().await? {
+//!     if proposal.items().iter().all(is_allowed) {
+//!         proposal.approve(&[], now_unix_ms()).await?;
+//!     } else {
+//!         proposal.decline("outside the policy").await?;
+//!     }
+//! }
+//! # Ok(()) }
+//! ```
 
 mod batch;
 mod device;

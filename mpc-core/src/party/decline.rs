@@ -8,6 +8,7 @@ use super::{Party, PartyError, RecordStore};
 use crate::id::NodeId;
 use crate::{Error, Transport};
 
+/// # Declining calls
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Declines the peer's latest call on a key, and waits for one if there is none. That call
     /// fails at once with [`PartyError::Declined`]. The application defines the `reason` codes.

@@ -15,12 +15,27 @@ use crate::roster::Roster;
 use crate::session::{Ready, Step, WriteKind};
 use crate::{Error, Transport};
 
+/// # Key generation
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Generates a key that any `threshold` members of `roster` can sign with. All members call
     /// this. If the key exists already, returns its active sharing.
     ///
     /// # Errors
     /// [`PartyError::NameTaken`] if the key was generated with other arguments, or migrated.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::id::Purpose;
+    /// use quorate_core::roster::{Member, Roster};
+    ///
+    /// # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, members: [Member; 3]) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Each member is the result of one node's `NodeKeys::member`.
+    /// let roster = Roster::new(members)?;
+    /// party.generate("wallet", Purpose::Ecdsa, &roster, 2).await?;
+    /// let public_key = party.sync("wallet").await?.public_key();
+    /// # Ok(()) }
+    /// ```
     pub async fn generate(
         &mut self,
         name: &str,

@@ -60,6 +60,7 @@ pub enum MigrationError {
     WrongRole,
 }
 
+/// # Migration from another library
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Makes a key from another library's shares: see [`migration`](self). All new members call
     /// this, with their old share if they are holders. Other holders call [`Self::deal_old_share`].
@@ -67,6 +68,17 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`PartyError::Migration`]; [`PartyError::NameTaken`] if the name belongs to another key.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::party::migration::{MigrationSpec, OldShare};
+    ///
+    /// # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, spec: MigrationSpec, old_share: OldShare) -> Result<(), Box<dyn std::error::Error>> {
+    /// party.migrate("wallet", &spec, Some(&old_share)).await?;
+    /// party.sync("wallet").await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn migrate(
         &mut self,
         name: &str,

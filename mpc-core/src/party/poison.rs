@@ -155,6 +155,7 @@ impl FirstRound {
     }
 }
 
+/// # Blocked peers
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Allows ECDSA operations with a blocked peer again. The poisoned pair setup stays unusable:
     /// [refresh](Self::refresh) its key to get a new one.

@@ -17,6 +17,7 @@ use crate::{Error, Transport};
 /// Attempts are finite and each can be signed once, so a peer must not skip to the last one.
 const ATTEMPT_MARGIN: u32 = 1024;
 
+/// # Refresh and reshare
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Gives every member a new share of the same key, and erases the old one. All members call
     /// this with the epoch after the active one. If the key has reached `epoch` already, returns
@@ -25,6 +26,17 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`PartyError::EpochMismatch`] if `epoch` would skip one.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::id::Epoch;
+    ///
+    /// # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>) -> Result<(), Box<dyn std::error::Error>> {
+    /// party.refresh("wallet", Epoch(1)).await?;
+    /// party.sync("wallet").await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn refresh(
         &mut self,
         name: &str,
@@ -58,6 +70,19 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`PartyError::EpochMismatch`] if the epoch would skip one, or has another committee.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::id::{Epoch, KeyId};
+    /// use quorate_core::party::ReshareSpec;
+    /// # use quorate_core::{identity::IdentityPublic, roster::Roster};
+    ///
+    /// # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, key_id: KeyId, dealers: [IdentityPublic; 2], new_roster: Roster) -> Result<(), Box<dyn std::error::Error>> {
+    /// let spec = ReshareSpec::new(key_id, Epoch(1), dealers, new_roster, 2)?;
+    /// party.reshare("wallet", &spec).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn reshare(
         &mut self,
         name: &str,

@@ -20,6 +20,7 @@ use crate::session::{Inbound, Ready, Recipient, Session as _, Step};
 use crate::transcript::body_digest;
 use crate::{Error, Misuse, Transport};
 
+/// # Signing with ECDSA
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Signs with the child at `path` of an ECDSA key. All `signers` call this; they are exactly as
     /// many as the threshold. Each gets the verified signature.
@@ -29,6 +30,17 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// [poisons](crate::Abort::poisons) a pair setup, that is stored first, and further ECDSA
     /// operations with the peer fail with [`PartyError::PeerBlocked`]. After an error a peer may
     /// still have the signature: see [`Self::sign_ecdsa_tracked`].
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::ecdsa::Payload;
+    ///
+    /// # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, signers: &[quorate_core::id::NodeId]) -> Result<(), Box<dyn std::error::Error>> {
+    /// let payload = Payload::Sha256(b"hello");
+    /// let der = party.sign_ecdsa("wallet", signers, &"m/0/7".parse()?, &payload).await?.to_der();
+    /// # Ok(()) }
+    /// ```
     pub async fn sign_ecdsa(
         &mut self,
         name: &str,

@@ -12,6 +12,7 @@ use crate::{Misuse, Transport};
 /// Nonces never outlive one call, so there are no boots to tell apart.
 const BOOT_ID: [u8; 16] = [0; 16];
 
+/// # Signing with Ed25519 and BIP 340
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Signs with an Ed25519 or BIP 340 key, or with its child at the request's path. All `signers`
     /// call this; they are at least as many as the threshold. Each gets the verified signature.
@@ -19,6 +20,18 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// # Errors
     /// [`crate::Error::Aborted`] names a signer that cheated. After an error a peer may still have
     /// the signature: see [`Self::sign_tracked`].
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::frost::{SigningRequest, Tweak};
+    /// use quorate_core::id::Purpose;
+    ///
+    /// # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, signers: &[quorate_core::id::NodeId]) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = SigningRequest::new(Purpose::Ed25519, b"hello".to_vec(), Tweak::None)?;
+    /// let signature = party.sign("wallet", signers, &request).await?;
+    /// # Ok(()) }
+    /// ```
     pub async fn sign(
         &mut self,
         name: &str,

@@ -18,6 +18,21 @@
 //!
 //! The server answers each of them with [`Party::serve_wallet`]. After an error or a crash, call
 //! the same method again.
+//!
+//! # Examples
+//! ```no_run
+//! # use quorate_core::io::{FileStore, UnixTransport};
+//! use quorate_core::id::Purpose;
+//! use quorate_core::party::wallet::{GuardianKey, Guardians, RecoverySetup};
+//!
+//! # async fn example(party: &mut quorate_core::Party<FileStore, UnixTransport>, server: &quorate_core::identity::IdentityPublic) -> Result<(), Box<dyn std::error::Error>> {
+//! let recovery_key = GuardianKey::generate();
+//! let setup = RecoverySetup::new(Guardians::single(recovery_key.guardian()));
+//! let wallet = party.generate_wallet("wallet", Purpose::Ecdsa, server, &setup).await?;
+//! // The user keeps the card and the recovery key off the device.
+//! let card = wallet.card();
+//! # Ok(()) }
+//! ```
 
 mod card;
 mod ceremony;

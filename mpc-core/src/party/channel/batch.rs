@@ -77,17 +77,21 @@ impl Item {
         key: &PublicKeyPackage,
         id: RequestId,
     ) -> Result<ecdsa::SigningRequest, Misuse> {
-        let payload = match self.scheme {
-            Scheme::EcdsaSha256 => Payload::Sha256(&self.preimage),
-            Scheme::EcdsaDoubleSha256 => Payload::DoubleSha256(&self.preimage),
-            Scheme::EcdsaKeccak256 => Payload::Keccak256(&self.preimage),
-            _ => return Err(self.wrong_purpose(key)),
-        };
+        let payload = self.ecdsa_payload().ok_or_else(|| self.wrong_purpose(key))?;
         let signers = key.nodes().values().copied().collect();
         ecdsa::SigningRequest::new(key, &signers, &self.path, &payload, id)
     }
 
-    pub(super) fn frost_request(&self) -> Result<frost::SigningRequest, Misuse> {
+    pub(in crate::party) fn ecdsa_payload(&self) -> Option<Payload<'_>> {
+        match self.scheme {
+            Scheme::EcdsaSha256 => Some(Payload::Sha256(&self.preimage)),
+            Scheme::EcdsaDoubleSha256 => Some(Payload::DoubleSha256(&self.preimage)),
+            Scheme::EcdsaKeccak256 => Some(Payload::Keccak256(&self.preimage)),
+            _ => None,
+        }
+    }
+
+    pub(in crate::party) fn frost_request(&self) -> Result<frost::SigningRequest, Misuse> {
         let sighash = || bip340_tagged("TapSighash", &[&self.preimage]).to_vec();
         let (message, tweak) = match self.scheme {
             Scheme::TaprootKeyPath { merkle_root } => {
@@ -104,9 +108,19 @@ impl Item {
         Misuse::WrongPurpose { key: key.purpose(), request: self.scheme.purpose() }
     }
 
-    fn check(&self, key: &PublicKeyPackage) -> Result<(), Misuse> {
+    /// Checks that the item suits `key`.
+    ///
+    /// # Errors
+    /// [`Misuse`] if the key has another purpose, or the [`Scheme`] refuses the preimage.
+    pub fn check(&self, key: &PublicKeyPackage) -> Result<(), Misuse> {
+        if self.scheme.purpose() != key.purpose() {
+            return Err(self.wrong_purpose(key));
+        }
+        self.check_preimage()
+    }
+
+    pub(in crate::party) fn check_preimage(&self) -> Result<(), Misuse> {
         match self.scheme {
-            scheme if scheme.purpose() != key.purpose() => Err(self.wrong_purpose(key)),
             Scheme::Ed25519 => self.frost_request().map(drop),
             Scheme::EcdsaKeccak256 => Ok(()),
             // No Bitcoin preimage has 32 bytes, but many libraries return its digest by that name.
@@ -117,7 +131,10 @@ impl Item {
         }
     }
 
-    fn encode(&self) -> Vec<u8> {
+    /// The canonical encoding: `u8 scheme | merkle root 32, if any | u8 depth | u32 indices |
+    /// preimage`.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
         match self.scheme {
             Scheme::EcdsaSha256 => out.u8(1),
@@ -136,7 +153,11 @@ impl Item {
         out.finish()
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+    /// Decodes [`Self::encode`]. The preimage is the rest of `bytes`, whatever its length.
+    ///
+    /// # Errors
+    /// A [`DecodeError`] for the first invalid field.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let scheme = match reader.u8("scheme")? {
             1 => Scheme::EcdsaSha256,

@@ -28,6 +28,7 @@ pub struct Channel<'a, S, T> {
     secrets: Option<(Box<ChannelSigner>, Option<EntryPool>)>,
 }
 
+/// # Channels: the device
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Opens a channel to the other member of a wallet or 2-of-2 key, which calls [`Self::accept`].
     /// Takes one request.

@@ -131,6 +131,7 @@ pub enum Outcome {
     Declined(Decline),
 }
 
+/// # Channels: limits
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Returns how much of `limit` is left on a counter of a key, at the server. The server stores
     /// only amounts, so pass the limit of the counter's [`Charge`]s.

@@ -42,6 +42,7 @@ enum SigningState {
     Ecdsa(EntryPool),
 }
 
+/// # Channels: the server
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Accepts a channel from the other member of a wallet or 2-of-2 key, which calls
     /// [`Self::connect`].

@@ -98,6 +98,7 @@ impl ChannelSigner {
     }
 }
 
+/// # Channels: blocked devices
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Allows channels of a key again after failed checks. A device blocks them after one, and a
     /// server after three.

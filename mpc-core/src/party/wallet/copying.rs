@@ -12,6 +12,7 @@ use crate::party::{NodeKeys, Party, PartyError, RecordStore};
 /// The public key of an identity that a copy contains. It serves only that copy's wallet.
 const COPIED_IDENTITY: &str = "copied-identity";
 
+/// # Wallets: further devices
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Sets the secret of this party's copies. While a wallet [has a copy](Self::has_copy), its
     /// refreshes and changes of guardians need that secret. It is never stored.

@@ -13,6 +13,7 @@ use crate::keys::KeyShare;
 use crate::lineage::Sharing;
 use crate::party::{Party, PartyError, RecordStore, random_nonce};
 
+/// # Wallets: the device
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Generates a wallet with `server`, or returns the one that an earlier call with these
     /// arguments made. Give its [card](Wallet::card) to the guardians before showing an address.

@@ -44,6 +44,7 @@ impl RecoveryProgress {
     }
 }
 
+/// # Wallets: recovery
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Recovers a wallet on a new device with a plain recovery key. **The first call only starts
     /// the delay**, even a delay of zero; repeat it with the same arguments until it returns

@@ -70,6 +70,7 @@ enum CommandOutcome {
     Ceremony(Box<CeremonyPlan>),
 }
 
+/// # Wallets: the server
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Answers one wallet method of `peer`, which may be a new device, for the wallet `name`. A
     /// logged-in peer may create that wallet, or convert their 2-of-2 key of that name. The

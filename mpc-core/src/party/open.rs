@@ -1,0 +1,80 @@
+//! Opening, configuring and closing a party.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::link::Link;
+use super::poison::PoisonList;
+use super::records::Records;
+use super::spend::SpendLog;
+use super::wallet::CopySettings;
+use super::{Party, PartyError, RecordStore};
+use crate::Transport;
+use crate::id::NodeId;
+use crate::identity::IdentityKey;
+
+const DEFAULT_TIMEOUT_MS: u64 = 30_000;
+
+/// # Opening and closing
+impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Opens a party and finishes what a crash left undone: checks of ECDSA messages, and erasures.
+    /// Missing certificates are fetched from peers by the next operation on their key.
+    ///
+    /// # Errors
+    /// [`PartyError::Store`] or [`PartyError::CorruptRecord`].
+    ///
+    /// # Examples
+    /// ```no_run
+    /// use quorate_core::io::{FileStore, UnixTransport};
+    /// use quorate_core::party::{EncryptedStore, NodeKeys, Party};
+    ///
+    /// # async fn example(store_key: &[u8; 32]) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut store = EncryptedStore::open(FileStore::open("/var/lib/wallet")?, store_key).await?;
+    /// let identity = NodeKeys::load_or_generate(&mut store).await?.identity;
+    /// let transport = UnixTransport::bind("/run/wallet", identity.public().node_id())?;
+    /// let mut party = Party::open(identity, store, transport).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn open(identity: IdentityKey, store: S, transport: T) -> Result<Self, PartyError> {
+        let mut records = Records::new(store);
+        let mut party = Self {
+            me: identity.public().node_id(),
+            identity: Arc::new(identity),
+            poison: PoisonList::load(&mut records).await?,
+            records,
+            link: Link::new(transport),
+            spend_log: SpendLog::default(),
+            copies: CopySettings::default(),
+            timeout_ms: DEFAULT_TIMEOUT_MS,
+            declines_mismatches: false,
+            attempt_margins: BTreeMap::new(),
+            needs_recovery: true,
+        };
+        party.recover().await?;
+        Ok(party)
+    }
+
+    /// Sets how long to wait for the peers to join an operation, and for each round. Default: 30 s.
+    #[must_use]
+    pub const fn with_timeout_ms(mut self, timeout_ms: u64) -> Self {
+        self.timeout_ms = timeout_ms;
+        self
+    }
+
+    /// This node.
+    #[must_use]
+    pub const fn node_id(&self) -> NodeId {
+        self.me
+    }
+
+    /// The transport. Frames that the caller receives from it are lost to the party.
+    pub const fn transport_mut(&mut self) -> &mut T {
+        &mut self.link.transport
+    }
+
+    /// Closes the party, and returns its store and transport.
+    #[must_use]
+    pub fn into_parts(self) -> (S, T) {
+        (self.records.store, self.link.transport)
+    }
+}
