@@ -1,9 +1,11 @@
 // The EIP-1193 provider, with wagmi, viem and anvil.
 
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import * as wagmi from "@wagmi/core";
 import { findWalletError } from "quorate-wallet";
 import {
@@ -387,15 +389,86 @@ test("a lost broadcast that the node refuses yields its nonce: to another paymen
   assert.deepEqual([await same.received(), await other.received()], [1n, 2n]);
 });
 
-test("a transaction that was replaced or has expired is not sent again", async (t) => {
+test("a transaction that was replaced or has expired is not sent again, and expiry gives a warning", async (t) => {
   const { pay, from, received } = await setUp();
   const cancellation = await failing(SEND, unanswered, () => pay().then(() => pay({ to: from, nonce: "0x0" })));
   await mined(cancellation);
 
-  await failing(SEND, unanswered, () => pay({ value: "0x2" }));
+  t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  for (const durationMs of [3_600_000, 86_400_000]) {
+    const payLost = () => pay({ value: viem.numberToHex(durationMs) });
+    const hash = await failing(SEND, unanswered, () => payLost().then(payLost));
+    t.mock.timers.tick(durationMs);
+    await assert.rejects(pay({ value: "0x4" }), { code: -32003, data: { hash } });
+    await pay({ value: "0x4" });
+  }
+  assert.equal(await received(), 8n);
+});
+
+test("a retry does not take a lower nonce than its dropped transaction", async (t) => {
+  const { pay, received } = await setUp();
+  await failing(SEND, dropped, pay);
+  const hash = await failing(SEND, dropped, () => pay({ value: "0x2", nonce: "0x1" }));
+  const refused = () => ({ error: { code: -32003, message: "max fee per gas less than block base fee" } });
+  await failing(SEND, refused, async () => {
+    skipTime(t);
+    for (const _ of [1, 2]) assert.equal(await pay({ value: "0x2" }), hash);
+  });
+  await mined(hash);
+  assert.equal(await received(), 3n);
+});
+
+test("a retry does not repeat a transaction that the RPC holds behind a dropped one", async (t) => {
+  const { pay, received } = await setUp();
+  await failing(SEND, dropped, pay);
+  const hash = await pay({ value: "0x2", nonce: "0x1" });
+  skipTime(t);
+  // The timer may deliver both first, and then the retry gets a warning.
+  assert.equal(await pay({ value: "0x2" }).catch((error) => error.data.hash), hash);
+  assert.equal(await received(), 3n);
+});
+
+test("a retry of an expired transaction fails until its nonce is the next", async (t) => {
+  const { pay, received } = await setUp();
+  await failing(SEND, dropped, pay);
+  const hash = await failing(SEND, dropped, () => pay({ value: "0x2", nonce: "0x1" }));
   skipTime(t, 3_600_000);
-  await pay({ value: "0x4" });
-  assert.equal(await received(), 4n);
+  for (const _ of [1, 2]) await assert.rejects(pay({ value: "0x2" }), { code: -32003, data: { hash } });
+  await pay();
+  await pay({ value: "0x2" });
+  assert.equal(await received(), 3n);
+});
+
+test("a retry with a new deadline gets a warning, which leaves that of an equal retry", async () => {
+  const { pay, received } = await setUp();
+  const hash = await failing(SEND, unanswered, () => pay({ data: "0x1234567801" }));
+  await pay({ data: "0x87654321", value: "0x0" });
+  await assert.rejects(pay({ data: "0x1234567802" }), { code: -32003, data: { hash } });
+  assert.equal(await received(), 1n);
+
+  await pay({ data: "0x1234567803" });
+  await assert.rejects(pay({ data: "0x1234567801" }), { code: -32003, data: { hash } });
+  assert.equal(await received(), 2n);
+});
+
+test("Node exits only after it has repeated a lost broadcast", async () => {
+  const { to, received } = await setUp();
+  const key = generatePrivateKey();
+  await first.fund(privateKeyToAccount(key).address);
+  const script = `
+    import { createClient, http } from "viem";
+    import { privateKeyToAccount } from "viem/accounts";
+    import { TransactionSender } from "./dist/provider/sender.js";
+    const { chain, key, to } = JSON.parse(process.argv[1]);
+    const client = createClient({ chain, transport: http(undefined, { retryCount: 0 }) });
+    const transaction = { chainId: chain.id, to, value: 1n, gas: 21_000n, gasPrice: 10n ** 10n };
+    await new TransactionSender(client, privateKeyToAccount(key)).send(transaction, Date.now());`;
+  const args = ["--input-type=module", "--eval", script, JSON.stringify({ chain: first.chain, key, to })];
+
+  let broadcasts = 0;
+  const lostTwice: RpcFault = ({ forward }) => (broadcasts++ < 2 ? undefined : forward());
+  await failing(SEND, lostTwice, () => promisify(execFile)(process.execPath, args, { timeout: 120_000 }));
+  assert.equal(await received(), 1n);
 });
 
 test("viem's sendCalls falls back to transactions", async () => {

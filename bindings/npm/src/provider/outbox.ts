@@ -19,13 +19,17 @@ export interface LoggedTransaction {
 }
 
 interface OutboxEntry extends LoggedTransaction {
-  /** Absent once the transaction is mined, replaced or expired. */
+  /** Absent once the transaction is mined or replaced. An expired one keeps it, since any node may still hold it. */
   signed?: Hex;
-  /** The RPC has lacked the transaction, so the user may think that the payment has failed. */
+  /** The recipient and function selector, which a retry keeps when it changes a deadline or a quote. */
+  target: string | undefined;
+  /** The RPC has lacked the transaction or an earlier one, so the user may think that the payment has failed. */
   isDelayed: boolean;
   lastRebroadcast?: "accepted" | "refused" | "unanswered";
   /** The time at which the dapp got the receipt, or a warning against paying again. */
   acknowledgedAtMs?: number;
+  /** The time at which a request with the same target, but another payment, got a warning. */
+  targetWarnedAtMs?: number;
   /** The time at which the dapp was told that a later request takes the nonce. */
   replaceableAtMs?: number;
 }
@@ -39,13 +43,13 @@ export class Outbox {
     private readonly address: Address,
     private readonly slot: Slot,
   ) {
-    this.#schedule();
+    this.#schedule([]);
   }
 
   add(entry: OutboxEntry): Promise<void> {
-    this.#schedule();
     return this.#withEntries((entries) => {
       for (const other of entries) if (other.nonce === entry.nonce) delete other.signed;
+      this.#schedule([...entries, entry]);
       return this.#save([...entries, entry]);
     });
   }
@@ -64,19 +68,22 @@ export class Outbox {
   /** Sends the transactions that the RPC lacks, and returns the delayed ones that can still be mined. */
   rebroadcast(): Promise<LoggedTransaction[]> {
     return this.#withEntries(async (entries) => {
-      if (entries.some(({ signed }) => signed)) this.#schedule();
+      if (entries.some(isActive)) this.#schedule(entries);
       const due = entries.filter((entry) => entry.signed && (entry.isDelayed || ageMs(entry) >= COUNT_WAIT_MS));
       if (due.length === 0) return [];
 
       const minedCount = await getTransactionCount(this.client, { address: this.address });
       for (const entry of due) {
-        if (entry.nonce < minedCount || ageMs(entry) >= RETRY_WINDOW_MS) delete entry.signed;
-        if (!entry.signed) continue;
+        if (entry.nonce < minedCount) delete entry.signed;
+        if (!isActive(entry)) continue;
         const lookup = this.client.request({ method: "eth_getTransactionByHash", params: [entry.hash] });
-        if (await lookup.catch(() => !entry.isDelayed)) continue;
+        if (await lookup.catch(() => !entry.isDelayed)) {
+          entry.lastRebroadcast = "accepted";
+          continue;
+        }
 
         // A retry must find the mark even if the page closes during the broadcast.
-        entry.isDelayed = true;
+        for (const other of entries) if (other.signed && other.nonce >= entry.nonce) other.isDelayed = true;
         await this.#save(entries);
         entry.lastRebroadcast = await this.client
           .request({ method: "eth_sendRawTransaction", params: [entry.signed] }, { retryCount: 0 })
@@ -84,24 +91,45 @@ export class Outbox {
           .catch((error) => (nodeErrorOf(error) ? "refused" : "unanswered"));
       }
       await this.#save(entries);
-      return due.filter((entry) => entry.signed && entry.isDelayed && entry.lastRebroadcast !== "refused");
+      return due.filter((entry) => isActive(entry) && entry.isDelayed && entry.lastRebroadcast !== "refused");
+    });
+  }
+
+  /**
+   * Returns the hash of an equal payment that waits behind the unused `nonce`. A retry at `nonce` would close the gap,
+   * and both would execute. Throws if that payment is no longer rebroadcast.
+   */
+  findQueued(nonce: number, payment: Hex, requestedAtMs: number): Promise<Hex | undefined> {
+    return this.#withEntries(async (entries) => {
+      const equal = entries.filter((entry) => entry.signed && entry.payment === payment);
+      const queued = equal.find((entry) => entry.nonce > nonce && entry.atMs <= requestedAtMs);
+      // Replacing an equal transaction adds no payment.
+      if (!queued || equal.some((entry) => entry.nonce === nonce)) return undefined;
+
+      const { hash } = queued;
+      if (isActive(queued)) return hash;
+      throw notSignedError(hash, `can still make this payment after nonce ${nonce}; send another transaction first`);
     });
   }
 
   /** Throws if a new transaction would repeat a delayed payment, or replace another, before the dapp was warned. */
-  checkConflicts(nonce: number, payment: Hex, requestedAtMs: number): Promise<void> {
+  checkConflicts(nonce: number, payment: Hex, target: string | undefined, requestedAtMs: number): Promise<void> {
     const precedesRequest = (atMs = Infinity) => atMs <= requestedAtMs;
     return this.#withEntries(async (entries) => {
       for (const entry of entries) {
-        const isRepeated = entry.isDelayed && entry.payment === payment && entry.nonce < nonce;
-        if (isRepeated && !precedesRequest(entry.acknowledgedAtMs)) {
-          entry.acknowledgedAtMs = Date.now();
+        const isEqual = entry.payment === payment;
+        const isSimilar = target !== undefined && entry.target === target && !precedesRequest(entry.targetWarnedAtMs);
+        const isRepeated = isEqual ? entry.nonce < nonce : isSimilar && entry.nonce !== nonce;
+        if (entry.isDelayed && isRepeated && !precedesRequest(entry.acknowledgedAtMs)) {
+          // A similar request may be unrelated, so it must not use up the warning for an equal one.
+          if (isEqual) entry.acknowledgedAtMs = Date.now();
+          else entry.targetWarnedAtMs = Date.now();
           await this.#save(entries);
           throw notSignedError(entry.hash, "may have been sent late; check whether it has made this payment");
         }
 
-        if (!entry.signed || entry.nonce !== nonce || entry.payment === payment) continue;
-        if (entry.lastRebroadcast === "unanswered")
+        if (!entry.signed || entry.nonce !== nonce || isEqual) continue;
+        if (isActive(entry) && entry.lastRebroadcast === "unanswered")
           throw notSignedError(entry.hash, "is still being sent; check the network, and wait for its receipt");
         if (!precedesRequest(entry.replaceableAtMs)) {
           entry.replaceableAtMs = Date.now();
@@ -113,10 +141,14 @@ export class Outbox {
   }
 
   /** Many dapps wait for receipts at an RPC of their own, so rebroadcasts cannot depend on their requests. */
-  #schedule(): void {
+  #schedule(entries: OutboxEntry[]): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.rebroadcast().catch(() => {}), REBROADCAST_MS);
-    this.#timer.unref?.();
+
+    // Node must not exit with the only copy of a transaction.
+    const isUnanswered = ({ isDelayed, lastRebroadcast = "unanswered" }: OutboxEntry) =>
+      isDelayed && lastRebroadcast === "unanswered";
+    if (!entries.filter(isActive).some(isUnanswered)) this.#timer.unref?.();
   }
 
   #withEntries<T>(operation: (entries: OutboxEntry[]) => Promise<T>): Promise<T> {
@@ -124,7 +156,7 @@ export class Outbox {
       const stored = await this.slot.read();
       const entries: OutboxEntry[] = stored ? JSON.parse(new TextDecoder().decode(stored.bytes)) : [];
       // A retry can come a whole window after the last rebroadcast.
-      return operation(entries.filter((entry) => ageMs(entry) < 2 * RETRY_WINDOW_MS));
+      return operation(entries.filter((entry) => entry.signed || ageMs(entry) < 2 * RETRY_WINDOW_MS));
     });
   }
 
@@ -135,7 +167,12 @@ export class Outbox {
   }
 }
 
-/** A clock that was set back must not keep a transaction for ever. */
+/** Returns whether a transaction is still rebroadcast: it is not mined, replaced or expired. */
+function isActive(entry: OutboxEntry): entry is OutboxEntry & { signed: Hex } {
+  return entry.signed !== undefined && ageMs(entry) < RETRY_WINDOW_MS;
+}
+
+/** A clock that was set back must not keep a transaction active for ever. */
 function ageMs({ atMs }: LoggedTransaction): number {
   return Math.abs(Date.now() - atMs);
 }

@@ -7,6 +7,7 @@ import { COUNT_WAIT_MS, type LoggedTransaction, MAX_ENTRIES, Outbox, RETRY_WINDO
 import { openSlot } from "./storage.js";
 
 const POLL_MS = 250;
+const SELECTOR_LENGTH = "0x12345678".length;
 
 export type ChainClient = Client<Transport, Chain>;
 
@@ -60,7 +61,10 @@ export class TransactionSender {
       const earlier = await this.#reportEarlier(log, nonce, payment);
       if (earlier) return earlier;
 
-      await this.outbox.checkConflicts(nonce, payment, requestedAtMs);
+      const queued = await this.outbox.findQueued(nonce, payment, requestedAtMs);
+      if (queued) return queued;
+
+      await this.outbox.checkConflicts(nonce, payment, targetOf(transaction), requestedAtMs);
       return this.#broadcast(log, { ...transaction, nonce }, payment, true);
     });
   }
@@ -153,7 +157,8 @@ export class TransactionSender {
     }
 
     const isDelayed = failure !== undefined && !found;
-    await this.outbox.add({ hash, nonce, payment, atMs: Date.now(), signed, isDelayed }).catch(() => {
+    const target = targetOf(transaction);
+    await this.outbox.add({ hash, nonce, payment, target, atMs: Date.now(), signed, isDelayed }).catch(() => {
       const message = `transaction ${hash} could not be stored, and may not have been sent; check it`;
       if (isDelayed) throw new ProviderRpcError(Code.rejected, message, { hash });
     });
@@ -163,4 +168,9 @@ export class TransactionSender {
     await this.#save(next).catch(() => {});
     return hash;
   }
+}
+
+/** Returns the recipient and function selector of a transaction that has data. */
+function targetOf({ to, data = "0x" }: TransactionSerializable): string | undefined {
+  return data === "0x" ? undefined : stringify([to, data.slice(0, SELECTOR_LENGTH)]).toLowerCase();
 }
