@@ -35,6 +35,57 @@ test("@solana/kit verifies a transaction and a message", async () => {
   assert.ok(await solana.verifySignature(key, signatures?.[signer.address] ?? assert.fail(), MESSAGE));
 });
 
+test("a Solana transaction of any version is not signed as a message", async () => {
+  const signer = await toSolanaSigner(ed25519, { path });
+  const sponsor = await solana.generateKeyPairSigner();
+  const lifetime = { blockhash: solana.blockhash("1".repeat(32)), lastValidBlockHeight: 1n };
+  const instruction = {
+    programAddress: solana.address("1".repeat(32)),
+    accounts: [{ address: signer.address, role: solana.AccountRole.WRITABLE_SIGNER }],
+  };
+
+  const futureVersion = Uint8Array.of(0xfe, 1, ...solana.getAddressEncoder().encode(signer.address));
+  const transactions = [futureVersion];
+  for (const version of ["legacy", 0, 1] as const) {
+    for (const payer of [signer, sponsor]) {
+      const { messageBytes } = solana.pipe(
+        solana.createTransactionMessage({ version }),
+        (message) => solana.setTransactionMessageFeePayer(payer.address, message),
+        (message) => solana.setTransactionMessageLifetimeUsingBlockhash(lifetime, message),
+        (message) => solana.appendTransactionMessageInstruction(instruction, message),
+        (message) => solana.compileTransaction(message),
+      );
+      transactions.push(new Uint8Array(messageBytes));
+    }
+  }
+
+  const exchanges = await intercept(async () => {
+    for (const transaction of transactions) {
+      const messages = [MESSAGE, transaction].map((content) => solana.createSignableMessage(content));
+      await fails(signer.signMessages(messages), "invalidArgument");
+    }
+  });
+  assert.deepEqual(exchanges, []);
+});
+
+test("other Solana messages are signed, also binary ones that contain the key", async () => {
+  const signer = await toSolanaSigner(ed25519, { path });
+  const key = await solana.getPublicKeyFromAddress(signer.address);
+  const keyBytes = solana.getAddressEncoder().encode(signer.address);
+  for (const content of [
+    `¡Hola, ${signer.address}!`,
+    "a".repeat(20_000),
+    new Uint8Array(32).fill(0x80),
+    Uint8Array.of(...keyBytes, ...MESSAGE),
+    Uint8Array.of(...Buffer.from("link"), ...keyBytes, ...MESSAGE),
+    Uint8Array.of(0xff, ...Buffer.from("solana offchain"), 1, 1, ...keyBytes, ...MESSAGE),
+  ]) {
+    const message = solana.createSignableMessage(content);
+    const [signatures] = await signer.signMessages([message]);
+    assert.ok(await solana.verifySignature(key, signatures?.[signer.address] ?? assert.fail(), message.content));
+  }
+});
+
 test("Taproot signatures verify under btc-signer's output keys", async () => {
   const internal = (await taproot.publicKey({ path })).slice(-32);
   const [plain, tree] = [
