@@ -466,7 +466,10 @@ test("Node exits only after it has repeated a lost broadcast", async () => {
   const args = ["--input-type=module", "--eval", script, JSON.stringify({ chain: first.chain, key, to })];
 
   let broadcasts = 0;
-  const lostTwice: RpcFault = ({ forward }) => (broadcasts++ < 2 ? undefined : forward());
+  const lostTwice: RpcFault = ({ params, forward }) => {
+    const isOwn = viem.parseTransaction(params[0] as viem.Hex).to === to.toLowerCase();
+    return isOwn && broadcasts++ < 2 ? undefined : forward();
+  };
   await failing(SEND, lostTwice, () => promisify(execFile)(process.execPath, args, { timeout: 120_000 }));
   assert.equal(await received(), 1n);
 });
