@@ -199,7 +199,7 @@ impl Requests {
             match &decided {
                 Ok(Decided { changed: false, .. }) => self.on_repeated(intake.id, intake).await?,
                 Err(StoreError::Conflict { existing }) => {
-                    self.on_repeated(*existing, intake).await?
+                    self.on_repeated(*existing, intake).await?;
                 }
                 _ => {}
             }
