@@ -581,3 +581,49 @@ test("after a false refusal, another or a much later request first learns of the
     assert.equal(await received(), 2n);
   }
 });
+
+/** Leaves nonce 0 unused, with a dropped transaction that the node refuses, and a false refusal at nonce 1. */
+async function refuseBehindGap(t: TestContext) {
+  const account = await setUp();
+  await failing(SEND, dropped, () => account.pay({ gas: "0x1" }));
+  const retry = (fields = {}) => account.pay({ value: "0x2", ...fields });
+  const deliver = await refuse(() => retry({ nonce: "0x1" }));
+  t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 31_000 });
+  return { ...account, retry, deliver };
+}
+
+test("a retry of a false refusal behind a gap does not take the lower nonce", async (t) => {
+  const { pay, retry, deliver, received } = await refuseBehindGap(t);
+  for (const _ of [1, 2, 3]) if (await retry().catch(() => false)) break;
+  const hash = await deliver();
+  assert.equal(await received(), 0n);
+
+  await assert.rejects(pay(), { code: -32003, data: { hash } });
+  await pay();
+  await mined(hash);
+  assert.deepEqual([await retry(), await received()], [hash, 3n]);
+});
+
+test("a refusal behind a gap blocks a retry after an hour only if the RPC has the transaction", async (t) => {
+  const { retry, deliver, received } = await refuseBehindGap(t);
+  const hash = await deliver();
+  t.mock.timers.tick(3_600_000);
+  for (const _ of [1, 2]) await assert.rejects(retry(), { code: -32003, data: { hash } });
+
+  const unknown = () => ({ result: null });
+  await failing("eth_getTransactionByHash", unknown, () => rejects(retry(), -32003, /the next request replaces it/));
+  assert.equal(await received(), 0n);
+});
+
+test("a retry gets a warning once an expired transaction behind a gap has executed", async (t) => {
+  const { pay, received } = await setUp();
+  await failing(SEND, dropped, pay);
+  const hash = await pay({ value: "0x2", nonce: "0x1" });
+  skipTime(t, 86_400_000);
+  await assert.rejects(pay({ value: "0x2" }), { code: -32003, data: { hash } });
+  await pay();
+  await mined(hash);
+
+  const warning = await pay({ value: "0x2" }).catch((error) => error.data);
+  assert.deepEqual([await received(), warning], [3n, { hash }]);
+});

@@ -43,6 +43,11 @@ export function notSignedError(hash: string, reason: string): ProviderRpcError {
   return new ProviderRpcError(Code.rejected, `this transaction was not signed, because ${hash} ${reason}`, { hash });
 }
 
+/** Returns the error of a request that would close the gap at `nonce`, behind which an equal payment waits. */
+export function queuedPaymentError(hash: string, nonce: number): ProviderRpcError {
+  return notSignedError(hash, `can still make this payment after nonce ${nonce}; send another transaction first`);
+}
+
 function rootCause(error: unknown): unknown {
   const causes = new Set([error]);
   for (const cause of causes) if (cause instanceof Error && cause.cause) causes.add(cause.cause);

@@ -1,7 +1,7 @@
 import type { Address, Client, Hex } from "viem";
 import { getTransactionCount } from "viem/actions";
 import type { Slot } from "../worker/store.js";
-import { Code, check, nodeErrorOf, notSignedError } from "./error.js";
+import { Code, check, nodeErrorOf, notSignedError, queuedPaymentError } from "./error.js";
 
 /** An RPC has this long to count a transaction that it has accepted. */
 export const COUNT_WAIT_MS = 30_000;
@@ -32,6 +32,8 @@ interface OutboxEntry extends LoggedTransaction {
   targetWarnedAtMs?: number;
   /** The time at which the dapp was told that a later request takes the nonce. */
   replaceableAtMs?: number;
+  /** The time of the latest equal request while the transaction waited behind an unused nonce. */
+  retriedAtMs?: number;
 }
 
 /** Rebroadcasts each transaction whose hash the dapp has, until it is mined, replaced or expired. */
@@ -69,7 +71,7 @@ export class Outbox {
   rebroadcast(): Promise<LoggedTransaction[]> {
     return this.#withEntries(async (entries) => {
       if (entries.some(isActive)) this.#schedule(entries);
-      const due = entries.filter((entry) => entry.signed && (entry.isDelayed || ageMs(entry) >= COUNT_WAIT_MS));
+      const due = entries.filter((entry) => entry.signed && (entry.isDelayed || ageMs(entry.atMs) >= COUNT_WAIT_MS));
       if (due.length === 0) return [];
 
       const minedCount = await getTransactionCount(this.client, { address: this.address });
@@ -106,9 +108,13 @@ export class Outbox {
       // Replacing an equal transaction adds no payment.
       if (!queued || equal.some((entry) => entry.nonce === nonce)) return undefined;
 
-      const { hash } = queued;
-      if (isActive(queued)) return hash;
-      throw notSignedError(hash, `can still make this payment after nonce ${nonce}; send another transaction first`);
+      // Closing the gap can execute the transaction, so the next retry needs a warning.
+      queued.isDelayed = true;
+      queued.retriedAtMs = Date.now();
+      await this.#save(entries);
+
+      if (isActive(queued)) return queued.hash;
+      throw queuedPaymentError(queued.hash, nonce);
     });
   }
 
@@ -156,7 +162,8 @@ export class Outbox {
       const stored = await this.slot.read();
       const entries: OutboxEntry[] = stored ? JSON.parse(new TextDecoder().decode(stored.bytes)) : [];
       // A retry can come a whole window after the last rebroadcast.
-      return operation(entries.filter((entry) => entry.signed || ageMs(entry) < 2 * RETRY_WINDOW_MS));
+      const mayBeRetried = (entry: OutboxEntry) => ageMs(entry.retriedAtMs ?? entry.atMs) < 2 * RETRY_WINDOW_MS;
+      return operation(entries.filter((entry) => entry.signed || mayBeRetried(entry)));
     });
   }
 
@@ -169,10 +176,10 @@ export class Outbox {
 
 /** Returns whether a transaction is still rebroadcast: it is not mined, replaced or expired. */
 function isActive(entry: OutboxEntry): entry is OutboxEntry & { signed: Hex } {
-  return entry.signed !== undefined && ageMs(entry) < RETRY_WINDOW_MS;
+  return entry.signed !== undefined && ageMs(entry.atMs) < RETRY_WINDOW_MS;
 }
 
 /** A clock that was set back must not keep a transaction active for ever. */
-function ageMs({ atMs }: LoggedTransaction): number {
+function ageMs(atMs: number): number {
   return Math.abs(Date.now() - atMs);
 }

@@ -2,7 +2,7 @@ import type { Chain, Client, Hex, LocalAccount, RpcTransaction, TransactionSeria
 import { keccak256, stringify, stringToBytes } from "viem";
 import { getTransactionCount } from "viem/actions";
 import type { Slot } from "../worker/store.js";
-import { Code, check, nodeErrorOf, notSignedError, ProviderRpcError } from "./error.js";
+import { Code, check, nodeErrorOf, notSignedError, ProviderRpcError, queuedPaymentError } from "./error.js";
 import { COUNT_WAIT_MS, type LoggedTransaction, MAX_ENTRIES, Outbox, RETRY_WINDOW_MS } from "./outbox.js";
 import { openSlot } from "./storage.js";
 
@@ -14,6 +14,8 @@ export type ChainClient = Client<Transport, Chain>;
 interface Broadcast extends LoggedTransaction {
   /** The dapp has had its hash as a result if `reported`, and in the error of a later request if `warned`. */
   state: "unreported" | "warned" | "reported";
+  /** A request for a lower nonce has had a warning. That leaves the warning for the time when the nonce is used. */
+  hasGapWarning?: boolean;
 }
 
 interface BroadcastLog {
@@ -64,6 +66,7 @@ export class TransactionSender {
       const queued = await this.outbox.findQueued(nonce, payment, requestedAtMs);
       if (queued) return queued;
 
+      await this.#checkHigherNonces(log, nonce, payment);
       await this.outbox.checkConflicts(nonce, payment, targetOf(transaction), requestedAtMs);
       return this.#broadcast(log, { ...transaction, nonce }, payment, true);
     });
@@ -106,7 +109,6 @@ export class TransactionSender {
   async #reportEarlier(log: BroadcastLog, nonce: number, payment: Hex): Promise<Hex | undefined> {
     const settled = log.entries.filter((it) => it.nonce < nonce);
     const found = new Map<Broadcast, RpcTransaction | null>();
-    const isRecent = (it: Broadcast) => Date.now() - it.atMs < RETRY_WINDOW_MS;
     for (const it of settled) {
       // An RPC that cannot look up an old transaction must not block the account for ever.
       const lookup = this.#find(it.hash);
@@ -130,6 +132,25 @@ export class TransactionSender {
     await this.#save(log);
     if (retried) return entry.hash;
     throw notSignedError(entry.hash, "may have been sent despite an error; check whether it has made this payment");
+  }
+
+  /**
+   * Throws if using `nonce` could release an unreported transaction with a higher one: always for an equal payment,
+   * because both would execute, and once for another.
+   */
+  async #checkHigherNonces(log: BroadcastLog, nonce: number, payment: Hex): Promise<void> {
+    for (const entry of log.entries) {
+      if (entry.nonce <= nonce || entry.state === "reported") continue;
+      const mayBeQueued = isRecent(entry) || (await this.#find(entry.hash).catch(() => null));
+      if (!mayBeQueued) continue;
+
+      if (entry.payment === payment) throw queuedPaymentError(entry.hash, nonce);
+      if (entry.hasGapWarning) continue;
+
+      entry.hasGapWarning = true;
+      await this.#save(log);
+      throw notSignedError(entry.hash, `may execute after nonce ${nonce} despite an error; check it before you retry`);
+    }
   }
 
   /** Returns the hash only if the RPC or the outbox has the transaction. */
@@ -168,6 +189,10 @@ export class TransactionSender {
     await this.#save(next).catch(() => {});
     return hash;
   }
+}
+
+function isRecent({ atMs }: Broadcast): boolean {
+  return Date.now() - atMs < RETRY_WINDOW_MS;
 }
 
 /** Returns the recipient and function selector of a transaction that has data. */
