@@ -26,7 +26,7 @@ fn payment(nonce: u64, wei: u128) -> Result<(TxEip1559, Item)> {
 /// Runs at every participant, including the proposer. The minimum keeps fees from draining the key.
 async fn approve(request: Request) -> Result<()> {
     match (request.key(), request.action()) {
-        ("eth", Action::Generate(Purpose::Ecdsa) | Action::Refresh | Action::Replace) => Ok(()),
+        ("eth", Action::Generate(Purpose::Ecdsa) | Action::Replace) => Ok(()),
         ("eth", Action::Sign(item)) => {
             let tx: TxEip1559 = alloy_rlp::decode_exact(item.preimage.get(1..).ok_or("empty")?)?;
             let wei = tx.value.try_into()?;
@@ -46,16 +46,16 @@ async fn run(committee: &Committee, command: &str) -> Result<String> {
             let signature = Signature::from_bytes_and_parity(&signed.to_bytes(), is_odd);
             let mut raw = Vec::new();
             tx.into_signed(signature).eip2718_encode(&mut raw);
-            return Ok(format!("transaction {}", hex::encode_prefixed(raw)));
+            Ok(format!("transaction {}", hex::encode_prefixed(raw)))
         }
-        ["backup", to, file] => {
-            fs::write(file, committee.backup("eth", &to.parse()?).await?.encode())?
+        ["backup", recipient] => {
+            let backup = committee.backup("eth", &recipient.parse()?).await?;
+            fs::write(format!("eth-{}.backup", backup.key().epoch().0), backup.encode())?;
+            Ok(format!("epoch {}", backup.key().epoch().0))
         }
-        ["refresh"] => drop(committee.refresh("eth").await?),
-        ["replace"] => drop(committee.replace("eth").await?),
-        _ => return Err("use: pay NONCE WEI, backup RECIPIENT FILE, refresh or replace".into()),
+        ["replace"] => Ok(format!("epoch {}", committee.replace("eth").await?.epoch().0)),
+        _ => Err("unknown command; use pay NONCE WEI, backup RECIPIENT or replace".into()),
     }
-    Ok("done".to_owned())
 }
 
 #[tokio::main]
@@ -63,6 +63,7 @@ async fn main() -> Result<()> {
     let host = Host::open("state", StoreKey::read("store.key")?).await?;
     println!("card {}", host.card());
     let Some(listen) = env::args().nth(1) else { return Ok(()) };
+    let host = host.with_time_scale(6); // for three debug builds on one machine
     let committee = host.start(listen, Members::read("members.txt")?, approve).await?;
 
     let key = committee.generate("eth", Purpose::Ecdsa).await?.derive(&PATH.parse()?)?;

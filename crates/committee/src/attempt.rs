@@ -18,9 +18,9 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::limits::deadline_after;
-use crate::message::{AttemptId, Body, Message, Proposal, Step, reported_error};
+use crate::message::{AttemptId, Body, Message, Proposal, Step};
 use crate::node::{Node, Turn};
-use crate::router::{Buffered, FrameReceiver, Router, StepReceiver};
+use crate::router::{Buffered, FrameReceiver, StepReceiver};
 use crate::worker::Route;
 use crate::{Error, ErrorKind, Request, Signed, blocking, lock};
 
@@ -76,30 +76,14 @@ pub(crate) fn dispatch(
     message: Message,
     charge: OwnedSemaphorePermit,
 ) {
-    let Message { id, body } = message;
-    let mut router = lock(&node.router);
-    match (body, router.mailbox(id, peer)) {
-        (Body::Propose(proposal), _) => {
-            let accepted = Attempt::accept(node, &mut router, id, peer, &proposal);
-            match accepted {
-                Ok((attempt, frames)) => {
-                    // A runtime that shuts down drops the attempt at once, which takes this lock.
-                    drop(router);
-                    tokio::spawn(attempt.serve(*proposal, frames, charge));
-                }
-                Err(error) => router.send(peer, &Message { id, body: Body::cancel(Some(&error)) }),
-            }
-        }
-        (_, None) => {}
-        (Body::Step(value), Some(mailbox)) => {
-            let _ended = mailbox.steps.send(Ok(Buffered { peer, value, _charge: charge }));
-        }
-        (Body::Frame(value), Some(mailbox)) => {
-            let _ended = mailbox.frames.send(Buffered { peer, value, _charge: charge });
-        }
-        (Body::Cancel { code, reason }, Some(mailbox)) => {
-            let _ended = mailbox.steps.send(Err(reported_error(peer, code, &reason)));
-            router.close(id);
+    let id = message.id;
+    let Body::Propose(proposal) = message.body else {
+        return lock(&node.router).deliver(peer, message);
+    };
+    match Attempt::accept(node, id, peer, &proposal) {
+        Ok((attempt, frames)) => drop(tokio::spawn(attempt.serve(*proposal, frames, charge))),
+        Err(error) => {
+            lock(&node.router).send(peer, &Message { id, body: Body::cancel(Some(&error)) })
         }
     }
 }
@@ -121,7 +105,7 @@ impl Attempt {
 
     fn accept(
         node: &Arc<Node>,
-        router: &mut Router,
+
         id: AttemptId,
         sender: u16,
         proposal: &Proposal,
@@ -131,7 +115,7 @@ impl Attempt {
                 .with(format!("the proposer has index {sender} here; compare the members files")));
         }
         let peers = if proposal.request.is_ceremony() { node.peers() } else { vec![sender] };
-        let (steps, frames) = router.open(id, &peers)?;
+        let (steps, frames) = lock(&node.router).open(id, &peers)?;
         Ok((Self::new(node, id, peers, steps), frames))
     }
 
@@ -192,7 +176,8 @@ impl Attempt {
         let deadline = turn.deadline;
         self.turn_deadline = None;
         let node = Arc::clone(&self.node);
-        let route = Route { node, id: self.id, peers: self.peers.clone(), frames, deadline };
+        let route =
+            Route { node, id: self.id, peers: self.peers.clone(), frames, deadline, sent: 0 };
 
         let mut work = pin!(blocking(turn.run(proposal, route)));
         let result = match timeout_at(deadline, &mut work).await {

@@ -28,7 +28,8 @@ const XPRV_HEADER: [u8; 13] = [0x04, 0x88, 0xad, 0xe4, 0, 0, 0, 0, 0, 0, 0, 0, 0
 ///
 /// 1. On an offline machine, [create](Self::create) it, and give its public key to the hosts.
 /// 2. After each generation, refresh and replacement, every host writes a [`ShareBackup`]. Only
-///    backups of the same epoch combine.
+///    backups of the same epoch combine, so [verify](ShareBackup::verify) all three against one
+///    host's key.
 /// 3. If two hosts are lost, [recover](Self::recover) the key offline, and move the funds.
 ///
 /// This key and two backups bypass every callback, and no refresh revokes them. Keep them apart.
@@ -85,7 +86,10 @@ impl RecoveryKey {
         let too_few = || invalid("too few backups; pass those of two different members");
         let public = &backups.first().ok_or_else(too_few)?.public;
         if backups.iter().any(|backup| backup.public != *public) {
-            return Err(invalid("the backups differ in key or epoch; pass two of the same epoch"));
+            let epochs: Vec<u32> = backups.iter().map(|backup| backup.public.epoch().0).collect();
+            return Err(invalid(format!(
+                "the backups differ in key or epoch (epochs {epochs:?}); pass two that agree"
+            )));
         }
 
         // The core interpolates only exported shares, so each is exported to this key.

@@ -27,7 +27,7 @@ use crate::{
 /// | key name | 1 to 64 characters from `a-z`, `0-9`, `-` and `_` |
 /// | preimage | 256 KiB; 32 KiB for Ed25519 |
 /// | unfinished requests of one host | 256, proposed one at a time |
-/// | ceremonies (generate, refresh, failed replace) | 10 an hour for each proposer |
+/// | ceremonies other than a completed change of members | 10 an hour for each proposer |
 /// | wait for missing members | 60 s, without delaying other requests |
 /// | callback; silent connection | 10 s; 3 s |
 /// | one request's *turn*, the exclusive use of member 1, 2 or 3 | 50 s, 16 s, 5 s |
@@ -57,7 +57,9 @@ impl Committee {
     /// Compare the public key on all hosts before you fund it.
     ///
     /// # Errors
-    /// A member is missing or declines, or the key has another purpose. Repeating the call is safe.
+    /// A member is missing or declines, or the key has another purpose. Repeat the call, and keep
+    /// the host running meanwhile: it may have a share that the others need. If a hostile member
+    /// has given the hosts different keys, every repeat fails; choose another name.
     pub async fn generate(&self, name: &str, purpose: Purpose) -> Result<PublicKeyPackage, Error> {
         self.ceremony(name, Action::Generate(purpose)).await
     }
@@ -103,6 +105,11 @@ impl Committee {
     /// Gives all members new shares of the same key, and erases the old ones. Write new
     /// [backups](Self::backup) afterwards.
     ///
+    /// # Security
+    /// Approve [`Action::Refresh`] only when your operators expect it, for example while a flag
+    /// file exists. Each refresh lengthens the history that a new member must verify within its
+    /// turn, and a refresh between two hosts' backups makes them useless together.
+    ///
     /// A host's identity stays the same. If its store and store key were copied,
     /// [replace](Self::replace) it instead.
     ///
@@ -117,7 +124,8 @@ impl Committee {
     /// makes the old member's share useless with them. The public key stays the same.
     ///
     /// Call this for each key at a remaining member, as in [the steps](crate#replace-a-member).
-    /// If the key already has the file's members, the call only confirms it.
+    /// If the key already has the file's members, the call only confirms it, and the epoch stays
+    /// the same. A host reads the file only when it starts.
     ///
     /// # Errors
     /// A member is missing or declines, or the files differ. Repeating the call is safe.
@@ -230,6 +238,7 @@ impl Committee {
         let node = &self.0.node;
         let request = Request::new(node.index, name, Action::Sign(item))?;
         node.check(&node.proposal(request.clone()))?;
+        self.key(name)?;
         let _place = self.admit(&request).await?;
 
         let mut attempts: BTreeMap<u16, u8> = BTreeMap::new();
@@ -241,10 +250,13 @@ impl Committee {
         );
 
         let mut costs = self.0.proposer.lock().await;
-        while !candidates.is_empty() && !patience.is_zero() {
+        while !candidates.is_empty() {
             node.check_running()?;
             let live = self.connected().into_iter().filter(|peer| candidates.contains(peer));
             let Some(peer) = live.min_by_key(|peer| (attempts.get(peer), costs.get(peer))) else {
+                if patience.is_zero() {
+                    break;
+                }
                 drop(costs);
                 let paused = Instant::now();
                 sleep(RETRY_INTERVAL).await;
@@ -289,8 +301,6 @@ impl Committee {
         }
         let _place = self.admit(&request).await?;
 
-        // A dealer that missed the end of a refresh catches up in an attempt that then fails.
-        let mut may_restart = *request.action() == Action::Replace;
         let deadline = deadline_after(node.timeouts.missing_members());
         loop {
             let proposer = self.0.proposer.lock().await;
@@ -308,11 +318,8 @@ impl Committee {
                 ErrorKind::ReplacementPending => matches!(request.action(), Action::Generate(_)),
                 _ => false,
             };
-            let retries = match progress {
-                Progress::Started => std::mem::take(&mut may_restart),
-                _ => is_waiting && Instant::now() < deadline,
-            };
-            if !retries {
+            // A started ceremony is not repeated, because each abort can leave a share.
+            if !is_waiting || progress == Progress::Started || Instant::now() >= deadline {
                 return generated().ok_or(error);
             }
             sleep(RETRY_INTERVAL).await;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use quorate_core::party::NodeKeys;
+use quorate_core::party::{NodeKeys, RecordStore as _};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
@@ -54,6 +54,10 @@ impl Host {
         let directory = directory.as_ref().to_owned();
         blocking(async move {
             let mut store = HostStore::open(&directory, &key).await.map_err(Error::from_party)?;
+            let records = store.list("").await.map_err(Error::from_party)?;
+            if !records.is_empty() && !records.iter().any(|record| record == "identity") {
+                return Err(ErrorKind::Store.with("the store has no identity; replace this member"));
+            }
             let keys = NodeKeys::load_or_generate(&mut store).await.map_err(Error::from_party)?;
             Ok(Self { keys, store, timeouts: Timeouts { scale: 1 } })
         })
@@ -84,7 +88,7 @@ impl Host {
     /// * declines with an error, whose text goes to the proposer. A panic or taking over 10 seconds
     ///   also declines.
     /// * can run concurrently, see the same request again, and be cancelled at any `await`. It must
-    ///   not block its thread.
+    ///   not block its thread. A hostile member can call it at any rate.
     /// * does not learn the result. Count an approved item as signed.
     ///
     /// # Errors

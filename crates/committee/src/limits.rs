@@ -8,8 +8,11 @@ pub(crate) const MEMBERS: u16 = 3;
 pub(crate) const THRESHOLD: u16 = 2;
 pub(crate) const MAX_REQUESTS: usize = 256;
 pub(crate) const MAX_PREIMAGE: usize = 256 << 10;
-/// Bytes buffered for one connection, in each direction.
+/// Bytes buffered for one attempt, and for each direction of a connection.
 pub(crate) const MAX_BUFFERED: usize = 8 << 20;
+/// Frames that a host sends in one turn. A hostile member can provoke frames to the third member,
+/// which must not fill that connection. A ceremony needs about 50.
+pub(crate) const MAX_FRAMES_SENT: usize = 256;
 pub(crate) const MAX_HANDSHAKES: usize = 32;
 pub(crate) const MAX_CEREMONIES_PER_HOUR: usize = 10;
 /// An aborted refresh can leave a share. At 65,535 the core would also refuse a replacement.

@@ -174,10 +174,13 @@ impl Turn {
     ) -> Result<Option<Signed>, Error> {
         // Another request may have changed the key since the approval.
         self.node.check(&proposal)?;
+        let key = self.node.key(proposal.request.key());
+        let has_new_member = key.is_none_or(|key| key.roster != self.node.members.roster);
         let result = self.worker.run(&proposal, route).await;
 
         // A completed replacement is free, so that a committee with many keys can move them all.
-        let is_replaced = *proposal.request.action() == Action::Replace && result.is_ok();
+        let is_replaced =
+            *proposal.request.action() == Action::Replace && has_new_member && result.is_ok();
         if proposal.request.is_ceremony() && !is_replaced {
             lock(&self.node.ceremonies).push((self.holder, Instant::now()));
         }
@@ -197,6 +200,9 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.node.stop(ErrorKind::Stopped.with("an operation panicked; restart the host"));
+        }
         let elapsed = self.started.elapsed();
         if elapsed >= self.node.timeouts.silence() {
             tracing::warn!(proposer = self.holder, ?elapsed, "slow turn; check its participants");

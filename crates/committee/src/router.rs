@@ -8,14 +8,14 @@ use std::sync::{Arc, mpsc as blocking_mpsc};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::Error;
 use crate::limits::MAX_BUFFERED;
-use crate::message::{AttemptId, Message, Step};
+use crate::message::{AttemptId, Body, Message, Step, reported_error};
+use crate::{Error, ErrorKind};
 
 /// The least charge for a message, which bounds the number of short ones.
 const MIN_CHARGE: usize = 4096;
 
-/// The buffer space of one direction of a connection.
+/// The buffer space of an attempt, or of one direction of a connection.
 pub(crate) struct Budget(Arc<Semaphore>);
 
 impl Budget {
@@ -33,7 +33,7 @@ impl Budget {
 pub(crate) struct Buffered<T> {
     pub(crate) peer: u16,
     pub(crate) value: T,
-    pub(crate) _charge: OwnedSemaphorePermit,
+    _charge: OwnedSemaphorePermit,
 }
 
 pub(crate) type FrameReceiver = blocking_mpsc::Receiver<Buffered<Vec<u8>>>;
@@ -41,11 +41,35 @@ pub(crate) type FrameReceiver = blocking_mpsc::Receiver<Buffered<Vec<u8>>>;
 pub(crate) type StepReceiver = mpsc::UnboundedReceiver<Result<Buffered<Step>, Error>>;
 
 /// The sending side of an attempt's queues. Dropping it interrupts the attempt.
-pub(crate) struct Mailbox {
+struct Mailbox {
     id: AttemptId,
     peers: Vec<u16>,
-    pub(crate) steps: mpsc::UnboundedSender<Result<Buffered<Step>, Error>>,
-    pub(crate) frames: blocking_mpsc::Sender<Buffered<Vec<u8>>>,
+    /// Separate from the connections', so that a hostile proposer cannot use up an honest peer's.
+    budget: Budget,
+    steps: mpsc::UnboundedSender<Result<Buffered<Step>, Error>>,
+    frames: blocking_mpsc::Sender<Buffered<Vec<u8>>>,
+}
+
+impl Mailbox {
+    /// Queues a step or a frame. An error ends the attempt.
+    fn push(&self, peer: u16, body: Body) -> Result<(), Error> {
+        let charge = |bytes| {
+            self.budget.charge(bytes).ok_or_else(|| {
+                ErrorKind::Failed.with("the attempt received too much; check its participants")
+            })
+        };
+        match body {
+            Body::Step(value) => {
+                drop(self.steps.send(Ok(Buffered { peer, value, _charge: charge(0)? })))
+            }
+            Body::Frame(value) => {
+                drop(self.frames.send(Buffered { peer, _charge: charge(value.len())?, value }))
+            }
+            Body::Cancel { code, reason } => return Err(reported_error(peer, code, &reason)),
+            Body::Propose(_) => {}
+        }
+        Ok(())
+    }
 }
 
 struct Link {
@@ -119,7 +143,8 @@ impl Router {
         }
         let (steps, step_receiver) = mpsc::unbounded_channel();
         let (frames, frame_receiver) = blocking_mpsc::channel();
-        self.mailboxes.insert(id.proposer, Mailbox { id, peers: peers.to_vec(), steps, frames });
+        let mailbox = Mailbox { id, peers: peers.to_vec(), budget: Budget::new(), steps, frames };
+        self.mailboxes.insert(id.proposer, mailbox);
         Ok((step_receiver, frame_receiver))
     }
 
@@ -127,9 +152,15 @@ impl Router {
         self.mailboxes.retain(|_, mailbox| mailbox.id != id);
     }
 
-    /// The attempt's mailbox, if it is open and `sender` takes part.
-    pub(crate) fn mailbox(&self, id: AttemptId, sender: u16) -> Option<&Mailbox> {
-        let mailbox = self.mailboxes.get(&id.proposer);
-        mailbox.filter(|mailbox| mailbox.id == id && mailbox.peers.contains(&sender))
+    /// Delivers a message if its attempt is open and `sender` takes part.
+    pub(crate) fn deliver(&mut self, sender: u16, Message { id, body }: Message) {
+        if let Some(mailbox) = self.mailboxes.get(&id.proposer)
+            && mailbox.id == id
+            && mailbox.peers.contains(&sender)
+            && let Err(error) = mailbox.push(sender, body)
+        {
+            let _ended = mailbox.steps.send(Err(error));
+            self.close(id);
+        }
     }
 }

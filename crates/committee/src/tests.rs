@@ -1,1 +1,13 @@
+//! Real hosts and stores on a simulated network. The clock is paused, so it advances only while no
+//! host computes, and no result depends on the machine's speed.
+#![expect(clippy::arithmetic_side_effects, reason = "an overflow should fail the test")]
 
+mod approval;
+mod ceremonies;
+mod cluster;
+mod connections;
+mod crashes;
+mod files;
+mod liveness;
+
+pub(crate) use self::crashes::FaultyStore;

@@ -14,7 +14,7 @@ use quorate_core::roster::Roster;
 use quorate_core::session::{Inbound, Outbound, Recipient};
 use tokio::time::Instant;
 
-use crate::limits::{MAX_HELD_SHARES, THRESHOLD, Timeouts};
+use crate::limits::{MAX_FRAMES_SENT, MAX_HELD_SHARES, THRESHOLD, Timeouts};
 use crate::message::{AttemptId, Body, Message, Proposal};
 use crate::node::Node;
 use crate::router::FrameReceiver;
@@ -29,6 +29,7 @@ pub(crate) struct KeyState {
     pub(crate) is_confirmed: bool,
     /// Whether the active share is the only one, so that no certificate is outstanding.
     is_settled: bool,
+    holds_active: bool,
 }
 
 impl KeyState {
@@ -61,7 +62,7 @@ impl Worker {
         let mut keys = BTreeMap::new();
         for name in self.party.key_names().await? {
             let key = self.key(&name).await?;
-            if key.is_settled {
+            if key.holds_active {
                 self.party.share(&name).await?;
             }
             keys.insert(name, key);
@@ -72,10 +73,14 @@ impl Worker {
     async fn key(&mut self, name: &str) -> Result<Arc<KeyState>, PartyError> {
         let lineage = self.party.lineage(name).await?;
         let confirmed = self.store.get(&confirmation_record(name)).await?;
+        // Every member signed a reshare's certificate, so a new member needs no further answer.
+        let is_reshared = lineage.holds_active() && !lineage.chain().is_empty();
         Ok(Arc::new(KeyState {
             public: lineage.active().clone(),
             roster: self.party.roster(name).await?,
-            is_confirmed: confirmed.is_some_and(|id| *id == lineage.key_id().as_bytes()),
+            is_confirmed: is_reshared
+                || confirmed.is_some_and(|id| *id == lineage.key_id().as_bytes()),
+            holds_active: lineage.holds_active(),
             is_settled: lineage.holds_active() && lineage.held().len() == 1,
         }))
     }
@@ -95,7 +100,7 @@ impl Worker {
         self.party.transport_mut().route = None;
 
         let name = proposal.request.key();
-        if proposal.request.is_ceremony() || node.key(name).is_some_and(|key| !key.is_settled) {
+        if proposal.request.is_ceremony() || self.may_have_caught_up(&node, name).await {
             match self.key(name).await {
                 Ok(key) => drop(lock(&node.keys).insert(name.to_owned(), key)),
                 Err(PartyError::UnknownKey(_)) => {}
@@ -103,6 +108,14 @@ impl Worker {
             }
         }
         result
+    }
+
+    /// Returns whether a signature may have brought a missing certificate. Reads no history.
+    async fn may_have_caught_up(&mut self, node: &Node, name: &str) -> bool {
+        let Some(key) = node.key(name).filter(|key| !key.is_settled) else {
+            return false;
+        };
+        !self.party.share(name).await.is_ok_and(|share| *share.public() == key.public)
     }
 
     async fn operate(
@@ -151,7 +164,10 @@ impl Worker {
         let name = proposal.request.key();
         let roster = &node.members.roster;
         let (key_id, epoch, dealers) = match (node.key(name), proposal.active) {
-            (Some(key), _) if key.roster == *roster => return Ok(()),
+            (Some(key), _) if key.roster == *roster => {
+                tracing::warn!(name, "no member to replace; restart after editing the file");
+                return Ok(());
+            }
             (Some(key), _) => {
                 (key.public.key_id(), key.public.epoch(), key.remaining(&node.members))
             }
@@ -162,8 +178,17 @@ impl Worker {
             }
             (None, None) => return Err(PartyError::UnknownKey(name.to_owned())),
         };
-        let spec = ReshareSpec::new(key_id, next(epoch), dealers, roster.clone(), THRESHOLD)?;
-        self.party.reshare(name, &spec).await.map(drop)
+
+        let after = |epoch| {
+            ReshareSpec::new(key_id, next(epoch), dealers.clone(), roster.clone(), THRESHOLD)
+        };
+        match self.party.reshare(name, &after(epoch)?).await {
+            // The epoch came from a dealer that had missed the end of a refresh.
+            Err(PartyError::EpochMismatch { active, .. }) => {
+                self.party.reshare(name, &after(active.epoch)?).await.map(drop)
+            }
+            result => result.map(drop),
+        }
     }
 }
 
@@ -186,6 +211,8 @@ pub(crate) struct Route {
     pub(crate) peers: Vec<u16>,
     pub(crate) frames: FrameReceiver,
     pub(crate) deadline: Instant,
+    /// The number of frames sent so far.
+    pub(crate) sent: usize,
 }
 
 impl Route {
@@ -202,8 +229,8 @@ pub(crate) struct TurnTransport {
 }
 
 impl TurnTransport {
-    fn route(&self) -> io::Result<&Route> {
-        let route = self.route.as_ref().filter(|route| Instant::now() < route.deadline);
+    fn route(&mut self) -> io::Result<&mut Route> {
+        let route = self.route.as_mut().filter(|route| Instant::now() < route.deadline);
         route.ok_or_else(|| io::Error::other("the turn has expired"))
     }
 }
@@ -217,6 +244,11 @@ impl Transport for TurnTransport {
 
     async fn send(&mut self, outbound: Outbound) -> io::Result<()> {
         let route = self.route()?;
+        route.sent = route.sent.saturating_add(1);
+        if route.sent > MAX_FRAMES_SENT {
+            return Err(io::Error::other("the turn has sent too many frames"));
+        }
+
         let message = Message { id: route.id, body: Body::Frame(outbound.bytes) };
         for (peer, id) in route.peer_ids() {
             if [Recipient::Everyone, Recipient::One(id)].contains(&outbound.to) {
@@ -227,8 +259,8 @@ impl Transport for TurnTransport {
     }
 
     async fn receive(&mut self, deadline_ms: u64) -> io::Result<Option<Inbound>> {
-        let route = self.route()?;
         let remaining = Duration::from_millis(deadline_ms.saturating_sub(self.now_ms()));
+        let route = self.route()?;
         match route.frames.recv_timeout(remaining) {
             Ok(frame) => {
                 let sender = route.peer_ids().find(|(peer, _)| *peer == frame.peer);

@@ -1,0 +1,221 @@
+//! Only operators change members or blocks, and returned keys agree.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::sync::Arc;
+
+use quorate_core::envelope::Envelope;
+use tokio::sync::Notify;
+
+use super::cluster::{
+    Cluster, ECDSA, ED25519, FRAME_HEADER, advance, deliver, has_kind, is_frame, policy, settle,
+};
+use crate::message::Body;
+use crate::{ErrorKind, Purpose, lock};
+
+/// Member 3 cancels at `victims` instead of sending its part of the certificate. It waits until
+/// they have sent theirs, so that each has stored a share.
+async fn withhold_certificate<T>(
+    cluster: &Cluster,
+    victims: &[u16],
+    ceremony: impl Future<Output = T>,
+) {
+    let is_last = |body: &Body| has_kind(body, "DKG/R3") || has_kind(body, "RESHARE/R3");
+    let victims = victims.to_vec();
+    let mut parts = 0;
+    let all_sent = Arc::new(Notify::new());
+    let notify = all_sent.clone();
+    cluster.filter(move |from, to, body| {
+        parts += usize::from(is_last(body));
+        if parts == 6 {
+            notify.notify_one();
+        }
+        // Later frames are dropped too: they would bring the certificate, or end the wait for it.
+        let is_handshake =
+            is_frame(body) && parts > 0 && !has_kind(body, "DKG/") && !has_kind(body, "RESHARE/");
+        !(is_handshake || from == 3 && victims.contains(&to) && is_last(body))
+    });
+    tokio::select! {
+        _ = ceremony => panic!("the ceremony ended before its last round"),
+        () = async { all_sent.notified().await; deliver().await } => {}
+    }
+    settle().await;
+    lock(&cluster.wire).filter = None;
+}
+
+/// Puts a hostile member's store back to an earlier state.
+async fn roll_back(cluster: &mut Cluster, records: &BTreeMap<String, Vec<u8>>) {
+    cluster.stop(3).await;
+    for name in cluster.records(3).keys() {
+        fs::remove_file(cluster.path(3).join(name)).unwrap();
+    }
+    for (name, bytes) in records {
+        fs::write(cluster.path(3).join(name), bytes).unwrap();
+    }
+    cluster.restart(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_member_runs_the_same_program_and_gets_the_same_key() {
+    let mut cluster = Cluster::new().await.with_new_member(2).await;
+    let before = cluster.host(1).key(ECDSA).unwrap();
+    cluster.sign(1, ED25519).await.unwrap();
+    let error = cluster.host(1).refresh(ECDSA).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::ReplacementPending);
+
+    let joining = cluster.host(2);
+    assert_eq!(joining.replace(ECDSA).await.unwrap_err().kind(), ErrorKind::UnknownKey);
+    let joined = tokio::spawn(async move { joining.generate(ECDSA, Purpose::Ecdsa).await });
+    advance(5).await;
+    let after = cluster.host(3).replace(ECDSA).await.unwrap();
+    assert_eq!((after.public_key(), after.epoch().0), (before.public_key(), 1));
+    assert_eq!(joined.await.unwrap().unwrap(), after);
+    assert_eq!(cluster.host(1).replace(ECDSA).await.unwrap(), after);
+
+    // A dealer that dies before the confirmation does not keep the new member from starting.
+    cluster.stop(1).await;
+    fs::remove_file(cluster.path(2).join("confirmed.ecdsa")).unwrap();
+    cluster.restart(2).await;
+    assert_eq!(cluster.host(2).generate(ECDSA, Purpose::Ecdsa).await.unwrap(), after);
+    cluster.sign(2, ECDSA).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dealer_that_missed_a_refresh_still_replaces() {
+    for proposer in [1, 2] {
+        let cluster = Cluster::new().await;
+        withhold_certificate(&cluster, &[1], cluster.host(3).refresh(ED25519)).await;
+        assert_eq!([1, 2].map(|index| cluster.host(index).key(ED25519).unwrap().epoch().0), [0, 1]);
+
+        let cluster = cluster.with_new_member(3).await;
+        assert_eq!(cluster.host(proposer).replace(ED25519).await.unwrap().epoch().0, 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_cannot_reshare_to_its_own_members_file() {
+    let mut cluster = Cluster::new().await;
+    let key = cluster.host(1).key(ED25519).unwrap();
+    let fingerprint = cluster.members().fingerprint();
+    cluster.cards.insert(2, cluster.open(4).await.unwrap().card());
+    cluster.restart(3).await;
+    let hostile = cluster.host(3);
+    assert_eq!(hostile.replace(ED25519).await.unwrap_err().kind(), ErrorKind::MembersMismatch);
+
+    cluster.filter(move |_, _, body| {
+        if let Body::Propose(proposal) = body {
+            proposal.fingerprint = fingerprint;
+        }
+        true
+    });
+    let replace = tokio::spawn(async move { hostile.replace(ED25519).await });
+    // Two frames open the handshake, and two answer the peers.
+    while cluster.sent(1, is_frame) < 4 {
+        tokio::task::yield_now().await;
+    }
+    replace.abort();
+    settle().await;
+    assert_eq!(cluster.sent(1, |body| has_kind(body, "RESHARE/")), 0);
+    assert_eq!(cluster.host(1).key(ED25519).unwrap(), key);
+}
+
+#[tokio::test(start_paused = true)]
+async fn aborted_refreshes_are_limited_and_do_not_prevent_eviction() {
+    let mut cluster = Cluster::new().await;
+    let records = cluster.records(3);
+    for aborts in [10, 5] {
+        for _ in 0..aborts {
+            withhold_certificate(&cluster, &[1, 2], cluster.host(3).refresh(ED25519)).await;
+            roll_back(&mut cluster, &records).await;
+        }
+        let error = cluster.host(3).refresh(ED25519).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::LimitReached, "{error}");
+        cluster = cluster.start_all().await;
+    }
+    let error = cluster.host(1).refresh(ED25519).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::LimitReached, "{error}");
+
+    let cluster = cluster.with_new_member(3).await;
+    cluster.host(1).replace(ED25519).await.unwrap();
+    cluster.host(3).refresh(ED25519).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_local_call_unblocks_a_member() {
+    let mut cluster = Cluster::new().await;
+    cluster.stop(2).await;
+    let identity = cluster.open(2).await.unwrap().keys.identity;
+    let roster = cluster.members().roster;
+    cluster.restart(2).await;
+    cluster.filter(move |from, _, body| {
+        if from == 2
+            && has_kind(body, "SIG/P1P")
+            && let Body::Frame(frame) = body
+        {
+            let bytes = frame.split_off(FRAME_HEADER);
+            let envelope = Envelope::open(&roster, &bytes).unwrap();
+            let mut changed = envelope.body().to_vec();
+            changed[100] ^= 1;
+            frame.extend(Envelope::seal(&identity, envelope.header(), &changed));
+        }
+        true
+    });
+    cluster.sign(1, ECDSA).await.expect("the third member signs");
+
+    cluster.restart(1).await;
+    *lock(&cluster.wire) = Default::default();
+    assert_eq!(cluster.attempt(2, 1, ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
+    assert_eq!(cluster.host(2).refresh(ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
+    cluster.host(2).replace(ECDSA).await.unwrap();
+    assert_eq!(cluster.attempt(2, 1, ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
+    assert_eq!(cluster.sent(1, |body| has_kind(body, "SIG/")), 0);
+
+    cluster.host(1).unblock(2).await.unwrap();
+    cluster.host(2).refresh(ECDSA).await.unwrap();
+    cluster.attempt(2, 1, ECDSA).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_generation_that_only_some_finish_returns_no_key() {
+    let mut cluster = Cluster::empty().start_all().await;
+    withhold_certificate(&cluster, &[2], cluster.host(3).generate(ED25519, Purpose::Ed25519)).await;
+    cluster.stop(3).await;
+    cluster.restart(1).await;
+    assert!(cluster.node(1).key(ED25519).is_some() && cluster.node(2).key(ED25519).is_none());
+    cluster.host(1).key(ED25519).unwrap_err();
+    assert!(!cluster.sign(1, ED25519).await.unwrap_err().may_be_signed());
+    cluster.host(1).generate(ED25519, Purpose::Ed25519).await.unwrap_err();
+
+    cluster.restart(3).await;
+    let key = cluster.host(2).generate(ED25519, Purpose::Ed25519).await.unwrap();
+    cluster.stop(3).await;
+    cluster.restart(1).await;
+    assert_eq!(cluster.host(1).generate(ED25519, Purpose::Ed25519).await.unwrap(), key);
+    cluster.sign(1, ED25519).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replacement_that_changes_nothing_counts_as_a_ceremony() {
+    let cluster = Cluster::new().await;
+    for _ in 0..10 {
+        cluster.host(3).replace(ED25519).await.unwrap();
+    }
+    lock(&cluster.node(3).ceremonies).clear();
+    assert_eq!(cluster.host(3).replace(ED25519).await.unwrap_err().kind(), ErrorKind::LimitReached);
+    cluster.host(1).refresh(ED25519).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_an_aborted_refresh_damage_shows_and_a_signature_catches_up() {
+    let mut cluster = Cluster::new().await;
+    let mut records = cluster.records(1).into_iter();
+    let (share, bytes) = records.find(|(name, _)| name.starts_with("share.ed25519.")).unwrap();
+    withhold_certificate(&cluster, &[1], cluster.host(3).refresh(ED25519)).await;
+    fs::write(cluster.path(1).join(&share), []).unwrap();
+    cluster.restart_with(1, policy(|_| true)).await.unwrap_err();
+
+    fs::write(cluster.path(1).join(share), bytes).unwrap();
+    cluster.restart(1).await;
+    cluster.sign(1, ED25519).await.unwrap();
+    assert_eq!(cluster.host(1).key(ED25519).unwrap().epoch().0, 1);
+}

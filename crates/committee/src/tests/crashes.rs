@@ -1,0 +1,209 @@
+//! No turn outlives its connection: each role dies at every message and after every write.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use quorate_core::Zeroizing;
+use quorate_core::io::FileStore;
+use quorate_core::party::RecordStore;
+use quorate_testkit::size::quick_or_full;
+use tokio::time::Instant;
+
+use super::cluster::{Cluster, ECDSA, ED25519, settle};
+use crate::node::shut_down;
+use crate::{ErrorKind, Purpose, lock};
+
+/// The number of writes that succeed before one fails, by store.
+static WRITES_LEFT: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
+
+/// A file store that can fail just after a write.
+pub(crate) struct FaultyStore(FileStore, PathBuf);
+
+impl FaultyStore {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        lock(&WRITES_LEFT).remove(path);
+        Ok(Self(FileStore::open(path)?, path.to_owned()))
+    }
+
+    fn count_write(&self) -> io::Result<()> {
+        if let Some(left) = lock(&WRITES_LEFT).get_mut(&self.1) {
+            *left = left.checked_sub(1).ok_or(io::ErrorKind::StorageFull)?;
+        }
+        Ok(())
+    }
+}
+
+impl RecordStore for FaultyStore {
+    async fn get(&mut self, key: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+        self.0.get(key).await
+    }
+
+    async fn list(&mut self, prefix: &str) -> io::Result<Vec<String>> {
+        self.0.list(prefix).await
+    }
+
+    async fn create(&mut self, key: &str, value: &[u8]) -> io::Result<bool> {
+        let is_new = self.0.create(key, value).await?;
+        self.count_write().map(|()| is_new)
+    }
+
+    async fn put(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
+        self.0.put(key, value).await?;
+        self.count_write()
+    }
+
+    async fn erase(&mut self, key: &str) -> io::Result<()> {
+        self.0.erase(key).await?;
+        self.count_write()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Crash {
+    AtMessage,
+    AfterWrite,
+}
+
+/// Runs `operation` with a crash. Returns false if it ends before that point.
+async fn crashes(
+    cluster: &mut Cluster,
+    victim: u16,
+    crash: Crash,
+    point: usize,
+    operation: impl AsyncFn(&Cluster),
+) -> bool {
+    println!("member {victim}: {crash:?} {point}");
+    let node = cluster.node(victim);
+    if crash == Crash::AfterWrite {
+        lock(&WRITES_LEFT).insert(cluster.path(victim), point);
+    } else {
+        let mut count = 0;
+        cluster.filter(move |from, _, _| {
+            count += usize::from(from == victim);
+            let is_dead = from == victim && count > point;
+            if is_dead {
+                node.stop(shut_down());
+            }
+            !is_dead
+        });
+    }
+    operation(cluster).await;
+    settle().await;
+    lock(&cluster.wire).filter = None;
+
+    let Err(cause) = cluster.node(victim).check_running() else {
+        assert!(point > 2, "the host must stop at the early points");
+        return false;
+    };
+    assert_eq!(cause.kind() == ErrorKind::Store, crash == Crash::AfterWrite);
+    cluster.stop(victim).await;
+    true
+}
+
+/// The points of a sweep. The full size continues until the operation ends before the point.
+fn points(crash: Crash) -> std::ops::Range<usize> {
+    quick_or_full(if crash == Crash::AtMessage { 7..8 } else { 2..3 }, 0..usize::MAX)
+}
+
+fn cases(victims: &[u16]) -> impl Iterator<Item = (u16, Crash)> {
+    victims.iter().flat_map(|victim| [(*victim, Crash::AtMessage), (*victim, Crash::AfterWrite)])
+}
+
+#[tokio::test(start_paused = true)]
+async fn five_later_jobs_sign_after_a_crash_in_a_signature() {
+    for (victim, crash) in cases(&[1, 2]) {
+        for point in points(crash) {
+            let mut cluster = Cluster::new().await;
+            let started = Instant::now();
+            let sign = async |cluster: &Cluster| {
+                if let Err(error) = cluster.sign(1, ECDSA).await {
+                    assert!(victim == 1 && error.may_be_signed(), "{error}");
+                }
+            };
+            if !crashes(&mut cluster, victim, crash, point, sign).await {
+                break;
+            }
+
+            // The restarted member repeats its job while its only peer goes on with the queue.
+            cluster.restart(victim).await;
+            cluster.stop(3).await;
+            let repeat =
+                tokio::spawn(cluster.attempt(victim, 3 - victim, quick_or_full(ED25519, ECDSA)));
+            for _ in 0..5 {
+                cluster.sign(3 - victim, ED25519).await.unwrap();
+            }
+            repeat.await.unwrap().unwrap();
+            assert!(started.elapsed() < Duration::from_secs(1), "nobody waited for a time limit");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_survivors_of_a_refresh_sign_and_replace_the_lost_member() {
+    for (victim, crash) in cases(&[1, 2]) {
+        for point in points(crash) {
+            let mut cluster = Cluster::new().await;
+            let refresh = async |cluster: &Cluster| drop(cluster.host(1).refresh(ED25519).await);
+            if !crashes(&mut cluster, victim, crash, point, refresh).await {
+                break;
+            }
+            cluster.sign(3, ED25519).await.unwrap();
+
+            let cluster = cluster.with_new_member(victim).await;
+            cluster.host(3).replace(ED25519).await.unwrap();
+            cluster.sign(victim, ED25519).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_generation_can_be_repeated() {
+    for (victim, crash) in cases(&[1, 2]) {
+        for point in points(crash) {
+            let mut cluster = Cluster::empty().start_all().await;
+            let generate = async |cluster: &Cluster| {
+                drop(cluster.host(1).generate(ED25519, Purpose::Ed25519).await);
+            };
+            if !crashes(&mut cluster, victim, crash, point, generate).await {
+                break;
+            }
+
+            cluster.restart(victim).await;
+            let key = async |index| cluster.host(index).generate(ED25519, Purpose::Ed25519).await;
+            let (first, second, third) = tokio::try_join!(key(1), key(2), key(3)).unwrap();
+            assert!(first == second && second == third);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_replacement_can_be_repeated() {
+    for (victim, crash) in cases(quick_or_full(&[3], &[1, 2, 3])) {
+        for point in points(crash) {
+            let mut cluster = Cluster::new().await.with_new_member(3).await;
+            let replace = async |cluster: &Cluster| drop(cluster.host(1).replace(ED25519).await);
+            if !crashes(&mut cluster, victim, crash, point, replace).await {
+                break;
+            }
+
+            cluster.restart(victim).await;
+            cluster.host(1).replace(ED25519).await.unwrap();
+            cluster.sign(3, ED25519).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_during_a_turn_stops_the_host() {
+    let cluster = Cluster::new().await;
+    let turn = cluster.node(1).turn(1).await.unwrap();
+    let work = async move {
+        let _turn = turn;
+        panic!("a bug")
+    };
+    crate::blocking::<()>(work).await.unwrap_err();
+    cluster.node(1).check_running().unwrap_err();
+}
