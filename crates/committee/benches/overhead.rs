@@ -1,7 +1,8 @@
 //! Compares the processor time of an ECDSA signature: three hosts over loopback against two `Party`
 //! values on Unix sockets. Both sides use files, and all their threads are in this process.
 //!
-//! The optional argument is the number of signatures in each of ten alternating batches.
+//! The optional argument is the number of signatures in each of ten alternating batches. The
+//! default is 30, or 1 under `cargo test`.
 #![expect(clippy::print_stdout, reason = "the results are this program's output")]
 
 use std::net::TcpListener;
@@ -77,7 +78,8 @@ fn on_each(
 
 #[tokio::main]
 async fn main() -> Result {
-    let batch: u32 = env::args().find_map(|argument| argument.parse().ok()).unwrap_or(30);
+    let default = if env::args().any(|argument| argument == "--bench") { 30 } else { 1 };
+    let batch: u32 = env::args().find_map(|argument| argument.parse().ok()).unwrap_or(default);
     let folder = tempfile::tempdir()?;
     let item = Item::new(Scheme::EcdsaKeccak256, "m/0/7".parse()?, [2; 120]);
 

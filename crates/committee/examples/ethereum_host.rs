@@ -23,12 +23,13 @@ fn payment(nonce: u64, wei: u128) -> Result<(TxEip1559, Item)> {
     Ok((tx, item))
 }
 
-/// Runs at every participant, including the proposer. The minimum keeps fees from draining the key.
+/// Runs at every participant. The minimum amount keeps fees from draining the key.
 async fn approve(request: Request) -> Result<()> {
     match (request.key(), request.action()) {
         ("eth", Action::Generate(Purpose::Ecdsa) | Action::Replace) => Ok(()),
         ("eth", Action::Sign(item)) => {
-            let tx: TxEip1559 = alloy_rlp::decode_exact(item.preimage.get(1..).ok_or("empty")?)?;
+            let fields = item.preimage.strip_prefix(&[2]).ok_or("not EIP-1559")?;
+            let tx: TxEip1559 = alloy_rlp::decode_exact(fields)?;
             let wei = tx.value.try_into()?;
             let is_allowed = wei >= 10_u128.pow(17) && *item == payment(tx.nonce, wei)?.1;
             if is_allowed { Ok(()) } else { Err("outside the policy".into()) }

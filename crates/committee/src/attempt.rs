@@ -83,7 +83,7 @@ pub(crate) fn dispatch(
     match Attempt::accept(node, id, peer, &proposal) {
         Ok((attempt, frames)) => drop(tokio::spawn(attempt.serve(*proposal, frames, charge))),
         Err(error) => {
-            lock(&node.router).send(peer, &Message { id, body: Body::cancel(Some(&error)) })
+            lock(&node.router).send(peer, &Message { id, body: Body::cancel(Some(&error)) });
         }
     }
 }

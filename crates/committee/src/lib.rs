@@ -1,22 +1,10 @@
 #![doc = include_str!("../README.md")]
 //!
-//! [`Action`]: Action
-//! [`Committee`]: Committee
-//! [`Committee::backup`]: Committee::backup
-//! [`Committee::generate`]: Committee::generate
-//! [`Committee::refresh`]: Committee::refresh
-//! [`Committee::replace`]: Committee::replace
-//! [`Committee::sign`]: Committee::sign
-//! [`Error::may_be_signed`]: Error::may_be_signed
-//! [`Host::start`]: Host::start
-//! [`Host::with_time_scale`]: Host::with_time_scale
-//! [`Members`]: Members
-//! [`RecoveryKey`]: RecoveryKey
-//!
 //! # A complete program: payments on Ethereum
 //!
 //! It also depends on `alloy-consensus = "2"`, `alloy-primitives = "1"` and `alloy-rlp = "0.3"`.
-//! Send the transactions that it prints with `eth_sendRawTransaction`.
+//! Set it up as above, with the recipient's address in the environment variable `COLD`. Type
+//! `pay NONCE WEI` at any host, and send the result with `eth_sendRawTransaction`.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/ethereum_host.rs")]

@@ -60,10 +60,10 @@ impl Mailbox {
         };
         match body {
             Body::Step(value) => {
-                drop(self.steps.send(Ok(Buffered { peer, value, _charge: charge(0)? })))
+                drop(self.steps.send(Ok(Buffered { peer, value, _charge: charge(0)? })));
             }
             Body::Frame(value) => {
-                drop(self.frames.send(Buffered { peer, _charge: charge(value.len())?, value }))
+                drop(self.frames.send(Buffered { peer, _charge: charge(value.len())?, value }));
             }
             Body::Cancel { code, reason } => return Err(reported_error(peer, code, &reason)),
             Body::Propose(_) => {}

@@ -1,6 +1,5 @@
 //! Three processes sign a queue of jobs over TLS, while one at a time is killed and restarted.
 #![cfg(test)]
-#![expect(clippy::arithmetic_side_effects, reason = "an overflow should fail the test")]
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _, stdin};

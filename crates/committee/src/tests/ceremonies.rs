@@ -13,8 +13,8 @@ use super::cluster::{
 use crate::message::Body;
 use crate::{ErrorKind, Purpose, lock};
 
-/// Member 3 cancels at `victims` instead of sending its part of the certificate. It waits until
-/// they have sent theirs, so that each has stored a share.
+/// Member 3 withholds its part of the certificate from `victims`, and cancels once every member
+/// has stored a share.
 async fn withhold_certificate<T>(
     cluster: &Cluster,
     victims: &[u16],
@@ -43,16 +43,16 @@ async fn withhold_certificate<T>(
     lock(&cluster.wire).filter = None;
 }
 
-/// Puts a hostile member's store back to an earlier state.
-async fn roll_back(cluster: &mut Cluster, records: &BTreeMap<String, Vec<u8>>) {
-    cluster.stop(3).await;
-    for name in cluster.records(3).keys() {
-        fs::remove_file(cluster.path(3).join(name)).unwrap();
+/// Puts a member's store back to an earlier state.
+async fn roll_back(cluster: &mut Cluster, index: u16, records: &BTreeMap<String, Vec<u8>>) {
+    cluster.stop(index).await;
+    for name in cluster.records(index).keys() {
+        fs::remove_file(cluster.path(index).join(name)).unwrap();
     }
     for (name, bytes) in records {
-        fs::write(cluster.path(3).join(name), bytes).unwrap();
+        fs::write(cluster.path(index).join(name), bytes).unwrap();
     }
-    cluster.restart(3).await;
+    cluster.restart(index).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -126,7 +126,7 @@ async fn aborted_refreshes_are_limited_and_do_not_prevent_eviction() {
     for aborts in [10, 5] {
         for _ in 0..aborts {
             withhold_certificate(&cluster, &[1, 2], cluster.host(3).refresh(ED25519)).await;
-            roll_back(&mut cluster, &records).await;
+            roll_back(&mut cluster, 3, &records).await;
         }
         let error = cluster.host(3).refresh(ED25519).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::LimitReached, "{error}");
@@ -218,4 +218,29 @@ async fn after_an_aborted_refresh_damage_shows_and_a_signature_catches_up() {
     cluster.restart(1).await;
     cluster.sign(1, ED25519).await.unwrap();
     assert_eq!(cluster.host(1).key(ED25519).unwrap().epoch().0, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_split_generation_returns_neither_key() {
+    let mut cluster = Cluster::empty().start_all().await;
+    let blank = [1, 2, 3].map(|index| (index, cluster.records(index)));
+    withhold_certificate(&cluster, &[], cluster.host(3).generate(ED25519, Purpose::Ed25519)).await;
+    let with_first_key = cluster.records(1);
+    for (index, records) in &blank {
+        roll_back(&mut cluster, *index, records).await;
+    }
+    withhold_certificate(&cluster, &[], cluster.host(3).generate(ED25519, Purpose::Ed25519)).await;
+    roll_back(&mut cluster, 1, &with_first_key).await;
+    let stored = |index| cluster.node(index).key(ED25519).unwrap().public.key_id();
+    assert_ne!(stored(1), stored(2));
+
+    lock(&cluster.wire).log.clear();
+    let host = cluster.host(2);
+    let generation = tokio::spawn(async move { host.generate(ED25519, Purpose::Ed25519).await });
+    while cluster.sent(2, is_frame) < 4 {
+        tokio::task::yield_now().await;
+    }
+    advance(6).await;
+    generation.await.unwrap().unwrap_err();
+    assert!([1, 2].iter().all(|index| cluster.host(*index).key(ED25519).is_err()));
 }
