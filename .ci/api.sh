@@ -85,14 +85,14 @@ additions() {
   local crate name api_lines=(python3 "$api/snapshot.py" --without-hidden-members)
   for crate in "$work"/now/*; do
     name=$(basename "$crate" .json)
-    case $name in mpc-core | client | proto | wallet-client | wallet-server) continue ;; esac
+    case $name in mpc-core | client | committee | proto | wallet-client | wallet-server) continue ;; esac
     : >"$work/released"
     if [ -e "$1/$name.json.gz" ]; then gzip -dc "$1/$name.json.gz" | "${api_lines[@]}" >"$work/released"; fi
     "${api_lines[@]}" <"$crate" | sort | comm -13 <(sort "$work/released") - | sed -n "s/./$name &/p"
   done
 }
 
-# Only the core, the client, the wire types and the two wallet crates may grow.
+# Only the core, the client, the committee, the wire types and the two wallet crates may grow.
 refuse_growth() {
   additions "$api/releases/a45eb382" >"$work/added"
   if [ -s "$work/added" ]; then

@@ -37,7 +37,7 @@ done
 cp -r crates/aliases "$work/"
 sed -i -E '/^renamed = /s/path = "[^"]*"/version = "0.1"/' "$work"/aliases/*/Cargo.toml
 {
-  printf 'quorate-core = "0.1"\nquorate-wallet-server = "0.1"\ntempfile = "3"\ntokio = "1"\n'
+  printf 'quorate-core = "0.1"\nquorate-committee = "0.1"\nquorate-wallet-server = "0.1"\ntempfile = "3"\ntokio = "1"\n'
   for alias in "${aliases[@]}"; do printf '%s = { path = "%s" }\n' "$alias" "$work/aliases/$alias"; done
   printf '[patch.crates-io]\n'
   for folder in "$work"/quorate-*; do

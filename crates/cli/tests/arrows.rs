@@ -50,6 +50,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             ]),
         ),
         ("quorate", all.iter().copied().chain(["quorate-node-cli", "quorate-relayer"]).collect()),
+        ("quorate-committee", BTreeSet::from(["quorate-core"])),
         ("quorate-wallet-client", BTreeSet::from(["quorate-core"])),
         (
             "quorate-wallet-server",
