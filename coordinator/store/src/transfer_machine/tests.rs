@@ -233,10 +233,10 @@ fn an_unverified_end_in_a_relearnt_attempt_closes_no_signed_transfer() {
 fn evidence_about_another_conflict_key_advises_no_retry() {
     let relearnt: &[Step] = &[Announce, Recall(0, true)];
     for (history, report, expected) in [
-        (relearnt, Step::Unpaid(1), Unknown),
-        (relearnt, Step::Unpaid(2), Signed),
-        (relearnt, Report("unpaid", 1), Signed),
-        (SIGNED, Step::Unpaid(2), Signed),
+        (relearnt, Unpaid(1), Unknown),
+        (relearnt, Unpaid(2), TransferState::Signed),
+        (relearnt, Report("unpaid", 1), TransferState::Signed),
+        (SIGNED, Unpaid(2), TransferState::Signed),
         (SIGNED, Report("unpaid", 1), Unknown),
     ] {
         let transfer = Driver::after(history).then(&[report]).transfer;
@@ -247,12 +247,12 @@ fn evidence_about_another_conflict_key_advises_no_retry() {
 
 #[test]
 fn a_transfer_that_was_relearnt_unasked_gets_no_attempt_until_it_is_repeated() {
-    let tracked = Driver::after(&[Step::RecallUnasked, Announce, Attempt(1)]);
+    let tracked = Driver::after(&[RecallUnasked, Announce, Attempt(1)]);
     assert_eq!((tracked.transfer.state, tracked.transfer.attempts.len()), (Waiting, 0));
 
     let paid = tracked.clone().then(&[Recall(0, true), Report("final", 1)]).transfer;
     assert_eq!((paid.state, paid.reasons()), (Final, Vec::new()));
 
-    let repeated = tracked.then(&[Step::Repeat, Attempt(1)]).transfer;
+    let repeated = tracked.then(&[Repeat, Attempt(1)]).transfer;
     assert_eq!((repeated.state, repeated.attempts.len()), (Approved, 1));
 }

@@ -47,7 +47,7 @@ pub(super) async fn retire(config: &Config, args: &RetireArgs) -> Result<Report>
             return refuse("has an active wallet, so nothing was undone; see `show`");
         }
         (_, [wallet]) if args.undo => {
-            storage.undo_retirement(name, wallet.public().key_id()).await?
+            storage.undo_retirement(name, wallet.public().key_id()).await?;
         }
         _ if args.undo => {
             return refuse("has several retired wallets; choose one with --public-key");
