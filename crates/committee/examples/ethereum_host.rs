@@ -1,7 +1,7 @@
 //! One of three hosts that pay only the address `COLD`. Reads commands from standard input.
 #![expect(clippy::print_stdout, reason = "the results are this program's output")]
 
-use std::{env, fs, io};
+use std::{env, fs, io, iter};
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address, Signature, hex};
@@ -40,6 +40,11 @@ async fn approve(request: Request) -> Result<()> {
 
 async fn run(committee: &Committee, command: &str) -> Result<String> {
     match *command.split_whitespace().collect::<Vec<_>>() {
+        ["address"] => {
+            let key = committee.generate("eth", Purpose::Ecdsa).await?.derive(&PATH.parse()?)?;
+            let [_, point @ ..] = key.uncompressed_public_key().ok_or("not an ECDSA key")?;
+            Ok(format!("address {}", Address::from_raw_public_key(&point)))
+        }
         ["pay", nonce, wei] => {
             let (tx, item) = payment(nonce.parse()?, wei.parse()?)?;
             let signed = committee.sign("eth", item).await?;
@@ -55,7 +60,7 @@ async fn run(committee: &Committee, command: &str) -> Result<String> {
             Ok(format!("epoch {}", backup.key().epoch().0))
         }
         ["replace"] => Ok(format!("epoch {}", committee.replace("eth").await?.epoch().0)),
-        _ => Err("unknown command; use pay NONCE WEI, backup RECIPIENT or replace".into()),
+        _ => Err("unknown command; use address, pay NONCE WEI, backup RECIPIENT or replace".into()),
     }
 }
 
@@ -67,11 +72,8 @@ async fn main() -> Result<()> {
     let host = host.with_time_scale(6); // for three debug builds on one machine
     let committee = host.start(listen, Members::read("members.txt")?, approve).await?;
 
-    let key = committee.generate("eth", Purpose::Ecdsa).await?.derive(&PATH.parse()?)?;
-    let [_, point @ ..] = key.uncompressed_public_key().ok_or("not an ECDSA key")?;
-    println!("address {}", Address::from_raw_public_key(&point));
-
-    for command in io::stdin().lines() {
+    // No failed command ends the program: the other members may need this host's share.
+    for command in iter::once(Ok("address".to_owned())).chain(io::stdin().lines()) {
         let result = run(&committee, &command?).await;
         println!("{}", result.unwrap_or_else(|error| format!("error {error}")));
     }

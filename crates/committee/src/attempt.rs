@@ -29,7 +29,7 @@ use crate::{Error, ErrorKind, Request, Signed, blocking, lock};
 pub(crate) enum Progress {
     NotSent,
     Proposed,
-    Started,
+    Reserving,
 }
 
 /// Proposes a request that this host has approved. The caller holds the proposer's lock.
@@ -51,6 +51,7 @@ pub(crate) async fn propose(
     let approval_time = node.timeouts.callback().saturating_add(node.timeouts.silence());
     attempt.wait_for(&peers, Step::Approved, approval_time).await?;
 
+    *progress = Progress::Reserving;
     for peer in peers.iter().filter(|peer| **peer < node.index) {
         attempt.reserve(*peer).await?;
     }
@@ -59,7 +60,6 @@ pub(crate) async fn propose(
         attempt.reserve(*peer).await?;
     }
 
-    *progress = Progress::Started;
     attempt.send(&peers, Body::Step(Step::Start));
     let signed = attempt.run(turn, proposal, frames).await?;
     if request.is_ceremony() {
@@ -105,7 +105,6 @@ impl Attempt {
 
     fn accept(
         node: &Arc<Node>,
-
         id: AttemptId,
         sender: u16,
         proposal: &Proposal,
@@ -147,7 +146,15 @@ impl Attempt {
         let turn = self.take_turn().await?;
         self.send(&proposer, Body::Step(Step::Reserved));
 
-        self.wait_for(&proposer, Step::Start, node.timeouts.turn(node.index)).await?;
+        let start = self.wait_for(&proposer, Step::Start, node.timeouts.turn(node.index)).await;
+        if !proposal.request.is_ceremony() {
+            turn.suspend_if_late();
+        } else if start.is_err() {
+            // The third member can stall a ceremony, so this must not affect signing.
+            turn.count_ceremony();
+        }
+        start?;
+
         self.run(turn, proposal, frames).await?;
         self.send(&proposer, Body::Step(Step::Done));
         Ok(())

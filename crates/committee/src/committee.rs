@@ -28,9 +28,14 @@ use crate::{
 /// | preimage | 256 KiB; 32 KiB for Ed25519 |
 /// | unfinished requests of one host | 256, proposed one at a time |
 /// | ceremonies other than a completed change of members | 10 an hour for each proposer |
+/// | refreshes of a key by the same three members | 8, plus one for each week since the first |
 /// | wait for missing members | 60 s, without delaying other requests |
 /// | callback; silent connection | 10 s; 3 s |
 /// | one request's *turn*, the exclusive use of member 1, 2 or 3 | 50 s, 16 s, 5 s |
+/// | time for member 1, 2 or 3 to start signing in a peer's turn | 3 s, 24 s, 13 s; 3 s at a higher peer |
+///
+/// A peer *suspends* a member that starts late or never: it refuses that member's requests for ten
+/// times the excess. A ceremony counts once it has taken a turn, even if it never starts.
 #[derive(Clone)]
 pub struct Committee(Arc<Shared>);
 
@@ -54,7 +59,8 @@ impl Committee {
     ///
     /// Every host can call this at each start: once all members have confirmed the key, the call is
     /// local. On a host that replaces another, it waits up to 60 seconds for [`Self::replace`].
-    /// Compare the public key on all hosts before you fund it.
+    /// Only the result of that call shows whether the replacement is complete. Compare the public
+    /// key on all hosts before you fund it.
     ///
     /// # Errors
     /// A member is missing or declines, or the key has another purpose. Repeat the call, and keep
@@ -115,7 +121,8 @@ impl Committee {
     ///
     /// # Errors
     /// A member is missing or declines; the key still signs. After 15 aborted refreshes in a row,
-    /// [`ErrorKind::LimitReached`] until a member is replaced.
+    /// [`ErrorKind::LimitReached`] until a member is replaced. The same error reports the
+    /// [limit on refreshes](Self#limits), which holds whatever the callbacks approve.
     pub async fn refresh(&self, name: &str) -> Result<PublicKeyPackage, Error> {
         self.ceremony(name, Action::Refresh).await
     }
@@ -318,8 +325,8 @@ impl Committee {
                 ErrorKind::ReplacementPending => matches!(request.action(), Action::Generate(_)),
                 _ => false,
             };
-            // A started ceremony is not repeated, because each abort can leave a share.
-            if !is_waiting || progress == Progress::Started || Instant::now() >= deadline {
+            // An attempt that took a turn is not repeated: it is counted, and can leave a share.
+            if !is_waiting || progress == Progress::Reserving || Instant::now() >= deadline {
                 return generated().ok_or(error);
             }
             sleep(RETRY_INTERVAL).await;

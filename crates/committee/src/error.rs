@@ -19,7 +19,7 @@ pub enum ErrorKind {
     Failed,
     /// An argument, a file or the listening address is wrong.
     InvalidInput,
-    /// There were too many ceremonies, or too many aborted refreshes.
+    /// There were too many ceremonies or refreshes, or the proposer left a turn unused.
     LimitReached,
     /// The members files differ from each other, or in more than one member from the key.
     MembersMismatch,

@@ -144,6 +144,7 @@ impl Host {
             worker: Arc::new(AsyncMutex::new(Some(worker))),
             keys: Mutex::new(keys),
             ceremonies: Mutex::default(),
+            suspensions: Mutex::default(),
             stop_cause: watch::Sender::new(None),
         }))
     }

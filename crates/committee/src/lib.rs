@@ -24,6 +24,7 @@ mod members;
 mod message;
 mod network;
 mod node;
+mod refresh_limit;
 mod request;
 mod router;
 mod store;

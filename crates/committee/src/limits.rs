@@ -15,6 +15,11 @@ pub(crate) const MAX_BUFFERED: usize = 8 << 20;
 pub(crate) const MAX_FRAMES_SENT: usize = 256;
 pub(crate) const MAX_HANDSHAKES: usize = 32;
 pub(crate) const MAX_CEREMONIES_PER_HOUR: usize = 10;
+/// Refreshes of a key that need no wait. Each [`SECONDS_PER_REFRESH`] allows one more.
+pub(crate) const INITIAL_REFRESHES: u64 = 8;
+pub(crate) const SECONDS_PER_REFRESH: u64 = 7 * 24 * 60 * 60;
+/// A proposer is suspended for this multiple of the time by which it exceeds [`Timeouts::start`].
+pub(crate) const SUSPENSION_FACTOR: u32 = 10;
 /// An aborted refresh can leave a share. At 65,535 the core would also refuse a replacement.
 pub(crate) const MAX_HELD_SHARES: usize = 16;
 /// Attempts of one signing request with each peer.
@@ -59,6 +64,17 @@ impl Timeouts {
     /// The wait for a turn: each other proposer can be ahead once.
     pub(crate) fn reservation(self, member: u16) -> Duration {
         self.turn(member).saturating_mul(2).saturating_add(self.silence())
+    }
+
+    /// The longest time that an honest signing attempt holds `member`'s turn before `Start`.
+    ///
+    /// A lower proposer already has its own turn. A higher one can wait for the end of a cancelled
+    /// operation, and then for a whole turn of the third member.
+    pub(crate) fn start(self, proposer: u16, member: u16) -> Duration {
+        if proposer < member {
+            return self.silence();
+        }
+        self.work().saturating_add(self.turn(proposer)).saturating_add(self.silence())
     }
 
     /// The lifetime of an approval that is not followed by a reservation.

@@ -9,7 +9,9 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMappedMutexGuard, OwnedMutexGuard, w
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::limits::{MAX_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after};
+use crate::limits::{
+    MAX_CEREMONIES_PER_HOUR, MEMBERS, SUSPENSION_FACTOR, THRESHOLD, Timeouts, deadline_after,
+};
 use crate::message::Proposal;
 use crate::router::Router;
 use crate::worker::{KeyState, Route, Worker};
@@ -30,6 +32,8 @@ pub(crate) struct Node {
     pub(crate) keys: Mutex<BTreeMap<String, Arc<KeyState>>>,
     /// The proposer and time of recent ceremonies.
     pub(crate) ceremonies: Mutex<Vec<(u16, Instant)>>,
+    /// The time until which each peer gets no turn, because it left one unused.
+    pub(crate) suspensions: Mutex<BTreeMap<u16, Instant>>,
     pub(crate) stop_cause: watch::Sender<Option<Error>>,
 }
 
@@ -126,6 +130,14 @@ impl Node {
     pub(crate) async fn turn(self: &Arc<Self>, holder: u16) -> Result<Turn, Error> {
         let guard = Arc::clone(&self.worker).lock_owned().await;
         self.check_running()?;
+        // Checked under the lock, so that the holder's previous turn has been charged.
+        if lock(&self.suspensions).get(&holder).is_some_and(|end| Instant::now() < *end) {
+            return Err(ErrorKind::LimitReached.with(format!(
+                "member {holder} left a turn unused and is suspended; wait, or call at another \
+                 member"
+            )));
+        }
+
         Ok(Turn {
             worker: OwnedMutexGuard::try_map(guard, Option::as_mut).map_err(|_| shut_down())?,
             node: Arc::clone(self),
@@ -182,9 +194,24 @@ impl Turn {
         let is_replaced =
             *proposal.request.action() == Action::Replace && has_new_member && result.is_ok();
         if proposal.request.is_ceremony() && !is_replaced {
-            lock(&self.node.ceremonies).push((self.holder, Instant::now()));
+            self.count_ceremony();
         }
         self.finish(result)
+    }
+
+    pub(crate) fn count_ceremony(&self) {
+        lock(&self.node.ceremonies).push((self.holder, Instant::now()));
+    }
+
+    /// Suspends the proposer of a signature for a delay that the third member cannot have caused.
+    pub(crate) fn suspend_if_late(&self) {
+        let waited = Instant::now().min(self.deadline).duration_since(self.started);
+        let excess = waited.saturating_sub(self.node.timeouts.start(self.holder, self.node.index));
+        if !excess.is_zero() {
+            let duration = excess.saturating_mul(SUSPENSION_FACTOR);
+            tracing::warn!(proposer = self.holder, ?duration, "member suspended; check that host");
+            lock(&self.node.suspensions).insert(self.holder, deadline_after(duration));
+        }
     }
 
     /// Frees the turn. A store error first stops the host: it may hide a failed check.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use quorate_core::Transport;
 use quorate_core::id::{Epoch, NodeId};
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use crate::limits::{MAX_FRAMES_SENT, MAX_HELD_SHARES, THRESHOLD, Timeouts};
 use crate::message::{AttemptId, Body, Message, Proposal};
 use crate::node::Node;
+use crate::refresh_limit::HistoryCheckpoint;
 use crate::router::FrameReceiver;
 use crate::store::HostStore;
 use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Signed, lock};
@@ -25,7 +26,7 @@ use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Signed, lock};
 pub(crate) struct KeyState {
     pub(crate) public: PublicKeyPackage,
     pub(crate) roster: Roster,
-    /// Whether all members once agreed on this key. A hostile member can split a generation.
+    /// Whether all members or both dealers agreed on this key. A member can split a generation.
     pub(crate) is_confirmed: bool,
     /// Whether the active share is the only one, so that no certificate is outstanding.
     is_settled: bool,
@@ -75,10 +76,13 @@ impl Worker {
         let confirmed = self.store.get(&confirmation_record(name)).await?;
         // Every member signed a reshare's certificate, so a new member needs no further answer.
         let is_reshared = lineage.holds_active() && !lineage.chain().is_empty();
+        // Both dealers agreed on the key. If one withholds the certificate, a signature brings it.
+        let is_joining = !lineage.holds_active() && !lineage.held().is_empty();
         Ok(Arc::new(KeyState {
             public: lineage.active().clone(),
             roster: self.party.roster(name).await?,
             is_confirmed: is_reshared
+                || is_joining
                 || confirmed.is_some_and(|id| *id == lineage.key_id().as_bytes()),
             holds_active: lineage.holds_active(),
             is_settled: lineage.holds_active() && lineage.held().len() == 1,
@@ -136,7 +140,7 @@ impl Worker {
                     self.party.generate(name, *purpose, &node.members.roster, THRESHOLD);
                 generation.await.map_err(Error::from_party)?;
             }
-            Action::Refresh => self.refresh(name).await?,
+            Action::Refresh => self.refresh(node, name).await?,
             Action::Replace => self.replace(node, proposal).await.map_err(Error::from_party)?,
         }
 
@@ -147,7 +151,7 @@ impl Worker {
         Ok(None)
     }
 
-    async fn refresh(&mut self, name: &str) -> Result<(), Error> {
+    async fn refresh(&mut self, node: &Node, name: &str) -> Result<(), Error> {
         // The members agree on the epoch first, so that the proposer need not name one.
         let active = self.party.sync(name).await.map_err(Error::from_party)?;
         let lineage = self.party.lineage(name).await.map_err(Error::from_party)?;
@@ -156,6 +160,10 @@ impl Worker {
                 "too many refreshes of key {name} were aborted; replace the member that aborts them"
             )));
         }
+
+        let checkpoint =
+            HistoryCheckpoint::new(&node.members, lineage.chain().len(), SystemTime::now());
+        checkpoint.admit_refresh(&mut self.store, name).await?;
         self.party.refresh(name, next(active.epoch())).await.map(drop).map_err(Error::from_party)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use quorate_core::envelope::Envelope;
 use tokio::sync::Notify;
@@ -11,7 +12,9 @@ use super::cluster::{
     Cluster, ECDSA, ED25519, FRAME_HEADER, advance, deliver, has_kind, is_frame, policy, settle,
 };
 use crate::message::Body;
-use crate::{ErrorKind, Purpose, lock};
+use crate::refresh_limit::HistoryCheckpoint;
+use crate::store::HostStore;
+use crate::{ErrorKind, Purpose, StoreKey, lock};
 
 /// Member 3 withholds its part of the certificate from `victims`, and cancels once every member
 /// has stored a share.
@@ -243,4 +246,51 @@ async fn a_split_generation_returns_neither_key() {
     advance(6).await;
     generation.await.unwrap().unwrap_err();
     assert!([1, 2].iter().all(|index| cluster.host(*index).key(ED25519).is_err()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn refreshes_are_limited_across_restarts_until_a_replacement() {
+    let mut cluster = Cluster::new().await;
+    for _ in 0..8 {
+        cluster.host(3).refresh(ED25519).await.unwrap();
+    }
+    // The hostile member ignores its own limit.
+    drop(fs::remove_file(cluster.path(3).join("refreshes.ed25519")));
+    cluster = cluster.start_all().await;
+    assert_eq!(cluster.host(3).refresh(ED25519).await.unwrap_err().kind(), ErrorKind::LimitReached);
+
+    let cluster = cluster.with_new_member(3).await;
+    cluster.host(1).replace(ED25519).await.unwrap();
+    assert_eq!(cluster.host(1).refresh(ED25519).await.unwrap().epoch().0, 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_week_allows_one_more_refresh() {
+    let cluster = Cluster::empty().start_all().await;
+    let mut store = HostStore::open(&cluster.path(4), &StoreKey::take(&mut [7; 32])).await.unwrap();
+    let cases =
+        [(100, 5, true), (106, 13, false), (107, 13, true), (107, 14, false), (0, 13, false)];
+    for (day, certificates, is_allowed) in cases {
+        let time = SystemTime::UNIX_EPOCH + Duration::from_hours(24 * day);
+        let checkpoint = HistoryCheckpoint::new(&cluster.members(), certificates, time);
+        let result = checkpoint.admit_refresh(&mut store, ED25519).await;
+        assert_eq!(result.is_ok(), is_allowed, "day {day}, {certificates} certificates");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_member_without_the_certificate_starts_and_signs() {
+    for name in [ED25519, ECDSA] {
+        let mut cluster = Cluster::new().await.with_new_member(2).await;
+        withhold_certificate(&cluster, &[2], cluster.host(3).replace(name)).await;
+        cluster.stop(3).await;
+        cluster.restart(2).await;
+        let key = cluster.host(1).key(name).unwrap();
+        assert_ne!(cluster.node(2).key(name).unwrap().public, key);
+
+        let generated = cluster.host(2).generate(name, key.purpose()).await.unwrap();
+        assert_eq!(generated.public_key(), key.public_key());
+        cluster.sign(2, name).await.unwrap();
+        assert_eq!(cluster.host(2).key(name).unwrap(), key);
+    }
 }

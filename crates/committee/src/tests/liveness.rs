@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use quorate_testkit::size::sample;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, ED25519, advance, deliver, is_frame, item, policy, settle};
 use crate::message::{Body, Step};
-use crate::{Action, ErrorKind, Request, lock};
+use crate::{Action, Error, ErrorKind, Request, lock};
 
 const ORDERS: [[u16; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
 
@@ -175,4 +175,67 @@ async fn a_job_that_queued_for_long_still_asks_a_returned_member() {
     cluster.filter(|from, _, _| from != 1);
     cluster.restart(3).await;
     assert!(jobs.join_all().await.iter().all(Result::is_ok));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unused_turn_suspends_its_proposer() {
+    for [hostile, victim, third] in ORDERS {
+        let cluster = Cluster::new().await;
+        cluster.occupy(hostile, victim).await;
+        // The next proposal ends the turn just before it expires.
+        sleep(cluster.node(victim).timeouts.turn(victim) - Duration::from_secs(1)).await;
+        let error = cluster.attempt(hostile, victim, ED25519).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::LimitReached);
+
+        cluster.occupy(hostile, victim).await;
+        let honest = cluster.attempt(third, victim, ED25519);
+        timeout(Duration::from_secs(1), honest).await.unwrap().unwrap();
+        sleep(Duration::from_secs(370)).await;
+        cluster.attempt(hostile, victim, ED25519).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_abandoned_ceremony_is_counted_and_does_not_affect_signing() {
+    let cluster = Cluster::new().await;
+    let request = Request::new(3, ED25519, Action::Replace).unwrap();
+    let proposal = Body::Propose(Box::new(cluster.node(3).proposal(request)));
+    for _ in 0..12 {
+        cluster.inject(3, 1, 3, proposal.clone());
+        settle().await;
+        cluster.inject(3, 1, 3, Body::Step(Step::Reserve));
+        sleep(Duration::from_secs(51)).await;
+    }
+    assert_eq!(cluster.sent(1, |body| *body == Body::Step(Step::Reserved)), 10);
+    cluster.attempt(3, 1, ED25519).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hostile_member_cannot_get_an_honest_proposer_suspended() {
+    for [hostile, proposer, peer] in ORDERS {
+        let cluster = Cluster::new().await;
+        // The caller gives up while the hostile member holds the proposer's own turn.
+        cluster.occupy(hostile, proposer).await;
+        let patience = cluster.node(proposer).timeouts.turn(proposer) - Duration::from_millis(10);
+        timeout(patience, cluster.attempt(proposer, peer, ED25519)).await.unwrap_err();
+        cluster.attempt(proposer, peer, ED25519).await.unwrap();
+
+        cluster.filter(move |from, _, body| from != hostile || *body == Body::Step(Step::Approved));
+        cluster.host(proposer).refresh(ED25519).await.unwrap_err();
+        cluster.attempt(proposer, peer, ED25519).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_call_counts_as_at_most_one_ceremony() {
+    let cluster = Cluster::new().await;
+    cluster.filter(|from, _, body| {
+        if from == 3 && *body == Body::Step(Step::Reserved) {
+            *body = Body::cancel(Some(&Error::unavailable(1)));
+        }
+        true
+    });
+    cluster.host(2).refresh(ED25519).await.unwrap_err();
+    settle().await;
+    assert_eq!(lock(&cluster.node(1).ceremonies).len(), 1);
 }
