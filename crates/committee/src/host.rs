@@ -72,7 +72,8 @@ impl Host {
     }
 
     /// Multiplies all [time limits](Committee#limits) by `factor`, for slow hosts, links or
-    /// callbacks. Use the same factor on every host. The default and minimum is 1.
+    /// callbacks. Use the same factor on every host. The default and minimum is 1. Double it
+    /// while the log reports slow turns between healthy hosts.
     #[must_use]
     pub fn with_time_scale(mut self, factor: u8) -> Self {
         self.timeouts.scale = factor.max(1);

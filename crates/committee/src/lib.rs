@@ -3,8 +3,10 @@
 //! # A complete program: payments on Ethereum
 //!
 //! It also depends on `alloy-consensus = "2"`, `alloy-primitives = "1"` and `alloy-rlp = "0.3"`.
-//! Set it up as above, with the recipient's address in the environment variable `COLD`. Type
-//! `pay NONCE WEI` at any host, and send the result with `eth_sendRawTransaction`.
+//! Set it up as above, with the recipient's address in the environment variable `COLD`, and fund
+//! the address that it prints. Type `pay NONCE WEI` at any host, and send the result with
+//! `eth_sendRawTransaction`. The item's preimage is the unsigned transaction, `0x02 || rlp(fields)`,
+//! and the recovery id is its `yParity`.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/ethereum_host.rs")]
@@ -38,7 +40,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use quorate_core::ecdsa::EcdsaSignature;
 pub use quorate_core::hd::{ChildKey, DerivationPath};
-pub use quorate_core::id::Purpose;
+pub use quorate_core::id::{Epoch, Purpose};
 pub use quorate_core::keys::PublicKeyPackage;
 pub use quorate_core::party::channel::{Item, Scheme, Signed};
 
