@@ -8,6 +8,7 @@ use crate::{Members, RecoveryPublicKey, ShareBackup};
 pub fn reencode(bytes: &[u8]) -> Option<Vec<u8>> {
     let text = String::from_utf8_lossy(bytes);
     let _members = text.parse::<Members>();
+    let _key_id = text.parse::<quorate_core::id::KeyId>();
     let _recipient = text.parse::<RecoveryPublicKey>();
 
     let message = Message::decode(bytes).map(|message| message.encode());
