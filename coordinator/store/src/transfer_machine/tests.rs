@@ -250,7 +250,7 @@ fn a_transfer_that_was_relearnt_unasked_gets_no_attempt_until_it_is_repeated() {
     let tracked = Driver::after(&[RecallUnasked, Announce, Attempt(1)]);
     assert_eq!((tracked.transfer.state, tracked.transfer.attempts.len()), (Waiting, 0));
 
-    let paid = tracked.clone().then(&[Recall(0, true), Report("final", 1)]).transfer;
+    let paid = tracked.then(&[Recall(0, true), Report("final", 1)]).transfer;
     assert_eq!((paid.state, paid.reasons()), (Final, Vec::new()));
 
     let repeated = tracked.then(&[Repeat, Attempt(1)]).transfer;
