@@ -9,6 +9,7 @@ use tokio::sync::{Mutex as AsyncMutex, Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::attempt::{Progress, propose};
+use crate::error::ItemDelivery;
 use crate::limits::{MAX_ATTEMPTS, MAX_REQUESTS, RETRY_INTERVAL, deadline_after};
 use crate::node::{Node, shut_down};
 use crate::{
@@ -103,7 +104,8 @@ impl Committee {
     pub async fn sign(&self, name: &str, item: Item) -> Result<Signed, Error> {
         let mut progress = Progress::NotSent;
         self.try_sign(name, item, &mut progress).await.map_err(|mut error| {
-            error.payload_sent = Some(progress != Progress::NotSent);
+            let is_sent = progress != Progress::NotSent;
+            error.delivery = if is_sent { ItemDelivery::Sent } else { ItemDelivery::NotSent };
             error
         })
     }

@@ -39,8 +39,18 @@ pub enum ErrorKind {
 
 impl ErrorKind {
     pub(crate) fn with(self, message: impl Into<String>) -> Error {
-        Error { kind: self, message: message.into(), payload_sent: None }
+        Error { kind: self, message: message.into(), delivery: ItemDelivery::NoItem }
     }
+}
+
+/// The fate of the item that a failed call was to sign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ItemDelivery {
+    /// The call asked for no signature.
+    NoItem,
+    NotSent,
+    /// A peer may have the item, and can get it signed by the third member.
+    Sent,
 }
 
 /// A failed call. After [`Committee::sign`](crate::Committee::sign), check
@@ -49,8 +59,7 @@ impl ErrorKind {
 pub struct Error {
     kind: ErrorKind,
     pub(crate) message: String,
-    /// `None` unless the call asked for a signature.
-    pub(crate) payload_sent: Option<bool>,
+    pub(crate) delivery: ItemDelivery,
 }
 
 impl Error {
@@ -67,7 +76,7 @@ impl Error {
     /// can propose the same bytes later. It says nothing about earlier calls.
     #[must_use]
     pub fn may_be_signed(&self) -> bool {
-        self.payload_sent == Some(true)
+        self.delivery == ItemDelivery::Sent
     }
 
     pub(crate) fn unavailable(member: u16) -> Self {
@@ -106,10 +115,10 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let outcome = match self.payload_sent {
-            Some(true) => " (a signature may exist: repeat the item only unchanged)",
-            Some(false) => " (not sent: this call made no signature)",
-            None => "",
+        let outcome = match self.delivery {
+            ItemDelivery::Sent => " (a signature may exist: repeat the item only unchanged)",
+            ItemDelivery::NotSent => " (not sent: this call made no signature)",
+            ItemDelivery::NoItem => "",
         };
         write!(f, "{}{outcome}", self.message)
     }
