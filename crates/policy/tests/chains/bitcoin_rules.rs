@@ -219,6 +219,26 @@ fn the_size_limit_allows_for_the_longest_ecdsa_signatures() {
 }
 
 #[test]
+fn the_size_limit_counts_the_sighash_byte_of_taproot_signatures() {
+    // The header and the outputs weigh 338 units and each input 230, which leaves 102 of 40,000.
+    let mut case = Case::new(Scheme::Bip340);
+    case.version = 3;
+    case.outputs_alone = true;
+    case.inputs = (0..172).map(|_| Input { satoshi: 1_000, path: vec![3], sequence: 0 }).collect();
+    let with_sighash_all = |inputs: usize| {
+        let mut maps = case.maps(0);
+        for fields in maps.inputs.iter_mut().take(inputs) {
+            fields.push((vec![3], 1_u32.to_le_bytes().to_vec()));
+        }
+        ask(&rule("", ""), &case.keys, "m/3", maps.write())
+    };
+
+    with_sighash_all(102).unwrap();
+    let reasons = with_sighash_all(103).unwrap_err();
+    assert!(reasons[0].contains("can reach 10001 virtual bytes"), "{reasons:?}");
+}
+
+#[test]
 fn testnet4_is_an_alias_that_older_builds_cannot_read() {
     let testnet = Chain::Bitcoin(Network::Testnet);
     assert_eq!(Chain::parse("bitcoin:testnet4"), Ok(testnet));

@@ -170,7 +170,7 @@ fn check_envelope(parsed: &Psbt, scheme: Scheme) -> Result<SignedWeight, DecodeE
     let inputs = tx.input.iter().zip(&parsed.inputs);
     let spent = inputs.filter_map(|(outer, claims)| claims.claimed_output(outer));
     let anchors = spent.filter(|output| is_anchor(&output.script_pubkey)).count();
-    let weight = SignedWeight::of(tx, scheme, anchors);
+    let weight = SignedWeight::of(parsed, scheme, anchors);
     if tx.input.len().max(tx.output.len()) > MAX_ENDS || weight.usual > MAX_WEIGHT.into() {
         // The released error enum cannot gain variants, so the precise cause goes beside it.
         let released = BitcoinRefusal::TooMany { max: MAX_ENDS };

@@ -36,7 +36,7 @@ pub(crate) fn split_advice(raw: &[u8]) -> Option<String> {
     });
     let scheme = if is_taproot { Scheme::Bip340 } else { Scheme::Ecdsa };
     // The 0 is the number of inputs that need no signature.
-    let relayable = SignedWeight::of(&parsed.tx, scheme, 0).relayable_inputs();
+    let relayable = SignedWeight::of(&parsed, scheme, 0).relayable_inputs();
 
     Some(match sizes.len().min(usize::try_from(relayable).ok()?) {
         0 => "not even its first input fits with these outputs".to_owned(),
