@@ -246,6 +246,12 @@ fn a97_a_digest_is_no_message() {
     }
 }
 
+#[test]
+fn the_refusal_of_a_possible_digest_names_the_case_rule() {
+    let refusal = refused("\x19Ethereum Signed Message:\n323b5D5c3712955042212316173ccf37be");
+    assert!(refusal.contains("letters of one case"), "{refusal}");
+}
+
 /// EIP-712's example with a change.
 fn mail(change: impl Fn(&mut Value)) -> String {
     let mut data = vectors()["typed"]["mail"]["data"].clone();

@@ -50,7 +50,7 @@ pub enum MessageRefusal {
     Malformed,
     /// A text that may be the hash of something else.
     #[error(
-        "a text of 32 bytes may be the hash of something else, such as a Safe transaction; only letters, digits and blanks are signed at this length"
+        "a text of 32 bytes may be the hash of something else, such as a Safe transaction; change its length, or use only digits, spaces and ASCII letters of one case"
     )]
     MaybeDigest,
     /// The message is not readable text.
