@@ -24,7 +24,7 @@ const MAX_CONTENT: usize = 1 << 18;
 #[non_exhaustive]
 pub enum Scheme {
     /// ECDSA over SHA-256. A preimage of 32 bytes is refused: it could be the hash of a Bitcoin
-    /// transaction that the server has not seen.
+    /// transaction that the other parties have not seen.
     EcdsaSha256,
     /// ECDSA over double SHA-256, as in Bitcoin.
     EcdsaDoubleSha256,
