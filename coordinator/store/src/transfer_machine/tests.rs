@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::internal::transfers::MAX_ROUNDS;
-use quorate_proto::internal::cause::Cause;
+use quorate_proto::{internal::cause::Cause, v1};
 
 use self::driver::{
     Driver,
@@ -255,4 +255,16 @@ fn a_transfer_that_was_relearnt_unasked_gets_no_attempt_until_it_is_repeated() {
 
     let repeated = tracked.then(&[Repeat, Attempt(1)]).transfer;
     assert_eq!((repeated.state, repeated.attempts.len()), (Approved, 1));
+}
+
+#[test]
+fn a_relearnt_transfer_invites_no_repetition_by_another_initiator() {
+    let mut transfer = Driver::after(&[RecallUnasked, Announce, Recall(0, true)]).transfer;
+    let step = transfer.next_step();
+    assert!(step.contains("repeat it with the same initiator"), "{step}");
+
+    let refusal = v1::Reason { code: "initiator".to_owned(), ..v1::Reason::default() };
+    transfer.request.status.reasons = vec![refusal];
+    let step = transfer.next_step();
+    assert!(!step.contains("repeat") && step.contains("do not refund"), "{step}");
 }

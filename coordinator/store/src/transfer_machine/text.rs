@@ -9,7 +9,7 @@
 //! *retry* is a request to begin another round. `obstacle()` is the status of the request that
 //! holds the transfer up: its own, or else a retry's.
 
-use quorate_policy::internal::transfers::round_id;
+use quorate_policy::{evaluate::Code, internal::transfers::round_id};
 use quorate_proto::{internal::AWAITS_REPETITION, v1};
 
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
@@ -141,6 +141,11 @@ impl TransferRecord {
             && self.round_at(round).is_some_and(|round| round.conflict_key == id[..])
     }
 
+    /// Returns whether the policy in force refuses the key that signed the transfer.
+    fn is_initiator_refused(&self) -> bool {
+        self.request.status.reasons.iter().any(|reason| reason.code == Code::Initiator.as_str())
+    }
+
     /// Returns the missing approvals, such as `2 of treasury`.
     pub(crate) fn missing_approvals(&self) -> Vec<String> {
         self.obstacle().needs.as_ref().map(describe_needs).unwrap_or_default()
@@ -261,8 +266,14 @@ impl TransferRecord {
             TransferState::Void | TransferState::Failed => {
                 return "To pay, send a new transfer with a new idempotency key.".to_owned();
             }
+            // An idempotency key prevents a second payment only for its own initiator, and a
+            // backend with a new key may be another initiator.
+            _ if self.awaits_repetition() && self.is_initiator_refused() => {
+                "The policy refuses its initiator's key, so cancel it and wait until it has ended"
+                    .to_owned()
+            }
             _ if self.awaits_repetition() => {
-                "If it is still wanted, repeat it with the same idempotency key, or else cancel it"
+                "If it is still wanted, repeat it with the same initiator and idempotency key, or else cancel it"
                     .to_owned()
             }
             // The missing approvals are those of a retry, not of the transfer itself.
