@@ -102,19 +102,46 @@ impl ReportQueue {
                 ),
             }
 
-            let mut pending = self.pending();
-            for sent in transfers {
-                if pending.transfers.get(sent.transfer_id.as_ref()) == Some(&sent) {
-                    pending.transfers.remove(sent.transfer_id.as_ref());
-                }
+            self.remove_sent(transfers, balances);
+        }
+    }
+
+    /// Removes the reports that were sent. A newer report that has replaced one of them stays.
+    fn remove_sent(&self, transfers: Vec<v1::ChainReport>, balances: Vec<v1::Balance>) {
+        let mut pending = self.pending();
+        for sent in transfers {
+            if pending.transfers.get(sent.transfer_id.as_ref()) == Some(&sent) {
+                pending.transfers.remove(sent.transfer_id.as_ref());
             }
-            for sent in balances {
-                pending.balances.remove(&(sent.wallet, sent.asset));
+        }
+        for sent in balances {
+            let key = (sent.wallet.clone(), sent.asset.clone());
+            if pending.balances.get(&key) == Some(&sent) {
+                pending.balances.remove(&key);
             }
         }
     }
 
     fn pending(&self) -> MutexGuard<'_, Pending> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_balance_that_is_added_during_a_report_stays_queued() {
+        let balance_at = |block| v1::Balance { block, ..v1::Balance::default() };
+        let queue = ReportQueue::default();
+        queue.add_balance(balance_at(1));
+        queue.add_balance(balance_at(2));
+
+        queue.remove_sent(Vec::new(), vec![balance_at(1)]);
+        assert_eq!(queue.pending().balances.values().next(), Some(&balance_at(2)));
+
+        queue.remove_sent(Vec::new(), vec![balance_at(2)]);
+        assert!(queue.pending().balances.is_empty());
     }
 }
