@@ -133,7 +133,20 @@ fn first(child: &Child) -> Option<String> {
 }
 
 async fn list(context: &Context) -> Result<Reply, Fail> {
-    let keys = context.connect("operator").await?.keys().await?;
+    let client = context.connect("operator").await?;
+    let mut keys = client.keys().await?;
+
+    // The coordinator chooses the address by the scheme alone, and an opaque wallet's key cannot
+    // spend from that one.
+    let policy = wallet_chains::fetch_policy(&client).await;
+    for info in &mut keys {
+        if let Some(chain) = WalletChains::new(policy.as_ref(), &info.key_id).opaque()
+            && let Some(key) = public(info)?
+        {
+            info.address = key.address(&chain, &keys::path("m")?)?;
+        }
+    }
+
     let now_ms = now_ms()?;
     let mut human = String::new();
     for key in &keys {

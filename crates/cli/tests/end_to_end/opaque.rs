@@ -146,6 +146,11 @@ fn only_the_opaque_address_is_offered(dir: &Path) {
     let key = ok(&run(dir, "key show release --json"));
     assert_eq!(key["address"], key["addresses"]["opaque:ed25519"]);
     assert_output(&run(dir, "key address release --chain solana:mainnet"), 0, "Pay nothing");
+
+    let list = ok(&run(dir, "key list --json"));
+    let keys = list["keys"].as_array().expect("a list");
+    let listed = keys.iter().find(|listed| listed["key_id"] == key["key_id"]).expect("the key");
+    assert_eq!(listed["address"], key["address"]);
 }
 
 fn a_text_is_shown_but_cannot_pass_for_the_summary(dir: &Path, console: &Browser) {

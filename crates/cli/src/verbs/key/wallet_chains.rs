@@ -14,12 +14,20 @@ use crate::output::Output;
 /// The chains of a key's wallets in the policy in force.
 pub(super) struct WalletChains(BTreeSet<Chain>);
 
+/// Fetches the policy in force. A key has addresses before any policy exists, so a failure is no
+/// error.
+pub(super) async fn fetch_policy(client: &Client) -> Option<Document> {
+    let policy = client.policy(0).await.ok()?;
+    Document::parse(&policy.document).ok()
+}
+
 impl WalletChains {
-    /// Fetches the chains. A key has addresses before any policy exists, so a failure is no error.
     pub(super) async fn fetch(client: &Client, key_id: &[u8]) -> Self {
-        let policy = client.policy(0).await.ok();
-        let document = policy.and_then(|policy| Document::parse(&policy.document).ok());
-        let wallets = document.iter().flat_map(|document| document.wallets().values());
+        Self::new(fetch_policy(client).await.as_ref(), key_id)
+    }
+
+    pub(super) fn new(policy: Option<&Document>, key_id: &[u8]) -> Self {
+        let wallets = policy.into_iter().flat_map(|document| document.wallets().values());
         Self(wallets.filter(|wallet| wallet.key_id == key_id).map(|wallet| wallet.chain).collect())
     }
 
