@@ -105,7 +105,7 @@ pub fn opaque_message(family: Family, raw: &[u8]) -> Option<&[u8]> {
 
 #[cfg(not(quorate_node_only))]
 fn opaque_prefix(family: Family) -> Option<&'static [u8]> {
-    let family = Some(implementation(family)).filter(|it| !it.decodes_effects())?;
+    let family = Some(implementation(family)).filter(|family| !family.decodes_effects())?;
     Some(family.messages()?.text_prefix())
 }
 

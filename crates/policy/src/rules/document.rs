@@ -92,14 +92,15 @@ pub struct Document {
     has_administration_syntax: bool,
     has_decoding_syntax: bool,
     retired_nodes: BTreeSet<u16>,
-    wallets: BTreeMap<WalletId, PolicyWallet>,
+    /// Shared between copies, of which a comparison makes many.
+    wallets: Arc<BTreeMap<WalletId, PolicyWallet>>,
     /// The public view of `wallets`.
     released_wallets: BTreeMap<WalletId, Wallet>,
     addresses: Vec<AddressEntry>,
     assets: Vec<AssetEntry>,
     rules: Vec<PolicyRule>,
     /// The public view of `rules`, in the same order.
-    released_rules: Vec<Rule>,
+    released_rules: Arc<Vec<Rule>>,
     address_lists: BTreeMap<ListId, AddressList>,
     /// The entries of the address lists. They are not part of the text.
     address_index: Arc<AddressIndex>,
@@ -234,7 +235,7 @@ impl Document {
     }
 
     /// The wallets by name, with the settings that the public type lacks.
-    pub(crate) const fn policy_wallets(&self) -> &BTreeMap<WalletId, PolicyWallet> {
+    pub(crate) fn policy_wallets(&self) -> &BTreeMap<WalletId, PolicyWallet> {
         &self.wallets
     }
 

@@ -278,13 +278,17 @@ impl DifferenceCollector<'_> {
         };
         self.classifications_left = left;
 
-        let mut first = self.old.clone();
-        let mut all_others = self.new.clone();
-        (section.put)(&mut first, name, applied);
-        (section.put)(&mut all_others, name, reverted);
-        let loosens = |from, to| classify(from, to).change == Change::Loosen;
+        let with_entry = |document: &Document, entry| {
+            let mut changed = document.clone();
+            (section.put)(&mut changed, name, entry);
+            changed
+        };
+        let loosens = |from: &Document, to: &Document| classify(from, to).change == Change::Loosen;
+
+        let all_others = with_entry(self.new, reverted);
         let loosens_last = loosens(&all_others, self.new);
-        if self.change == Change::Loosen && (loosens_last || loosens(self.old, &first)) {
+        let loosens_first = || loosens(self.old, &with_entry(self.old, applied));
+        if self.change == Change::Loosen && (loosens_last || loosens_first()) {
             Direction::Loosens
         } else if !loosens_last && loosens(self.new, &all_others) {
             Direction::Tightens

@@ -11,12 +11,14 @@
 //! apply together, so removing an allow rule can loosen the policy. A rule *contains* another if it
 //! matches every transfer that the other matches.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::allow_list::Losses;
 use super::definitions::compare_definitions;
 use super::matches::{Nesting, Selection};
 use super::wrapped::coin_limits;
+use crate::base::id::{PrincipalId, WalletId};
 use crate::rules::document::semantics::Semantics;
 use crate::rules::document::{
     Document, Effect, Limit, PolicyRule, PolicyWallet, Recipients, RuleCriteria,
@@ -41,7 +43,7 @@ pub(super) fn compare_rules(
     let losses = Losses::between(old, new);
 
     for (deny, _) in &old_rules.deny {
-        let is_kept = |reach: RuleCriteria| {
+        let is_kept = |reach: Cow<'_, RuleCriteria>| {
             has_container(&new_rules.deny, deny, &Selection::narrowed(old, deny, &reach))
         };
         if !reach(&deny.matches, new).is_none_or(is_kept) {
@@ -224,14 +226,25 @@ fn has_container(rules: &[Selected<'_>], like: &PolicyRule, narrow: &Selection<'
 
 /// Narrows an old rule's match to the wallets and initiators that still exist; `None` if none do.
 /// Requests of any others are denied before rules are evaluated.
-pub(super) fn reach(matches: &RuleCriteria, new: &Document) -> Option<RuleCriteria> {
-    let mut left = matches.clone();
-    if let Some(wallets) = &mut left.wallets {
-        wallets.retain(|id| new.wallets().contains_key(id));
+pub(super) fn reach<'r>(
+    matches: &'r RuleCriteria,
+    new: &Document,
+) -> Option<Cow<'r, RuleCriteria>> {
+    let has_wallet = |id: &WalletId| new.policy_wallets().contains_key(id);
+    let has_voter = |id: &PrincipalId| new.voter(id.as_str()).is_some();
+
+    let mut left = Cow::Borrowed(matches);
+    if !matches.wallets.iter().flatten().all(has_wallet)
+        && let Some(wallets) = &mut left.to_mut().wallets
+    {
+        wallets.retain(has_wallet);
     }
-    if let Some(initiators) = &mut left.initiators {
-        initiators.retain(|id| new.voter(id.as_str()).is_some());
+    if !matches.initiators.iter().flatten().all(has_voter)
+        && let Some(initiators) = &mut left.to_mut().initiators
+    {
+        initiators.retain(has_voter);
     }
+
     let empty = left.wallets.as_ref().is_some_and(BTreeSet::is_empty)
         || left.initiators.as_ref().is_some_and(BTreeSet::is_empty);
     (!empty).then_some(left)

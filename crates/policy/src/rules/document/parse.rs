@@ -178,10 +178,10 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
             .iter()
             .map(|(id, wallet)| (id.clone(), wallet.released.clone()))
             .collect(),
-        wallets,
+        wallets: Arc::new(wallets),
         addresses: parts.addresses.into_iter().map(|placed| placed.value).collect(),
         assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
-        released_rules: rules.iter().map(PolicyRule::to_released).collect(),
+        released_rules: Arc::new(rules.iter().map(PolicyRule::to_released).collect()),
         rules,
         ledger: ledger?.unwrap_or_default(),
         reinstates: reinstates?.unwrap_or_default(),

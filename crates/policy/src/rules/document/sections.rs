@@ -3,6 +3,7 @@
 
 use core::mem::swap;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::address_list::AddressList;
 use super::relayer::{Observer, Relayer};
@@ -253,7 +254,7 @@ const WALLET: Section<PolicyWallet> = Section {
     put: |document, name, entry| {
         let released = entry.as_ref().map(|wallet| wallet.released.clone());
         put_by_id(&mut document.released_wallets, name.parse(), released);
-        put_by_id(&mut document.wallets, name.parse(), entry);
+        put_by_id(Arc::make_mut(&mut document.wallets), name.parse(), entry);
     },
     keys: keys![
         "chain": released.chain => text,
@@ -332,7 +333,8 @@ const RULE: Section<PolicyRule> = Section {
         }
 
         let released = entry.as_ref().map(PolicyRule::to_released);
-        put_by_name(&mut document.released_rules, |rule| rule.id.to_string(), name, released);
+        let released_rules = Arc::make_mut(&mut document.released_rules);
+        put_by_name(released_rules, |rule| rule.id.to_string(), name, released);
         put_by_name(&mut document.rules, rule_name, name, entry);
     },
     keys: keys![
