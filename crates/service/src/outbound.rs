@@ -51,7 +51,7 @@ pub enum CallError {
     #[error("no valid HTTP response: {0}")]
     Broken(String),
     /// The answer is larger than the client's limit, by default [`MAX_ANSWER`].
-    #[error("the answer has more than {MAX_ANSWER} bytes")]
+    #[error("the response exceeds the size limit; check the URL and the server")]
     TooLarge,
     /// The complete response did not arrive in time.
     #[error("no answer within {0:?}")]

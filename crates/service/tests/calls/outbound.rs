@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use service::internal::caller_with_limit;
 use service::outbound::{CallError, Caller, MAX_ANSWER, Target};
 
 use crate::server::{Action, Server, certify, status};
@@ -32,6 +33,17 @@ async fn a_redirect_is_an_answer_and_is_not_followed() {
     assert_eq!(seen.headers["x-a"], "b");
     let smuggled = caller.post(&[("x-a", "b\r\nx-c: d")], Vec::new()).await;
     assert!(matches!(smuggled, Err(CallError::Header(_))));
+}
+
+#[tokio::test]
+async fn exceeding_a_custom_limit_does_not_report_the_default_limit() {
+    let server = Server::start([status(200, "")], None).await;
+    let target = Target::new(&server.url(), None).unwrap();
+    let caller = caller_with_limit(target, LONG_TIMEOUT, 1).unwrap();
+
+    let error = caller.post(&[], b"{}".to_vec()).await.unwrap_err();
+    assert!(matches!(error, CallError::TooLarge), "{error}");
+    assert!(!error.to_string().contains(&MAX_ANSWER.to_string()), "{error}");
 }
 
 #[tokio::test]
