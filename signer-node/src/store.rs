@@ -126,12 +126,10 @@ pub enum StoreError {
     /// A sealed record or the data key did not open.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// The disk is full or failing; nothing of the change was written.
-    #[error(
-        "the store cannot be written ({reason}); free space or repair the disk, then ask again"
-    )]
+    /// The disk is full or failing, or the store is closed; nothing of the change was written.
+    #[error("the store cannot be written: {reason}")]
     Unavailable {
-        /// The system's error message.
+        /// The cause, and the remedy if there is one.
         reason: String,
     },
 }
@@ -257,8 +255,15 @@ impl Pending {
     }
 }
 
-fn writer_stopped() -> StoreError {
-    StoreError::Unavailable { reason: "the writer has stopped".to_owned() }
+/// Builds the error for a closed store, which running tasks also get during a normal shutdown.
+pub(crate) fn writer_stopped() -> StoreError {
+    let reason = "the writer has stopped; restart the node unless it is shutting down";
+    StoreError::Unavailable { reason: reason.to_owned() }
+}
+
+fn disk_failed(cause: impl fmt::Display) -> StoreError {
+    let reason = format!("{cause}; free space or repair the disk, then ask again");
+    StoreError::Unavailable { reason }
 }
 
 fn parent(path: &Path) -> PathBuf {

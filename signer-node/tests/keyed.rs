@@ -56,6 +56,20 @@ fn edit(path: &Path, sql: &str) {
 }
 
 #[tokio::test]
+async fn a_closed_store_reports_no_disk_fault() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = new_store(&dir.path().join("node.db"));
+    store.close().await;
+
+    let read_error = store.lookup(Table::Names, b"name").unwrap_err();
+    let write_error = write(&store, Vec::new(), 1).await.unwrap_err();
+    for error in [read_error, write_error] {
+        assert!(matches!(error, StoreError::Unavailable { .. }), "{error}");
+        assert!(!error.to_string().contains("disk"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_row_is_bound_once_replaced_and_removed_by_its_key() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("node.db");

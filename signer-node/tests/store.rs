@@ -428,6 +428,7 @@ fn a_full_disk_is_unavailable_and_recovers() {
             assert!(written < 1_000);
         };
         assert!(matches!(error, StoreError::Unavailable { .. }), "{error}");
+        assert!(error.to_string().contains("free space"), "{error}");
         std::fs::remove_file(&ballast).unwrap();
         store
             .commit(vec![append(Table::Ledger, b"after", b"x")], mark(1))

@@ -31,7 +31,7 @@ use crate::engine::pairs::table::PairTable;
 use crate::engine::time::TimeSource;
 use crate::init::{open_exchange, open_identity};
 use crate::seal::{self, Owner, SealError, Vault, random};
-use crate::store::{Change, Contents, Store, StoreError};
+use crate::store::{Change, Contents, Store, StoreError, writer_stopped};
 
 /// Error of starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -176,9 +176,7 @@ fn write_first(
     // The caller may be a task of the runtime, which must not block on a channel.
     let written =
         std::thread::scope(|scope| scope.spawn(|| pending.durable_blocking().map(|_| ())).join());
-    written.unwrap_or_else(|_| {
-        Err(StoreError::Unavailable { reason: "the writer has stopped".to_owned() })
-    })
+    written.unwrap_or_else(|_| Err(writer_stopped()))
 }
 
 pub(crate) fn read_cluster(path: &Path) -> Result<(ClusterFile, Roster), OpenError> {

@@ -14,7 +14,9 @@ use super::keyed::Tags;
 use super::lock::Lock;
 use super::migrate::{LAYOUT, make_table, make_tags, migrate};
 use super::reader::Reader;
-use super::{Change, Row, Store, StoreError, Table, Wraps, log, parent, wraps, writer};
+use super::{
+    Change, Row, Store, StoreError, Table, Wraps, disk_failed, log, parent, wraps, writer,
+};
 use crate::clock::ClockCheckpoint;
 use crate::seal::{Label, Owner, SealError, Secret, UNLOCK, Vault};
 
@@ -298,7 +300,7 @@ pub(super) fn unreadable(table: &'static str, row: u64, error: &rusqlite::Error)
         Some(
             CannotOpen | DatabaseBusy | DatabaseLocked | DiskFull | OutOfMemory | PermissionDenied
             | ReadOnly | SystemIoFailure,
-        ) => StoreError::Unavailable { reason: error.to_string() },
+        ) => disk_failed(error),
         _ => damaged(table, row, error.to_string()),
     }
 }
@@ -351,5 +353,5 @@ pub(super) fn run(
 }
 
 pub(super) fn failed(error: &rusqlite::Error) -> StoreError {
-    StoreError::Unavailable { reason: error.to_string() }
+    disk_failed(error)
 }

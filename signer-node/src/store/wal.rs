@@ -20,8 +20,8 @@ use std::path::Path;
 
 use rusqlite::Connection;
 
-use super::StoreError;
 use super::open::failed;
+use super::{StoreError, disk_failed};
 
 /// The length of the log's header, in bytes.
 const HEADER: u64 = 32;
@@ -34,9 +34,7 @@ pub(super) fn wipe(connection: &Connection, path: &Path) -> Result<bool, StoreEr
     if !checkpoint(connection, "RESTART")? {
         return Ok(false);
     }
-    overwrite(path).map_err(|error| StoreError::Unavailable {
-        reason: format!("the write-ahead log: {error}"),
-    })?;
+    overwrite(path).map_err(|error| disk_failed(format_args!("the write-ahead log: {error}")))?;
     checkpoint(connection, "TRUNCATE")
 }
 

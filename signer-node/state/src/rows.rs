@@ -72,11 +72,9 @@ pub enum RowError {
         what: String,
     },
     /// The disk is failing, or the store is closed.
-    #[error(
-        "the store cannot be written ({reason}); free space or repair the disk, then ask again"
-    )]
+    #[error("the store cannot be written: {reason}")]
     Unavailable {
-        /// The system's error message.
+        /// The cause, and the remedy if there is one.
         reason: String,
     },
 }
