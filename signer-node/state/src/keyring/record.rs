@@ -105,7 +105,8 @@ pub enum SharingRecord {
     /// in its own witnessed milliseconds.
     Inherited { key: [u8; 32], position: SharingPosition, totals: Vec<u8> },
     /// The store was restored from a backup, and spending before `before_ms` (witnessed time) is
-    /// unknown.
+    /// unknown. A restore without keys writes wall time, at which the witnessed time of a new store
+    /// starts.
     Blind { before_ms: u64 },
     /// From `from_ms` (witnessed time) on, the cluster file lists these node numbers.
     Nodes { from_ms: u64, nodes: Vec<u16> },
