@@ -70,7 +70,7 @@ fn curve_libraries_are_confined_to_their_modules() {
 }
 
 #[test]
-fn a5_message_handlers_do_not_zip() {
+fn a5_ceremonies_and_sharings_use_zip_only_where_listed() {
     // A zip stops at the shorter side. Handlers of peer data may zip only where both lengths come
     // from our own types.
     let tests = "ceremony/rigged.rs";

@@ -30,8 +30,8 @@ impl Rule {
         (Self::OneAttestationStops, 18),
         (Self::AllReplicated, 7),
         (Self::SurvivesRestart, 7),
-        (Self::WitnessedWaits, 2),
+        (Self::WitnessedWaits, 121),
         (Self::TimeConfirmed, 2),
-        (Self::LatestOfEnough, 12),
+        (Self::LatestOfEnough, 21),
     ];
 }
