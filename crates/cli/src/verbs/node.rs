@@ -30,7 +30,7 @@ use crate::{
     enrollment::Request,
     fail::{Exit, Fail},
     init,
-    output::{Reply, printable},
+    output::Reply,
 };
 
 pub mod clock;
@@ -175,7 +175,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
     let mut warnings = Vec::new();
     if let [behind @ .., next] = node.behind.as_slice() {
         let said = format!("{}: {next}", behind.join("; "));
-        warnings.push(printable(&said));
+        warnings.push(waits::one_line(&said));
     }
 
     let Some(status) = &node.status else {
@@ -387,4 +387,18 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
     let change = Change { members, threshold: 0, dealers, fresh_pairs: true };
     let plan = ceremony::draft(&cluster, keys, &change)?;
     order::place(context, &client, &Matter::Reshare(plan), &args.order).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_warning_keeps_its_next_step() {
+        let mut behind = vec!["the node waits for the vote of another node".to_owned(); 8];
+        behind.push("start that node".to_owned());
+
+        let warnings = warnings(&NodeInfo { behind, ..NodeInfo::default() });
+        assert!(warnings[0].ends_with(": start that node"), "{warnings:?}");
+    }
 }
