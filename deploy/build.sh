@@ -120,12 +120,13 @@ newest() {
   readelf --version-info "${@:2}" | grep -oP "Name: $1_\K[0-9.]+" | sort -V | tail -1 | sed 's/^\(.*\..*\)\.0$/\1/'
 }
 
-# Copies the tracked files, or all files outside a git repository, to the same paths below $1.
+# Copies the tracked files, or outside a git repository all but npm's, to the same paths below $1.
 copy() {
   local to=$1
   shift
   mkdir -p "$to"
-  (cd "$source" && { git ls-files -z -- "$@" 2>/dev/null || find "$@" -type f -print0; } | xargs -0 cp --parents -t "$to")
+  (cd "$source" && { git ls-files -z -- "$@" 2>/dev/null || find "$@" -name node_modules -prune -o -type f -print0; } |
+    xargs -0 cp --parents -t "$to")
 }
 
 # Writes the SBOM and the licence notices for the binaries in the tree $1.
@@ -160,7 +161,7 @@ make_tree() {
   install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
   install -D -m 755 -t "$share/quorate/kms" "$source"/deploy/kms/*.sh
   cp "$source/signer-node/node.full.toml" "$source/coordinator/coordinator.full.toml" "$share/quorate/examples"
-  copy "$share/doc/quorate" README.md SECURITY.md CHANGELOG.md docs examples/hledger/quorate.rules
+  copy "$share/doc/quorate" README.md SECURITY.md CHANGELOG.md docs examples
   describe_components "$1"
   install -D -m 644 -t "$share/quorate/ops/nginx" "$source"/deploy/nginx/*.conf
   # Operators' Prometheus configurations refer to these installed paths.

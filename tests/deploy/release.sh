@@ -62,6 +62,14 @@ check_publishing_order() {
   done <"$folder/crates.txt"
 }
 
+# Every example that the manual in the folder $1 links to is packaged with it.
+check_example_links() {
+  local page link
+  grep --recursive --include='*.md' --only-matching --perl-regexp '\]\(\K(\.\./)+examples/[^)#]*' "$1" | while IFS=: read -r page link; do
+    [ -e "${page%/*}/$link" ] || fail "$page links to $link, which the archive lacks; add it in deploy/build.sh"
+  done
+}
+
 check_archive() {
   local program
   mkdir archive
@@ -69,7 +77,7 @@ check_archive() {
   for program in quorate quorate-node quorate-wallet-server; do
     [ "$(without_rust "$program" --version)" = "$program $version" ] || fail "$program has another version than $version"
   done
-  [ -s archive/share/doc/quorate/examples/hledger/quorate.rules ] || fail "the archive lacks the hledger rules that its manual links to"
+  check_example_links archive/share/doc/quorate/docs
   without_rust quorate demo
   without_rust quorate-wallet-server init --config wallet-server/wallet-server.toml --issuer https://login.example --audience wallet \
     --events-url http://127.0.0.1:3000/events --limit 'ethereum:1,native,0.5 ETH,1d'
