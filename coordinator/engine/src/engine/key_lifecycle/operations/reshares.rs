@@ -129,7 +129,7 @@ impl KeyLifecycle {
     }
 
     /// Fails a key whose pair setups another key has failed to renew.
-    async fn skip_key(&self, id: &OperationId, name: &KeyIdBytes) {
+    pub(super) async fn skip_key(&self, id: &OperationId, name: &KeyIdBytes) {
         let why = "the first key, which was to create the pair setups, failed";
         let failure = refuse(FailureCode::Aborted, why, "see the failure of that key");
         self.fail_key(id, name, failure).await;

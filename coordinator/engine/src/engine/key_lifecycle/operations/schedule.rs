@@ -49,21 +49,6 @@ struct QueuedRefresh {
     stop: CancellationToken,
 }
 
-/// Runs `renew` on each refresh in turn until one succeeds, so that a key which always fails cannot
-/// starve the others. Returns the refreshes that have not run.
-async fn renew_pair_setups<T, F: Future<Output = bool>>(
-    refreshes: Vec<T>,
-    mut renew: impl FnMut(T) -> F,
-) -> Vec<T> {
-    let mut refreshes = refreshes.into_iter();
-    for refresh in refreshes.by_ref() {
-        if renew(refresh).await {
-            break;
-        }
-    }
-    refreshes.collect()
-}
-
 impl KeyLifecycle {
     /// Returns a key's refresh schedule: at once for an imported key, otherwise by the policy in
     /// force. Returns `None` if the policy has no interval for the key.
@@ -120,17 +105,22 @@ impl KeyLifecycle {
         }
     }
 
-    /// Refreshes the due ECDSA keys of one committee. One renews the pair setups, and the others
-    /// wait for it, because nodes refuse to keep the old ones.
+    /// Refreshes the due ECDSA keys of one committee. The first renews the pair setups, and the
+    /// others wait for it, because nodes refuse to keep the old ones.
     async fn refresh_committee(self: Arc<Self>, refreshes: Vec<QueuedRefresh>) {
-        let renew = |refresh: QueuedRefresh| {
-            let lifecycle = Arc::clone(&self);
-            async move {
-                !lifecycle.stopping.is_cancelled() && lifecycle.run_refresh(refresh, true).await
-            }
+        let mut refreshes = refreshes.into_iter();
+        let Some(first) = refreshes.next() else {
+            return;
         };
-        for refresh in renew_pair_setups(refreshes, renew).await {
-            self.spawn_refresh(refresh);
+        let is_renewed = self.run_refresh(first, true).await;
+
+        for refresh in refreshes {
+            if is_renewed {
+                self.spawn_refresh(refresh);
+            } else if !self.stopping.is_cancelled() {
+                self.skip_key(&refresh.id, &refresh.key).await;
+                self.finish_operation(&refresh.id).await;
+            }
         }
     }
 
@@ -234,13 +224,6 @@ impl KeyLifecycle {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn the_next_key_renews_the_pair_setups_if_the_first_fails() {
-        let renew = |key: u8| std::future::ready(key != 1);
-        assert_eq!(renew_pair_setups(vec![1, 2, 3, 4], renew).await, [3, 4]);
-        assert_eq!(renew_pair_setups(vec![2, 1], renew).await, [1]);
-    }
 
     #[test]
     fn a_refresh_is_due_after_its_interval_and_overdue_a_while_later() {
