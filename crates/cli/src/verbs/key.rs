@@ -142,8 +142,9 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
     for info in &mut keys {
         if let Some(chain) = WalletChains::new(policy.as_ref(), &info.key_id).opaque()
             && let Some(key) = public(info)?
+            && let Ok(address) = key.address(&chain, &keys::path("m")?)
         {
-            info.address = key.address(&chain, &keys::path("m")?)?;
+            info.address = address;
         }
     }
 
