@@ -43,6 +43,8 @@ enum Script {
     Honest,
     /// Takes no part in either round.
     Silent,
+    /// Cannot make presignatures, so it is never asked to sign.
+    LacksPresignatures,
     /// Answers in a later version of the protocol.
     SpeaksLater,
     Refuses(FailureCode),
@@ -137,6 +139,9 @@ impl Actor {
             }),
             Call::InstallPolicy(_) => Answer::PolicyState(v1::PolicyState::default()),
             Call::FillPool(_) if script == Script::Silent => return None,
+            Call::FillPool(_) if script == Script::LacksPresignatures => {
+                no(FailureCode::Unavailable, Vec::new())
+            }
             Call::FillPool(fill) => {
                 let set: Vec<u16> = fill
                     .signers
@@ -169,7 +174,7 @@ impl Actor {
                     // It needs reservation proofs from both other nodes.
                     Script::Keeps if open.vouchers.len() < 2 => no(FailureCode::Limit, Vec::new()),
                     Script::Keeps => self.open(&open),
-                    Script::Silent => return None,
+                    Script::Silent | Script::LacksPresignatures => return None,
                     Script::SpeaksLater => match self.open(&open) {
                         Answer::EcdsaRound1(mut round) => {
                             let mut envelope = round.envelope.to_vec();
@@ -431,6 +436,30 @@ async fn without_reservation_proofs_only_quota_holders_are_asked_to_sign() {
     let (status, ()) = tokio::join!(pay(&cluster, &running, 1), recover);
     assert_eq!(status.signers, [1, 2], "{status:?}");
     assert_eq!(opened(&nodes)[2], 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_planned_signer_that_is_not_asked_has_reserved_nothing() {
+    let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
+    cluster.install_policy(&running).await;
+    let scripts = [Script::LacksPresignatures, Script::Honest, Script::Honest];
+    let nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
+
+    // Node 1 has the most remaining quota after the first payment, so a plan includes it.
+    for number in 1..=3 {
+        let status = pay(&cluster, &running, number).await;
+        assert_eq!(status.signers, [2, 3], "{status:?}");
+    }
+    assert_eq!(opened(&nodes)[0], 0);
+
+    let fee = 21_000;
+    let rest = LIMIT - 3 * (1_000 + fee) - fee;
+    let mut client = cluster.client(&running).await;
+    for (amount, expected) in [(rest, RequestState::Announced), (rest + 1, RequestState::Denied)] {
+        let request = submission(cluster.intent(9, amount));
+        let explanation = client.explain(request).await.expect("answers").into_inner();
+        assert_eq!(explanation.state(), expected, "{explanation:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -150,6 +150,8 @@ impl Requests {
             return self.fail(&record, failure.hint("read the transfer's status again")).await;
         }
 
+        // The transaction that reserves a request may also move it to `Signing`.
+        let mut is_first_run = signing_plan.is_some() || record.state == State::Reserved;
         let mut avoid = BTreeSet::new();
         let signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
@@ -197,7 +199,8 @@ impl Requests {
 
         let mut last = None;
         for _ in 0..MAX_DIVISIONS {
-            let signed = self.sign_as_planned(&mut job, &mut avoid).await;
+            let signed = self.sign_as_planned(&mut job, &mut avoid, is_first_run).await;
+            is_first_run = false;
             if signed.is_err() {
                 // The nodes may know that one of an attempt's transfers has ended.
                 intake.embedded.iter().for_each(|it| self.announce_again(it.id));
@@ -279,6 +282,7 @@ impl Requests {
         self: &Arc<Self>,
         job: &mut SigningJob,
         avoid: &mut BTreeSet<u16>,
+        is_first_run: bool,
     ) -> Result<Signed, SignError> {
         let begun = Instant::now();
         job.reservation_proofs = match self.signing.collect_reservation_proofs(job).await {
@@ -291,7 +295,8 @@ impl Requests {
         self.metrics.run(job.key.package.purpose(), begun, &outcome);
 
         let found = outcome.found;
-        self.correct_reservations(job, &found).await;
+        let is_only_run = is_first_run && outcome.result.is_ok();
+        self.correct_reservations(job, &found, is_only_run).await;
         let alarmed = !found.alarms.is_empty();
         self.record_culprits(job.id, found.culprits).await;
         self.raise_alarm(job.id, &found.alarms).await;
@@ -329,19 +334,33 @@ impl Requests {
         SignError::InsufficientQuota(failure.reasons(missing.reasons))
     }
 
-    /// Corrects the stored reservations after signing: nodes that refused reserved nothing, and
-    /// others may have stepped in.
-    async fn correct_reservations(&self, job: &SigningJob, found: &Observations) {
+    /// Corrects the stored reservations after signing, and adds those of substitute signers.
+    ///
+    /// A reservation is removed only if the node has none: it refused, or it was not asked in the
+    /// request's only run.
+    async fn correct_reservations(
+        &self,
+        job: &SigningJob,
+        found: &Observations,
+        is_only_run: bool,
+    ) {
         // With reservation proofs, everything was reserved beforehand.
         if job.plan.vouched || job.plan.divisions.is_empty() {
             return;
         }
         self.remove_reservations(job.id, &found.refused).await;
-        let holders = self.governance.quota_holders();
-        let holders = holders.at(clock::now_ms());
+
         let planned = job.plan.divisions.iter();
         let planned: BTreeSet<u16> =
             planned.flat_map(|division| division.parts.keys().copied()).collect();
+        let unasked: BTreeSet<u16> = planned.difference(&found.asked).copied().collect();
+        // A coordinator that has taken the request over may have asked these nodes.
+        if is_only_run && !unasked.is_empty() && matches!(self.store.turn(job.id).await, Ok(0)) {
+            self.remove_reservations(job.id, &unasked).await;
+        }
+
+        let holders = self.governance.quota_holders();
+        let holders = holders.at(clock::now_ms());
         let others = found.asked.difference(&found.refused).copied();
         let others: Vec<u16> = others
             .filter(|node| !planned.contains(node))
