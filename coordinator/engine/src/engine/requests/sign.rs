@@ -355,7 +355,10 @@ impl Requests {
             planned.flat_map(|division| division.parts.keys().copied()).collect();
         let unasked: BTreeSet<u16> = planned.difference(&found.asked).copied().collect();
         // A coordinator that has taken the request over may have asked these nodes.
-        if is_only_run && !unasked.is_empty() && matches!(self.store.turn(job.id).await, Ok(0)) {
+        if is_only_run
+            && !unasked.is_empty()
+            && self.store.turn(job.id).await.is_ok_and(|turn| turn == job.turn)
+        {
             self.remove_reservations(job.id, &unasked).await;
         }
 
