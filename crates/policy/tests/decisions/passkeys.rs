@@ -58,7 +58,8 @@ fn text(more: &str) -> String {
 pub(crate) fn with_passkeys(text: String) -> String {
     let names = GOVERNORS.into_iter().chain(["bob"]);
     names.fold(text, |text, name| {
-        text.edit(&laptop(name), &(laptop(name) + &enrolled(&passkey(name))))
+        // A text may define only some of these people.
+        text.replace(&laptop(name), &(laptop(name) + &enrolled(&passkey(name))))
     })
 }
 
