@@ -12,8 +12,8 @@ use quorate_coordinator_store::log;
 use quorate_core::id::NodeId;
 use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
 use quorate_proto::{
-    internal::states::{OperationStage, OperationState},
-    v1,
+    internal::states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, FailureCode},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -47,6 +47,26 @@ struct QueuedRefresh {
     id: OperationId,
     key: KeyIdBytes,
     stop: CancellationToken,
+}
+
+/// Returns whether a key was aborted before its first attempt, as `skip_key` does.
+fn was_skipped(key: &v1::OrderKey) -> bool {
+    key.attempt == 0
+        && key.failure.as_ref().is_some_and(|failure| failure.code() == FailureCode::Aborted)
+}
+
+/// Sorts refreshes so that the key which failed most recently is last. A key that always fails then
+/// cannot starve the others. A skip does not count: it would restore the order of the failed pass.
+fn sort_by_last_failure(refreshes: &mut [QueuedRefresh], history: &[v1::OrderKey]) {
+    let mut last_failures: BTreeMap<&[u8], u64> = BTreeMap::new();
+    for key in history {
+        if key.is(OperationStage::Failed) && !was_skipped(key) {
+            let last_ms = last_failures.entry(key.key_id.as_ref()).or_default();
+            *last_ms = key.ended_ms.max(*last_ms);
+        }
+    }
+
+    refreshes.sort_by_key(|refresh| last_failures.get(refresh.key.as_slice()).copied());
 }
 
 impl KeyLifecycle {
@@ -100,13 +120,17 @@ impl KeyLifecycle {
             }
         }
 
-        for refreshes in committees.into_values() {
+        for mut refreshes in committees.into_values() {
+            let statuses = self.operations.statuses().into_iter();
+            let history: Vec<v1::OrderKey> = statuses.flat_map(|(_, status)| status.keys).collect();
+            sort_by_last_failure(&mut refreshes, &history);
             self.tasks.spawn(Arc::clone(self).refresh_committee(refreshes));
         }
     }
 
     /// Refreshes the due ECDSA keys of one committee. The first renews the pair setups, and the
-    /// others wait for it, because nodes refuse to keep the old ones.
+    /// others wait for it, because nodes refuse to keep the old ones. If it fails, they are
+    /// skipped: trying each would keep them busy and delay the replacement of an absent node.
     async fn refresh_committee(self: Arc<Self>, refreshes: Vec<QueuedRefresh>) {
         let mut refreshes = refreshes.into_iter();
         let Some(first) = refreshes.next() else {
@@ -224,6 +248,45 @@ impl KeyLifecycle {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn failed(key: u8, attempt: u32, code: FailureCode, ended_ms: u64) -> v1::OrderKey {
+        v1::OrderKey {
+            key_id: Bytes::copy_from_slice(&[key; 32]),
+            attempt,
+            stage: OperationStage::Failed.to_string(),
+            failure: Some(v1::Failure::new(code, "the refresh failed")),
+            ended_ms,
+            ..Default::default()
+        }
+    }
+
+    fn order_after(history: &[v1::OrderKey]) -> [u8; 3] {
+        let mut refreshes = [1, 2, 3].map(|key| QueuedRefresh {
+            id: [key; 32],
+            key: [key; 32],
+            stop: CancellationToken::new(),
+        });
+        sort_by_last_failure(&mut refreshes, history);
+        refreshes.map(|refresh| refresh.key[0])
+    }
+
+    #[test]
+    fn a_key_that_failed_is_last_in_the_next_pass() {
+        let skipped = |key, ended_ms| failed(key, 0, FailureCode::Aborted, ended_ms);
+        assert_eq!(order_after(&[]), [1, 2, 3]);
+
+        // A key can fail before its first attempt, so it may never use up its attempts.
+        let mut history =
+            vec![failed(1, 0, FailureCode::Version, 10), skipped(2, 11), skipped(3, 12)];
+        assert_eq!(order_after(&history), [2, 3, 1]);
+
+        history.extend([failed(2, 1, FailureCode::Aborted, 20), skipped(3, 21), skipped(1, 22)]);
+        assert_eq!(order_after(&history), [3, 1, 2]);
+
+        // Operations are listed by their random ids, not by time.
+        history.insert(0, failed(1, 0, FailureCode::Version, 30));
+        assert_eq!(order_after(&history), [3, 2, 1]);
+    }
 
     #[test]
     fn a_refresh_is_due_after_its_interval_and_overdue_a_while_later() {
