@@ -35,7 +35,7 @@ use crate::{
 
 pub mod clock;
 mod records;
-mod waits;
+pub(super) mod waits;
 
 /// A certificate that expires within this many days causes a warning.
 pub const WARN_DAYS: i64 = 14;

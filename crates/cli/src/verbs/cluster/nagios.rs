@@ -8,9 +8,9 @@ use super::readiness::{self, Readiness};
 use crate::{
     context::Context,
     fail::Exit,
-    output::{Reply, printable},
+    output::Reply,
     verbs::{
-        node::warnings,
+        node::{waits::one_line, warnings},
         waiting::{self, MAX_IN_STATUS, Waiting},
     },
 };
@@ -146,7 +146,7 @@ fn reply(findings: Findings) -> Reply {
 
     // Text after a `|` is parsed as performance data, and the messages come from untrusted
     // services.
-    let plain = |text: &str| printable(text).replace('|', " ");
+    let plain = |text: &str| one_line(text).replace('|', " ");
     let mut lines = problems.iter().map(|(_, text)| plain(text));
     let mut human = match (lines.next(), lines.len()) {
         (None, _) => format!("QUORATE {word} - signing, with a spare node"),
@@ -258,6 +258,16 @@ mod tests {
         assert_eq!(worst(|info| info.convicted = vec![9]), Level::Ok);
         let pair = v1::PairState { peer: 2, status: "poisoned".to_owned(), ..Default::default() };
         assert_eq!(worst(|info| status(info, 0).pairs.push(pair)), Level::Critical);
+    }
+
+    #[test]
+    fn long_warnings_keep_their_next_step_and_are_sanitised() {
+        let cause = "the node waits for the vote of another node; ".repeat(8);
+        let problems = vec![(Level::Warning, format!("{cause}\nstart|that node")); 2];
+
+        let shown = format!("{:?}", reply(Findings { problems, ..Findings::default() }));
+        let line = format!("{cause}start that node");
+        assert!(shown.contains(&format!(r"WARNING - {line} (and 1 more)\n{line}")), "{shown}");
     }
 
     #[test]

@@ -16,7 +16,7 @@ const MAX_SHOWN: usize = 2_000;
 const REPORT_DELAY_MS: u64 = 10_000;
 
 /// Sanitises a node's explanation, which is longer than [`printable`] allows.
-pub(super) fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(MAX_SHOWN).collect()
 }
 
