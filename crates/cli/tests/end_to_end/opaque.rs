@@ -238,6 +238,17 @@ async fn opaque_messages_are_signed_under_approvals_limits_and_freezes() {
     assert_eq!(*file, json!({"algorithm": "sha256", "hash": hash, "namespace": "file"}));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_is_listed_even_if_its_opaque_wallet_has_another_scheme() {
+    let (cluster, _dir) = start_cluster().await;
+    let key = cluster.create_key("release").await.expect("a key");
+    let policy = cluster.made().sample.render() + &unattended_wallet("release", &key.id, "ecdsa");
+    faulty::install_first(&cluster, &policy).await;
+
+    let list = ok(&run(cluster.layout().root(), "key list --json"));
+    assert_eq!(list["keys"][0]["name"], "release");
+}
+
 /// Imports a key from a file, and returns its id.
 pub(super) async fn import(cluster: &mut LocalCluster, name: &str, source: &str) -> Vec<u8> {
     let (dir, line) =
