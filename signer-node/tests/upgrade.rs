@@ -6,12 +6,15 @@ use std::process::Command;
 use std::sync::Arc;
 
 use quorate_core::identity::IdentityPublic;
+use quorate_node_state::codec::Writer;
+use quorate_policy::document::Document;
+use quorate_policy::records::RecordId;
 use quorate_testkit::files::until_released;
 use rusqlite::Connection;
 use signer_node::clock::Reading;
 use signer_node::seal::{Effort, Kind, Label, Owner, Secret, Vault};
 use signer_node::store::{Change, Store, StoreError, Table};
-use signer_node::{Config, Engine};
+use signer_node::{Config, Engine, OpenError};
 
 /// A moment after the store of layout 3 was last used: 2026-12-18T12:00:00Z.
 const LATER_MS: u64 = 1_797_595_200_000;
@@ -88,6 +91,36 @@ async fn a_store_of_layout_3_is_brought_up_to_date_with_every_key_and_row() {
     let status = engine.status();
     assert_eq!((status.keys.len(), status.ledger_entries), (3, 2));
     engine.close().await;
+}
+
+#[tokio::test]
+async fn a_policy_that_this_build_cannot_parse_is_not_reported_as_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack(dir.path());
+    let folder = dir.path().join("layout-3/node-1");
+    let (secret, owner) = of_data(&folder);
+    let path = folder.join("node.db");
+    let (store, contents, _) = Store::open(&path, &secret, owner).unwrap();
+
+    // Tests are built with every chain family, so an unknown schema stands in for a missing one.
+    let document = b"schema = 999\n";
+    let key = RecordId::of_text(document).as_bytes().to_vec();
+    let body = Writer::new().u64(LATER_MS).u64(0).bytes(document).list::<&[u8]>(&[]).finish();
+    let row = Change::Append { table: Table::Policies, key, body };
+    store.commit(vec![row], contents.mark.unwrap()).durable().await.unwrap();
+    store.close().await;
+    until_released(&path);
+
+    let text = std::fs::read_to_string(folder.join("node.toml")).unwrap();
+    let config = Config::parse(&text, &folder).0.unwrap();
+    let time = Arc::new(|| Ok(Reading::new(LATER_MS, 1, [1; 16])));
+    let Err(OpenError::Store(error)) = Engine::open(&config, time) else {
+        panic!("the node must refuse the store");
+    };
+
+    let message = error.to_string();
+    assert!(message.contains(&Document::parse(document).unwrap_err().to_string()), "{message}");
+    assert!(!message.contains("damaged") && !message.contains("restore"), "{message}");
 }
 
 fn new_store(path: &Path) -> (Secret, Owner) {
