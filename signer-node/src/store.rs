@@ -132,6 +132,17 @@ pub enum StoreError {
         /// The cause, and the remedy if there is one.
         reason: String,
     },
+    /// An authentic policy row needs another build, such as one with an optional chain family.
+    #[doc(hidden)]
+    #[error(
+        "this build cannot parse the stored policy in row {row}: {reason}\nthe store is intact; start a build with the version and cargo features of the one that wrote it"
+    )]
+    UnsupportedPolicy {
+        /// The row of the policy log.
+        row: u64,
+        /// The parser's error, which names a missing cargo feature.
+        reason: String,
+    },
 }
 
 /// A handle to the writer; cheap to clone.

@@ -36,6 +36,7 @@ impl From<RowError> for StoreError {
         match error {
             RowError::Damaged { table, row, what } => Self::Damaged { table, row, what },
             RowError::Unavailable { reason } => Self::Unavailable { reason },
+            RowError::UnsupportedPolicy { row, reason } => Self::UnsupportedPolicy { row, reason },
         }
     }
 }
@@ -57,7 +58,8 @@ impl From<StoreError> for NodeRefusal {
             | StoreError::Exists(_)
             | StoreError::Missing { .. }
             | StoreError::Newer { .. }
-            | StoreError::NotKeyed { .. } => Self::internal(error),
+            | StoreError::NotKeyed { .. }
+            | StoreError::UnsupportedPolicy { .. } => Self::internal(error),
         }
     }
 }
@@ -69,7 +71,10 @@ mod tests {
     #[test]
     fn the_state_and_the_store_report_a_read_error_alike() {
         let damaged = RowError::Damaged { table: "totals", row: 3, what: "bad tag".to_owned() };
-        for error in [damaged, RowError::Unavailable { reason: "I/O error".to_owned() }] {
+        let unsupported = RowError::UnsupportedPolicy { row: 1, reason: "no Tron".to_owned() };
+        for error in
+            [damaged, unsupported, RowError::Unavailable { reason: "I/O error".to_owned() }]
+        {
             let store_error = StoreError::from(error.clone());
             assert_eq!(error.to_string(), store_error.to_string());
             assert_eq!(NodeRefusal::from(error), NodeRefusal::from(store_error));

@@ -152,7 +152,7 @@ impl From<ClockFault> for NodeRefusal {
 impl From<RowError> for NodeRefusal {
     fn from(error: RowError) -> Self {
         match error {
-            RowError::Damaged { .. } => Self::internal(error),
+            RowError::Damaged { .. } | RowError::UnsupportedPolicy { .. } => Self::internal(error),
             RowError::Unavailable { .. } => Self::unavailable(error.to_string(), "try again later"),
         }
     }

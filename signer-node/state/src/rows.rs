@@ -77,6 +77,16 @@ pub enum RowError {
         /// The cause, and the remedy if there is one.
         reason: String,
     },
+    /// An authentic policy row needs another build, such as one with an optional chain family.
+    #[error(
+        "this build cannot parse the stored policy in row {row}: {reason}\nthe store is intact; start a build with the version and cargo features of the one that wrote it"
+    )]
+    UnsupportedPolicy {
+        /// The row of the policy log.
+        row: u64,
+        /// The parser's error, which names a missing cargo feature.
+        reason: String,
+    },
 }
 
 /// Builds the error for an authentic row that does not decode, which other software must have

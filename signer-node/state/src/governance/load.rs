@@ -53,7 +53,7 @@ pub fn load_book(
 }
 
 /// Refuses to start if a stored policy no longer parses. Falling back to the previous one could
-/// permit more.
+/// permit more. The row has passed its integrity checks, so the cause is this build, not damage.
 fn check_policies(book: &RecordSet, contents: &dyn StoredRows) -> Result<(), RowError> {
     let mut left_out = book.left_out();
     let unreadable = left_out.find_map(|(id, error)| match error {
@@ -66,9 +66,8 @@ fn check_policies(book: &RecordSet, contents: &dyn StoredRows) -> Result<(), Row
 
     let mut rows = contents.rows(Table::Policies).iter();
     let row = rows.find(|row| row.key == id.as_bytes());
-    Err(RowError::Damaged {
-        table: Table::Policies.name(),
+    Err(RowError::UnsupportedPolicy {
         row: row.map_or(0, |row| row.number),
-        what: format!("the stored policy can no longer be parsed: {error}"),
+        reason: error.to_string(),
     })
 }
