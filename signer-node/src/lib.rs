@@ -45,6 +45,8 @@ pub mod init;
 #[doc(hidden)]
 pub mod internal;
 pub mod link;
+#[cfg(test)]
+mod log_capture;
 mod release;
 pub mod seal;
 #[cfg(test)]

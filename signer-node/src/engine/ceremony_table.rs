@@ -19,6 +19,7 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_proto::internal::states::ShareState;
 use quorate_proto::v1::{FailureCode, KeyState};
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 
 use self::lockstep::{GateWaiter, Lockstep};
 use self::record::{DkgRequest, UncertifiedShare};
@@ -315,7 +316,8 @@ impl CeremonyTable {
             Some(running)
                 if running.slot.attempt == early.attempt && running.slot.peers.contains(&from) =>
             {
-                if running.inbox.try_send(Inbound { from, bytes: early.envelope }).is_err() {
+                let inbound = Inbound { from, bytes: early.envelope };
+                if let Err(TrySendError::Full(_)) = running.inbox.try_send(inbound) {
                     tracing::warn!(peer = %from, "ceremony message queue is full");
                 }
             }
@@ -356,6 +358,7 @@ fn bytes(waiting: &VecDeque<EarlyMessage>) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log_capture::capture_log;
 
     fn early(from: u8, request: u8, size: usize) -> EarlyMessage {
         EarlyMessage {
@@ -381,5 +384,27 @@ mod tests {
         assert_eq!(ceremonies.take_early(&[255; 32], 1).len(), 0);
         assert_eq!(ceremonies.take_early(&[254; 32], 0).len(), 1);
         assert_eq!(ceremonies.take_early(&[1; 32], 0).len(), 0);
+    }
+
+    #[test]
+    fn a_closed_queue_is_not_logged_as_full() {
+        let slot = SessionSlot {
+            request: [7; 32],
+            attempt: 0,
+            name: String::new(),
+            reshare: None,
+            pairs: false,
+            peers: [NodeId::from_bytes([1; 32])].into(),
+            dealer: None,
+        };
+        let (inbox, receiver) = mpsc::channel(1);
+        let mut ceremonies = CeremonyTable::default();
+        ceremonies.running.insert([7; 32], RunningSession { slot, inbox, sent: Vec::new() });
+        let mut send = || ceremonies.deliver(early(1, 7, 0));
+
+        send();
+        assert!(capture_log(&mut send).contains("queue is full"));
+        drop(receiver);
+        assert_eq!(capture_log(send), "");
     }
 }

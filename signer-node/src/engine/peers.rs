@@ -18,6 +18,7 @@ use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_proto::v1::{NodeFrame, Tunnel, node_frame};
 use quorate_proto::versions::{GREETING, Versions};
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 use zeroize::Zeroizing;
 
 use self::tunnels::{TunnelFrame, Tunnels};
@@ -35,7 +36,7 @@ struct Outbox {
 impl Outbox {
     fn send(&self, body: node_frame::Body) {
         let frame = NodeFrame { version: self.version, call_id: 0, body: Some(body) };
-        if self.sender.try_send(frame).is_err() {
+        if let Err(TrySendError::Full(_)) = self.sender.try_send(frame) {
             tracing::warn!("coordinator queue is full; dropped a frame");
         }
     }
@@ -250,4 +251,22 @@ pub(crate) struct Received {
     /// Whether the frame began a session, so that earlier messages must be sent again.
     pub(crate) is_new_session: bool,
     pub(crate) messages: Vec<Zeroizing<Vec<u8>>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log_capture::capture_log;
+
+    #[test]
+    fn a_closed_queue_is_not_logged_as_full() {
+        let (sender, receiver) = mpsc::channel(1);
+        let outbox = Outbox { sender, version: GREETING };
+        let send = || outbox.send(node_frame::Body::Tunnel(Tunnel::default()));
+
+        send();
+        assert!(capture_log(send).contains("queue is full"));
+        drop(receiver);
+        assert_eq!(capture_log(send), "");
+    }
 }

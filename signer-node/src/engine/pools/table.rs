@@ -15,6 +15,7 @@ use quorate_core::ecdsa::{Opened, PoolEntry, Responded};
 use quorate_core::id::{NodeId, PairId, SessionId};
 use quorate_policy::evaluate::Approved;
 use quorate_proto::v1::{PoolEntries, PoolState};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, mpsc};
 
 use super::run_size::{bulk_size, run_size};
@@ -112,7 +113,9 @@ struct Run {
 impl Run {
     fn deliver(&self, from: NodeId, message: RunMessage) {
         let input = RunInput { from, number: message.number, envelope: message.envelope };
-        if message.run == self.header && self.inbox.try_send(input).is_err() {
+        if message.run == self.header
+            && let Err(TrySendError::Full(_)) = self.inbox.try_send(input)
+        {
             tracing::warn!(peer = %from, "preprocessing message queue is full");
         }
     }
@@ -608,6 +611,7 @@ fn indices(local: &NodeIdentity, signers: &BTreeSet<NodeId>) -> Vec<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log_capture::capture_log;
 
     #[test]
     fn a_leader_that_ends_no_run_leaves_room_for_the_others() {
@@ -678,5 +682,19 @@ mod tests {
         let mut due = vec![here, gone.clone()];
         pools.select_runs(&mut due, 1);
         assert_eq!(due, [gone], "the other one had its turn");
+    }
+
+    #[test]
+    fn a_closed_queue_is_not_logged_as_full() {
+        let (inbox, receiver) = mpsc::channel(1);
+        let header = RunHeader { id: [9; 32], signers: 3, count: 1 };
+        let run = Run { signers: BTreeSet::new(), header, own: true, inbox, sent: Vec::new() };
+        let message = || RunMessage { run: header, number: 0, envelope: Vec::new() };
+        let send = || run.deliver(NodeId::from_bytes([1; 32]), message());
+
+        send();
+        assert!(capture_log(send).contains("queue is full"));
+        drop(receiver);
+        assert_eq!(capture_log(send), "");
     }
 }
