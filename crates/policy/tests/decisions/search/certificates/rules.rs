@@ -6,16 +6,16 @@ use std::sync::Arc;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::codec::CodecError;
 use quorate_policy::evaluate::Code;
-use quorate_policy::governance::GovernanceError;
+use quorate_policy::governance::{GovernanceError, SignedDocument};
 use quorate_policy::internal::catch_up::{CatchUp, Obstacle, PeerTerms};
 use quorate_policy::internal::voting::Certificate;
-use quorate_policy::records::{Book, Origin, RecordError, RecordId, Role};
+use quorate_policy::records::{Book, Origin, Record, RecordError, RecordId, Role};
 
 use super::{certificate, cluster, versions, with_votes};
 use crate::decisions::search::BOTH;
 use crate::decisions::search::catalogue::{Item, moment};
 use crate::decisions::search::replica::{Delivery, Replica};
-use crate::decisions::support::{Case, NOW, SOL, denied, pay, place};
+use crate::decisions::support::{Case, NOW, SOL, consent, denied, pay, place};
 
 /// Returns a book that has the first policy and requires certificates.
 fn founded(cluster: ClusterFile) -> Book {
@@ -187,6 +187,35 @@ fn a_restored_node_waits_for_an_open_vote_and_takes_a_held_tightening() {
     }
     let without_document = CatchUp { records: &[], ..vetoed };
     assert_eq!(without_document.by_peers(&terms).unwrap_err(), [Obstacle::HeldTightening(2)]);
+}
+
+#[test]
+fn a_restored_node_names_the_reason_for_refusing_a_held_tightening() {
+    let [first, _, veto] = versions();
+    let Record::Policy(signed) = veto.record else { panic!("a version is a policy record") };
+    let text = String::from_utf8(signed.document).unwrap() + "\n[ledger]\nnodes = [1, 2]\n";
+    let signatures = vec![consent(&text, "grace", NOW)];
+    let tightening = Record::Policy(SignedDocument { document: text.into_bytes(), signatures });
+    let base = founded(cluster(2, 3));
+    let peer = base.submit(tightening.clone(), Origin::Host, moment(0)).unwrap();
+
+    let report = |book: &Book| Arc::new(book.report(None, (None, usize::MAX), &moment(1)));
+    let known = CatchUp {
+        node: 1,
+        base: &base,
+        provisional: &base,
+        reports: &BTreeMap::from([(2, report(&peer)), (3, report(&base))]),
+        attestations: &[],
+        files: &[],
+        records: &[Arc::new(tightening)],
+        // Otherwise the refused tightening is an obstacle, and there is no result.
+        lost: &BTreeSet::from([2]),
+        now: moment(1),
+    };
+
+    let refused = known.by_operator(first.id).unwrap().refused;
+    let message = refused.first().unwrap().1.to_string();
+    assert!(message.contains("it changes the quota holders"), "{message}");
 }
 
 #[test]
