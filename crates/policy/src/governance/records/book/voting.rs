@@ -22,6 +22,7 @@ use std::sync::Arc;
 use super::RecordSet;
 use super::evaluate::{Basis, Origin};
 use crate::base::moment::Moment;
+use crate::base::problem::{DocumentError, Problem};
 use crate::base::record_id::RecordId;
 use crate::governance::classify::check_tightening;
 use crate::governance::install::check_keepers;
@@ -159,9 +160,13 @@ impl RecordSet {
         let versions = after.in_force(&now).zip(after.pending(&now));
         let (before, next) = versions.ok_or(RecordError::NoPolicy)?;
         check_keepers(next.document(), &self.cluster)?;
-        let is_safe = next.change() == Change::Loosen
-            || check_tightening(before.document(), next.document()).is_ok();
-        // `RecordError` has no variant for an unsafe tightening, so `NoPolicy` stands in.
-        if is_safe { Ok(acceptance) } else { Err(RecordError::NoPolicy) }
+        if next.change() == Change::Tighten
+            && let Err(error) = check_tightening(before.document(), next.document())
+        {
+            let message = error.to_string();
+            let problems = vec![Problem { line: 1, column: 1, path: String::new(), message }];
+            return Err(RecordError::Policy(DocumentError { problems }.into()));
+        }
+        Ok(acceptance)
     }
 }
