@@ -30,7 +30,10 @@ fn is_permanent(error: &RunError) -> bool {
         RunError::Open(OpenError::Store(StoreError::Seal(error))) => is_permanent_seal_error(error),
         RunError::Open(OpenError::Store(error)) => matches!(
             error,
-            StoreError::Damaged { .. } | StoreError::Missing { .. } | StoreError::Newer { .. }
+            StoreError::Damaged { .. }
+                | StoreError::Missing { .. }
+                | StoreError::Newer { .. }
+                | StoreError::UnsupportedPolicy { .. }
         ),
         _ => false,
     }
