@@ -38,8 +38,8 @@ pub enum RunError {
     #[error(transparent)]
     Metrics(#[from] quorate_service::metrics::StartError),
     /// The store does not match the cluster file: it belongs to another cluster, or the genesis
-    /// changed.
-    #[error("the store does not belong to this cluster file: {0}")]
+    /// changed. Also returned for a stored record that this build cannot parse.
+    #[error("the store does not match this cluster file or this build: {0}")]
     Mismatch(String),
     /// The server stopped unexpectedly.
     #[error("the server stopped: {0}")]
