@@ -227,6 +227,18 @@ fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
     })
 }
 
+/// An allow rule for `transfer` covers these kinds as soon as a wallet gains them, so such a deny
+/// rule is useful before it matches.
+fn denies_staking_everywhere(rule: &PolicyRule) -> bool {
+    let RuleCriteria { wallets, assets, kinds, .. } = &rule.matches;
+    let is_staking = |kind: &Kind| matches!(kind, Kind::OwnAccount | Kind::Stake);
+
+    rule.effect == Effect::Deny
+        && wallets.is_none()
+        && assets.is_none()
+        && kinds.as_ref().is_some_and(|kinds| kinds.iter().all(is_staking))
+}
+
 fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
     let wallets = wallets_of(document, &rule.matches);
     if wallets.is_empty() {
@@ -256,7 +268,7 @@ fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
             && rule.matches.assets.as_ref().is_none_or(|assets| assets.iter().any(asset_fits))
     };
     let governs_wrapped = kinds.contains(&Kind::SplTransfer) && covers_coins(&rule.matches);
-    if !kinds.iter().any(possible) && !governs_wrapped {
+    if !kinds.iter().any(possible) && !governs_wrapped && !denies_staking_everywhere(rule) {
         return Some("none of its wallets makes a transfer of these kinds and assets".to_owned());
     }
 

@@ -29,6 +29,18 @@ fn a_sound_document_has_no_warnings() {
 }
 
 #[test]
+fn staking_may_be_denied_before_a_wallet_can_stake() {
+    let denying = |kinds: &str| {
+        let rule =
+            format!("[[rule]]\nid = \"r\"\neffect = \"deny\"\nmatch = {{ kind = {kinds} }}\n");
+        warnings(&document(&format!("{GOOD}{rule}")))
+    };
+
+    assert_eq!(denying(r#"["own_account", "stake"]"#), []);
+    assert_eq!(denying(r#"["spl_transfer", "stake"]"#)[0].0, Lint::RuleNeverMatches);
+}
+
+#[test]
 fn each_warning_is_given_for_its_cause_alone() {
     let entry = address("x", place(1), "2026-11-20T00:00:00Z");
     let with_rule = |rule: &str| document(&format!("{GOOD}{rule}"));
