@@ -33,7 +33,8 @@ fn staking_may_be_denied_before_a_wallet_can_stake() {
     let denying = |kinds: &str| {
         let rule =
             format!("[[rule]]\nid = \"r\"\neffect = \"deny\"\nmatch = {{ kind = {kinds} }}\n");
-        warnings(&document(&format!("{GOOD}{rule}")))
+        // On Solana, a wallet's kind `transfer` already includes staking.
+        warnings(&document(&format!("{GOOD}{rule}")).edit("solana:devnet", "ethereum:1"))
     };
 
     assert_eq!(denying(r#"["own_account", "stake"]"#), []);
