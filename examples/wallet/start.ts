@@ -33,10 +33,10 @@ function readOptions(): { port: string; delay: string } {
 }
 
 /** Starts a program, and returns the first group of `pattern` in its output. */
-function supervise(program: string, args: string[], pattern: RegExp): Promise<string> {
+function supervise(program: string, args: string[], pattern: RegExp, stopSignal: NodeJS.Signals): Promise<string> {
   const child = spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] });
   child.on("exit", (status) => process.exit(status ?? 1));
-  process.prependListener("exit", () => child.kill());
+  process.prependListener("exit", () => child.kill(stopSignal));
   return new Promise((resolve) => {
     createInterface(child.stdout).on("line", (line) => {
       const value = pattern.exec(line)?.[1];
@@ -83,8 +83,9 @@ const keys: { server_key: string; webhook_key: string } = JSON.parse(
 writeFileSync(file, config);
 
 const [serverUrl, chainAddress] = await Promise.all([
-  supervise(program, ["run", ...common], /"url":\s*"([^"]+)"/),
-  supervise("node_modules/.bin/anvil", ["--port", "0"], /^Listening on (\S+)/),
+  // A clean stop would write to the databases after their folder is deleted, and warn of that.
+  supervise(program, ["run", ...common], /"url":\s*"([^"]+)"/, "SIGKILL"),
+  supervise("node_modules/.bin/anvil", ["--port", "0"], /^Listening on (\S+)/, "SIGTERM"),
 ]);
 const settings = { serverUrl, serverKey: keys.server_key, rpcUrl: `http://${chainAddress}` };
 app.use(eventRoutes(keys.webhook_key), siteRoutes(origin, settings), answerError);
