@@ -145,6 +145,8 @@ test("the server declines that payment if the page cannot read the limit", async
   await phone.submit("Pay");
   await phone.sees("would exceed your daily limit", "limit");
   await phone.submit("Back");
+  // Until this screen is saved, the next test's reload would return to the payment form.
+  await phone.sees("Your address");
   await assertReceived("0.6");
 });
 
