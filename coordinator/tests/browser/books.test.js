@@ -278,8 +278,10 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
     await alice.inspect("overview-warnings");
     await alice.open("Show the statement");
     await alice.sees("This statement has unexplained differences");
-    await alice.open("Later rows");
-    await alice.page.getByText("Unexplained", { exact: true }).first().waitFor();
+    // Which page has the row depends on how many sweeps the watcher booked before it stopped.
+    const unexplained = page.getByText("Unexplained", { exact: true }).first();
+    do await alice.open("Later rows");
+    while (!(await unexplained.isVisible()));
     await alice.open("Payments");
     for (const text of ["Held", "Not screened", "Lookalike address", "+0.000000000000000001 ETH"]) await alice.sees(text);
     await alice.inspect("payments-marked");
