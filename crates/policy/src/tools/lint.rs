@@ -230,12 +230,13 @@ fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
 /// An allow rule for `transfer` covers these kinds as soon as a wallet gains them, so such a deny
 /// rule is useful before it matches.
 fn denies_staking_everywhere(rule: &PolicyRule) -> bool {
-    let RuleCriteria { wallets, assets, kinds, .. } = &rule.matches;
+    let RuleCriteria { wallets, assets, kinds, contracts, .. } = &rule.matches;
     let is_staking = |kind: &Kind| matches!(kind, Kind::OwnAccount | Kind::Stake);
 
     rule.effect == Effect::Deny
         && wallets.is_none()
         && assets.is_none()
+        && !contracts.is_specified()
         && kinds.as_ref().is_some_and(|kinds| kinds.iter().all(is_staking))
 }
 

@@ -30,15 +30,17 @@ fn a_sound_document_has_no_warnings() {
 
 #[test]
 fn staking_may_be_denied_before_a_wallet_can_stake() {
-    let denying = |kinds: &str| {
-        let rule =
-            format!("[[rule]]\nid = \"r\"\neffect = \"deny\"\nmatch = {{ kind = {kinds} }}\n");
+    let denying = |criteria: &str| {
+        let rule = format!("[[rule]]\nid = \"r\"\neffect = \"deny\"\nmatch = {{ {criteria} }}\n");
         // On Solana, a wallet's kind `transfer` already includes staking.
         warnings(&document(&format!("{GOOD}{rule}")).edit("solana:devnet", "ethereum:1"))
     };
 
-    assert_eq!(denying(r#"["own_account", "stake"]"#), []);
-    assert_eq!(denying(r#"["spl_transfer", "stake"]"#)[0].0, Lint::RuleNeverMatches);
+    assert_eq!(denying("kind = ['own_account', 'stake']"), []);
+    assert_eq!(denying("kind = ['spl_transfer', 'stake']")[0].0, Lint::RuleNeverMatches);
+
+    let typed = format!("kind = 'stake', contract = '0x{}', type = 'Mail'", "11".repeat(20));
+    assert_eq!(denying(&typed)[0].0, Lint::RuleNeverMatches);
 }
 
 #[test]
