@@ -79,7 +79,7 @@ pub enum RowError {
     },
     /// An authentic policy row needs another build, such as one with an optional chain family.
     #[error(
-        "this build cannot parse the stored policy in row {row}: {reason}\nthe store is intact; start a build with the version and cargo features of the one that wrote it"
+        "this build cannot parse the stored policy in row {row}: {reason}\nthe row is intact; start a build with the version and cargo features of the one that wrote it"
     )]
     UnsupportedPolicy {
         /// The row of the policy log.
