@@ -95,7 +95,8 @@ compile() {
   fi
   if [ "$2" = quorate-wallet-server ]; then selection+=(--package quorate-wallet-server-cli); fi
   cd "$source"
-  CARGO_ENCODED_RUSTFLAGS=$flags \
+  # The allocator's C code contains its build date. Cargo tracks the variable, so the commit's time would rebuild most crates after every commit.
+  SOURCE_DATE_EPOCH=0 CARGO_ENCODED_RUSTFLAGS=$flags \
     CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
     cargo build --release --locked "${selection[@]}" --target "$triple" --target-dir "$folder" \
     --config "target.$triple.linker='$gnu-gcc'" >&2 || exit
@@ -231,14 +232,14 @@ if $check; then
   check_compilers "$here"
   exit
 fi
-if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
-  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "not a git repository: set SOURCE_DATE_EPOCH"
-fi
-export SOURCE_DATE_EPOCH
 if [ -n "$compile" ]; then
   compile "${arch:-$here}" "$compile"
   exit
 fi
+if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
+  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "not a git repository: set SOURCE_DATE_EPOCH"
+fi
+export SOURCE_DATE_EPOCH
 if [ -n "$binary" ]; then
   found=$(arch_of "$binary")
   [ "${arch:=$found}" = "$found" ] || fail "$binary is for $found, not for $arch"
