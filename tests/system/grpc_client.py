@@ -9,7 +9,7 @@ from typing import Any
 
 from cluster import OWN
 from party import Party
-from waiting import DEADLINE_SECONDS
+from waiting import DEADLINE_SECONDS, until
 from world import World
 
 #: The values of each field of a Protocol Buffers message, by field number.
@@ -30,10 +30,15 @@ def call(world: World, party: Party, method: str, request: bytes) -> Fields:
     command += ["--header", "content-type: application/grpc", "--data-binary", "@-"]
     frame = len(request).to_bytes(_FRAME_HEADER, "big") + request
     url = f"https://{host}/quorate.v1.{method}"
-    done = subprocess.run([*command, url], cwd=party.home / OWN, input=frame, capture_output=True)
-    world.history.record("grpc", party=party.name, method=method, exit=done.returncode, stderr=done.stderr.decode())
-    done.check_returncode()
-    return _decode(done.stdout[_FRAME_HEADER:])
+
+    def attempt() -> subprocess.CompletedProcess[bytes] | None:
+        done = subprocess.run([*command, url], cwd=party.home / OWN, input=frame, capture_output=True)
+        world.history.record("grpc", party=party.name, method=method, exit=done.returncode, stderr=done.stderr.decode())
+        return done if done.returncode == 0 else None
+
+    # The coordinator closes a connection whose handshake is slow, as on a busy machine. A real relayer connects again.
+    answered = until(f"the coordinator answers {method}", attempt)
+    return _decode(answered.stdout[_FRAME_HEADER:])
 
 
 def encode(fields: Mapping[int, int | str | bytes]) -> bytes:

@@ -116,7 +116,7 @@ class ScriptedRelayer:
         request_id = _tagged_hash("intent", intent)
         if not self._call("Quorate/Submit", intent + self._sign("intent/signature", request_id)):
             return None
-        status = cluster.operator.attempt("request", "status", request_id.hex(), "--wait", DEADLINE_SECONDS)
+        status = cluster.operator.ask("request", "status", request_id.hex(), "--wait", DEADLINE_SECONDS)
         return status.body.get("signed_tx")
 
     def _report(self, round_number: int, outcome: str, signature: str = "", problem: str = "") -> None:

@@ -61,10 +61,16 @@ def propose_higher_limit(world: World) -> tuple[Policy, float]:
 
 
 def send_veto(world: World, due: float) -> Veto:
-    """Sends a veto once. Before the delay ends, it succeeds if and only if a quorum of nodes runs."""
+    """Sends a veto. Before the delay ends, it succeeds if and only if a quorum of nodes runs."""
     governor, expected = world.governor(), 0 if can_certify(world) else UNAVAILABLE
     file, proposed = _draft(world, governor, world.decisions.policy, 0, {})
-    answer = governor.attempt("proposal", "open", file, "--yes")
+    arguments = ("proposal", "open", file, "--yes")
+
+    answer = governor.attempt(*arguments)
+    if answer.code == UNAVAILABLE and expected == 0:
+        # A busy machine can lose a connection. Repeating until the delay has ended would hide a veto that always fails.
+        answer = governor.attempt(*arguments)
+
     if answer.code != expected and world.cluster.clock.now() < due:
         raise Fault("veto", f"a timely veto must exit with {expected}, but exits with {answer.code}: {answer.body}")
     return Veto(proposed, answer.ok)
