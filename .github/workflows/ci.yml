@@ -127,7 +127,7 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     needs: [build]
     uses: ./.github/workflows/part.yml
-    with: { part: full-size }
+    with: { part: full-size, minutes: 90 }
 
   fuzz:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -196,7 +196,7 @@ jobs:
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     uses: ./.github/workflows/part.yml
-    with: { part: release, is-build: true }
+    with: { part: release, is-build: true, minutes: 90 }
 
   slow-1:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
