@@ -100,8 +100,11 @@ def check_receipt(world: World, payment: Payment, requester: Party) -> None:
 def observe(world: World) -> None:
     """Shows the checker the outcome of each open request, and the new blocks."""
     for request_id, (payment, nonce) in list(world.open_requests.items()):
-        del world.open_requests[request_id]
-        _note_request(world, payment, world.cluster.backend.attempt("request", "status", request_id), nonce)
+        answer = world.cluster.backend.attempt("request", "status", request_id)
+        # Without an answer, the request may still be signed.
+        if answer.code != UNAVAILABLE:
+            del world.open_requests[request_id]
+        _note_request(world, payment, answer, nonce)
     for mined in world.anvil.new_transactions():
         world.checker.observe_mined(mined)
 
