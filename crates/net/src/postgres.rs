@@ -1,33 +1,58 @@
 //! Connects to PostgreSQL with a connection string of libpq.
+//!
+//! **No call waits for a server without a deadline.** A server that hangs still answers TCP
+//! keepalives, and its own timeouts hang with it, so only the client can end the wait.
 
-use std::{error::Error as _, io, path::Path, sync::Arc, time::Duration};
+use std::{
+    error::Error as _,
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use rustls::ClientConfig;
-use tokio::task::JoinHandle;
 use tokio_postgres::{
-    Client, Config, NoTls,
-    config::{SslMode, TargetSessionAttrs},
+    Config,
+    config::{SslMode, SslNegotiation},
 };
-use tokio_postgres_rustls::MakeRustlsConnect;
 
-use self::url::{Mode, Roots};
 pub use self::{
+    connection::{CallError, Connection},
     pem::PemReader,
     rules::TlsRules,
+    search::ConnectError,
     tls::{Verification, client_config},
 };
+use self::{
+    hosts::ListedHost,
+    search::SearchHistory,
+    url::{Mode, Parameters, Roots},
+};
 
+mod connection;
+mod hosts;
 mod pem;
 mod rules;
+mod search;
+#[cfg(test)]
+mod tests;
 mod tls;
 mod url;
 
-/// A server, its database and the TLS settings. Its debug output leaves the password out.
-#[derive(Clone, Debug)]
+/// The servers of a database, and the TLS settings. Clones share what they learn about the servers.
+#[derive(Clone)]
 pub struct Connector {
-    /// The driver's settings, to which a service adds its timeouts.
+    /// The driver's settings, to which a service adds its own. The hosts in it are not used.
     pub config: Config,
-    tls: Option<Arc<ClientConfig>>,
+    hosts: Vec<ListedHost>,
+    tls: Option<Arc<TlsSource>>,
+    history: Arc<Mutex<SearchHistory>>,
+}
+
+impl core::fmt::Debug for Connector {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        // The driver leaves the password out.
+        f.debug_struct("Connector").field("config", &self.config).finish_non_exhaustive()
+    }
 }
 
 impl Connector {
@@ -47,19 +72,29 @@ impl Connector {
         if let Some(Roots::File(path)) = &mut parameters.roots {
             *path = base.join(&*path);
         }
-        let cert = parameters.cert.as_ref().map(|path| base.join(path));
-        let key = parameters.key.as_ref().map(|path| base.join(path));
+        parameters.cert = parameters.cert.map(|path| base.join(path));
+        parameters.key = parameters.key.map(|path| base.join(path));
+        let hosts = hosts::list(&config, &parameters)?;
 
         let verification = rules::choose_verification(&config, &parameters, authority)?;
-        config.ssl_mode(match (verification, parameters.mode) {
+        let mode = match (verification, parameters.mode) {
             (None, _) => SslMode::Disable,
             (Some(Verification::None), Some(Mode::Prefer)) => SslMode::Prefer,
             (Some(_), _) => SslMode::Require,
-        });
+        };
+        if mode == SslMode::Prefer && config.get_ssl_negotiation() == SslNegotiation::Direct {
+            return Err("sslnegotiation=direct needs sslmode=require or stronger".to_owned());
+        }
+        config.ssl_mode(mode);
 
-        let identity = cert.as_deref().zip(key.as_deref());
-        let tls = verification.map(|checks| client_config(checks, identity, reader)).transpose()?;
-        Ok(Self { config, tls: tls.map(Arc::new) })
+        let mut tls = None;
+        if mode != SslMode::Disable {
+            let config = config.clone();
+            let authority = authority.map(Path::to_owned);
+            let read = move || read_tls_files(&config, &parameters, authority.as_deref(), reader);
+            tls = Some(TlsSource::new(read)?);
+        }
+        Ok(Self { config, hosts, tls, history: Arc::default() })
     }
 
     /// Parses a wallet server's connection string, and requires `tls` under every `sslmode`.
@@ -72,69 +107,70 @@ impl Connector {
             return Err("`with_tls` replaces sslrootcert, sslcert and sslkey; remove them".into());
         }
         config.ssl_mode(SslMode::Require);
-        Ok(Self { config, tls: Some(tls) })
-    }
 
-    /// Connects to the primary among the hosts and their addresses. This blocks.
-    ///
-    /// # Errors
-    /// No writable server accepted the connection.
-    pub fn connect(self) -> Result<postgres::Client, postgres::Error> {
-        let (config, tls) = self.into_settings();
-        let config = postgres::Config::from(config);
-        match tls {
-            Some(tls) => config.connect(tls),
-            None => config.connect(NoTls),
-        }
-    }
-
-    /// Like [`Self::connect`], on the current runtime. The task ends when the client is dropped.
-    ///
-    /// # Errors
-    /// As for [`Self::connect`].
-    pub async fn connect_async(self) -> Result<(Client, ConnectionTask), postgres::Error> {
-        let (config, tls) = self.into_settings();
-        if let Some(tls) = tls {
-            let (client, connection) = config.connect(tls).await?;
-            Ok((client, tokio::spawn(connection)))
-        } else {
-            let (client, connection) = config.connect(NoTls).await?;
-            Ok((client, tokio::spawn(connection)))
-        }
-    }
-
-    fn into_settings(self) -> (Config, Option<MakeRustlsConnect>) {
-        let Self { mut config, tls } = self;
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        config.keepalives_idle(Duration::from_secs(10));
-        (config, tls.map(Arc::unwrap_or_clone).map(MakeRustlsConnect::new))
+        let hosts = hosts::list(&config, &parameters)?;
+        let tls = TlsSource::new(move || Ok(ClientConfig::clone(&tls)))?;
+        Ok(Self { config, hosts, tls: Some(tls), history: Arc::default() })
     }
 }
 
-/// The task that reads and writes the socket of a connection.
-pub type ConnectionTask = JoinHandle<Result<(), postgres::Error>>;
+fn read_tls_files(
+    config: &Config,
+    parameters: &Parameters,
+    authority: Option<&Path>,
+    reader: PemReader,
+) -> Result<ClientConfig, String> {
+    let verification = rules::choose_verification(config, parameters, authority)?;
+    let verification = verification.ok_or("this connection string does not use TLS")?;
+    let identity = parameters.cert.as_deref().zip(parameters.key.as_deref());
+    client_config(verification, identity, reader)
+}
+
+/// TLS settings that are read again for each connection, as in libpq, so that renewed certificates
+/// need no restart.
+struct TlsSource {
+    read: Box<dyn Fn() -> Result<ClientConfig, String> + Send + Sync>,
+    last_valid: Mutex<ClientConfig>,
+}
+
+impl TlsSource {
+    fn new(
+        read: impl Fn() -> Result<ClientConfig, String> + Send + Sync + 'static,
+    ) -> Result<Arc<Self>, String> {
+        let last_valid = Mutex::new(read()?);
+        Ok(Arc::new(Self { read: Box::new(read), last_valid }))
+    }
+
+    /// Returns the files' settings, or the last valid ones: a key may arrive after its certificate.
+    fn current(&self) -> ClientConfig {
+        match (self.read)() {
+            Ok(settings) => *lock(&self.last_valid) = settings,
+            Err(error) => {
+                tracing::warn!(
+                    error,
+                    "the database's TLS files are unusable, so the previous ones stay in use; correct them"
+                );
+            }
+        }
+        lock(&self.last_valid).clone()
+    }
+}
 
 /// Checks the syntax and parameters of a connection string, without reading any file.
 ///
 /// # Errors
 /// As for [`Connector::load`].
 pub fn check_url(text: &str, rules: TlsRules) -> Result<(), String> {
-    url::parse(text, rules).map(drop)
+    let (config, parameters) = url::parse(text, rules)?;
+    hosts::list(&config, &parameters).map(drop)
 }
 
 /// Describes a driver error, including its source.
-#[must_use]
-pub fn describe(error: &postgres::Error) -> String {
+fn describe(error: &tokio_postgres::Error) -> String {
     let cause = error.source().map(|cause| format!(": {cause}"));
     format!("{error}{}", cause.unwrap_or_default())
 }
 
-/// Returns whether a connection failed because the server's certificate was rejected.
-#[must_use]
-pub fn is_certificate_error(error: &postgres::Error) -> bool {
-    let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>()?.get_ref());
-    matches!(
-        cause.and_then(|cause| cause.downcast_ref()),
-        Some(rustls::Error::InvalidCertificate(_))
-    )
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

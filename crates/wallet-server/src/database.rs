@@ -72,14 +72,17 @@ impl Database {
         Self { tls: Some(tls), ..self }
     }
 
-    fn connect(&self) -> Result<Box<dyn SqlConnection>> {
-        Ok(match &self.location {
-            Location::Sqlite(path) => Box::new(sqlite::connect(path)?),
-            Location::Postgres(url) => {
-                Box::new(postgres::connect(postgres::connector(url, self.tls.clone())?)?)
+    /// Creates a missing SQLite file, or loads the connector that all connections share.
+    fn prepare(self) -> Result<Arc<Connect>> {
+        let connector = match self.location {
+            Location::Sqlite(path) => {
+                sqlite::create(&path)?;
+                return Ok(Arc::new(move || Ok(Box::new(sqlite::connect(&path)?))));
             }
-            Location::Connector(connector) => Box::new(postgres::connect(*connector.clone())?),
-        })
+            Location::Postgres(url) => postgres::connector(&url, self.tls)?,
+            Location::Connector(connector) => *connector,
+        };
+        Ok(Arc::new(move || Ok(Box::new(postgres::connect(connector.clone())?))))
     }
 }
 
@@ -130,6 +133,11 @@ pub(crate) trait SqlConnection {
     /// Runs statements that have no parameters.
     fn batch(&mut self, sql: &str) -> Result<()>;
 
+    /// Returns whether the connection is known to be unusable.
+    fn is_closed(&self) -> bool {
+        false
+    }
+
     /// Begins a transaction that will write.
     fn begin(&mut self) -> Result<()>;
 
@@ -179,6 +187,9 @@ pub(crate) trait SqlConnection {
     }
 }
 
+/// Opens a connection.
+type Connect = dyn Fn() -> Result<Box<dyn SqlConnection>> + Send + Sync;
+
 /// Returns whether the connection can be used again.
 type Job = Box<dyn FnOnce(Result<&mut dyn SqlConnection>) -> bool + Send>;
 
@@ -196,17 +207,17 @@ impl fmt::Debug for Pool {
 
 impl Pool {
     pub(crate) async fn open(database: Database, schema: &'static str) -> Result<Self> {
-        if let Location::Sqlite(path) = &database.location {
-            sqlite::create(path)?;
-        }
+        let connections = database.connections;
+        let connect = database.prepare()?;
 
         let (sender, jobs) = mpsc::channel(QUEUE_LENGTH);
         let jobs = Arc::new(Mutex::new(jobs));
-        for _ in 0..database.connections {
-            let (database, jobs) = (database.clone(), Arc::clone(&jobs));
+        for _ in 0..connections {
+            let connect = Arc::clone(&connect);
+            let jobs = Arc::clone(&jobs);
             thread::Builder::new()
                 .name("wallet-sql".into())
-                .spawn(move || work(&database, &jobs))?;
+                .spawn(move || work(&*connect, &jobs))?;
         }
         let pool = Self { jobs: sender, writes: Arc::default() };
         pool.run(move |sql| sql.create_tables(schema)).await?;
@@ -231,11 +242,12 @@ impl Pool {
     }
 }
 
-fn work(database: &Database, jobs: &Mutex<mpsc::Receiver<Job>>) {
-    let mut idle = None;
+fn work(connect: &Connect, jobs: &Mutex<mpsc::Receiver<Job>>) {
+    let mut idle: Option<Box<dyn SqlConnection>> = None;
     loop {
         let Some(job) = lock(jobs).blocking_recv() else { return };
-        match idle.take().map_or_else(|| database.connect(), Ok) {
+        let open = idle.take().filter(|connection| !connection.is_closed());
+        match open.map_or_else(connect, Ok) {
             Ok(mut connection) => idle = job(Ok(connection.as_mut())).then_some(connection),
             Err(error) => _ = job(Err(error)),
         }

@@ -15,7 +15,9 @@ use super::{
 mod address;
 mod connection;
 mod driver;
+mod migration;
 mod peers;
+mod pin;
 mod pipeline;
 #[cfg(test)]
 mod tests;
@@ -71,7 +73,7 @@ impl Postgres {
     }
 
     fn connect(address: &Address) -> Result<Self, StoreError> {
-        let number = Server::prepare(address)?;
+        let number = migration::prepare(address)?;
         let writer = Server::connect(address, number)?;
         let peers = Peers::watch(address, number)?;
         let reader = address.clone();

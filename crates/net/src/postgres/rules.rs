@@ -6,7 +6,7 @@ use tokio_postgres::{Config, config::Host};
 
 use super::{
     Verification,
-    url::{Mode, Roots, TlsParameters},
+    url::{Mode, Parameters, Roots},
 };
 
 /// The released meanings of a connection string without `sslrootcert`. With that parameter, all
@@ -35,7 +35,7 @@ fn is_local(host: &Host) -> bool {
 /// in libpq.
 pub(super) fn choose_verification<'a>(
     config: &Config,
-    parameters: &'a TlsParameters,
+    parameters: &'a Parameters,
     authority: Option<&'a Path>,
 ) -> Result<Option<Verification<'a>>, &'static str> {
     let mode = parameters.mode;

@@ -28,17 +28,19 @@ pub(super) enum Roots {
     System,
 }
 
-/// The TLS parameters of a connection string.
+/// The parameters of a connection string that the driver does not know, or reads unlike libpq.
 #[derive(Debug)]
-pub(super) struct TlsParameters {
+pub(super) struct Parameters {
     pub(super) rules: TlsRules,
     pub(super) mode: Option<Mode>,
     pub(super) roots: Option<Roots>,
     pub(super) cert: Option<PathBuf>,
     pub(super) key: Option<PathBuf>,
+    /// The number of ports in the last parameter `port`.
+    pub(super) port_count: usize,
 }
 
-impl TlsParameters {
+impl Parameters {
     /// Reads a parameter. Returns `false` if it is left to the driver.
     fn read(&mut self, key: &str, value: &str) -> Result<bool, String> {
         let path = || (!value.is_empty()).then(|| PathBuf::from(value));
@@ -63,6 +65,10 @@ impl TlsParameters {
             ("target_session_attrs", _) => {
                 return Err("target_session_attrs must be primary, read-write or any, because the service writes".to_owned());
             }
+            ("port", _) => {
+                self.port_count = value.split(',').count();
+                return Ok(false);
+            }
             _ => return Ok(false),
         }
         Ok(true)
@@ -80,25 +86,23 @@ impl TlsParameters {
     }
 }
 
-/// Returns the driver's settings and the TLS parameters. It reads no file.
-pub(super) fn parse(text: &str, rules: TlsRules) -> Result<(Config, TlsParameters), String> {
-    let mut tls = TlsParameters { rules, mode: None, roots: None, cert: None, key: None };
+/// Returns the driver's settings and the other parameters. It reads no file.
+pub(super) fn parse(text: &str, rules: TlsRules) -> Result<(Config, Parameters), String> {
+    let mut parameters =
+        Parameters { rules, mode: None, roots: None, cert: None, key: None, port_count: 0 };
     let mut rest = Zeroizing::new(String::with_capacity(text.len().saturating_add(1)));
     if text.starts_with("postgres://") || text.starts_with("postgresql://") {
-        split_url(text, &mut tls, &mut rest)?;
+        split_url(text, &mut parameters, &mut rest)?;
     } else {
-        split_pairs(text, &mut tls, &mut rest)?;
+        split_pairs(text, &mut parameters, &mut rest)?;
     }
-    tls.check()?;
+    parameters.check()?;
     let config: Config = rest.parse().map_err(|error| describe(&error))?;
-    if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
-        return Err("the host is missing; use postgres://USER:PASSWORD@HOST/NAME".to_owned());
-    }
-    Ok((config, tls))
+    Ok((config, parameters))
 }
 
 /// Reads a URL's TLS parameters, and copies everything else to `rest`.
-fn split_url(url: &str, tls: &mut TlsParameters, rest: &mut String) -> Result<(), String> {
+fn split_url(url: &str, parameters: &mut Parameters, rest: &mut String) -> Result<(), String> {
     // As in the driver, the credentials end at the first `@` and may contain a `?`.
     let (credentials, location) = url.split_at(url.find('@').unwrap_or_default());
     // libpq leaves an `@` in the query alone. The driver would take the host from the text after it,
@@ -117,7 +121,7 @@ fn split_url(url: &str, tls: &mut TlsParameters, rest: &mut String) -> Result<()
         // Unlike in a form, `+` is not a space.
         let escaped = Zeroizing::new(pair.replace('+', "%2B"));
         let (key, value) = form_urlencoded::parse(escaped.as_bytes()).next().unwrap_or_default();
-        if !tls.read(&key, &Zeroizing::new(value.into_owned()))? {
+        if !parameters.read(&key, &Zeroizing::new(value.into_owned()))? {
             rest.extend([pair, "&"]);
         }
     }
@@ -125,7 +129,11 @@ fn split_url(url: &str, tls: &mut TlsParameters, rest: &mut String) -> Result<()
 }
 
 /// Reads the TLS parameters among `key=value` pairs, and copies the other pairs to `rest`.
-fn split_pairs(mut text: &str, tls: &mut TlsParameters, rest: &mut String) -> Result<(), String> {
+fn split_pairs(
+    mut text: &str,
+    parameters: &mut Parameters,
+    rest: &mut String,
+) -> Result<(), String> {
     let malformed = || "expected postgres://USER:PASSWORD@HOST/NAME, or key=value pairs".to_owned();
     let is_name = |key: &str| {
         !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
@@ -134,7 +142,7 @@ fn split_pairs(mut text: &str, tls: &mut TlsParameters, rest: &mut String) -> Re
         let (key, after) = text.split_once('=').ok_or_else(malformed)?;
         let key = Some(key.trim()).filter(|key| is_name(key)).ok_or_else(malformed)?;
         let (value, after) = take_value(after.trim_start()).ok_or_else(malformed)?;
-        if !tls.read(key, &value)? {
+        if !parameters.read(key, &value)? {
             rest.push_str(text.strip_suffix(after).unwrap_or_default());
         }
         text = after;

@@ -5,15 +5,17 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use postgres::types::{ToSql, Type};
-use postgres::{Client, Statement};
-use quorate_net::postgres::{Connector, PemReader, TlsRules};
+use quorate_net::postgres::{CallError, Connection, Connector, PemReader, TlsRules};
 use rustls::ClientConfig;
+use tokio_postgres::Statement;
+use tokio_postgres::types::{ToSql, Type};
 
 use super::{Column, Parameter, Row, SqlConnection, failure};
 use crate::error::{Result, ServerError};
 
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(10);
+/// Exceeds the `statement_timeout` of [`SETTINGS`].
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// A commit must be durable on the standbys too, and a stalled replica must release its row lock.
 /// A plan that was cached while a table was small must not scan it once it has grown.
 const SETTINGS: &str = "SET default_transaction_isolation = 'read committed';
@@ -25,7 +27,7 @@ const SCHEMA_LOCK: i64 = i64::from_be_bytes(*b"qwallets");
 
 pub(super) struct PostgresConnection {
     statements: HashMap<&'static str, Statement>,
-    client: Client,
+    connection: Connection,
 }
 
 pub(super) fn connector(url: &str, tls: Option<Arc<ClientConfig>>) -> Result<Connector> {
@@ -46,9 +48,9 @@ pub(super) fn connector(url: &str, tls: Option<Arc<ClientConfig>>) -> Result<Con
 
 pub(super) fn connect(mut connector: Connector) -> Result<PostgresConnection> {
     connector.config.connect_timeout(NETWORK_TIMEOUT).tcp_user_timeout(NETWORK_TIMEOUT);
-    let client = connector.connect().map_err(describe)?;
+    let connection = connector.connect(CALL_TIMEOUT).map_err(failure)?;
 
-    let mut connection = PostgresConnection { statements: HashMap::new(), client };
+    let mut connection = PostgresConnection { statements: HashMap::new(), connection };
     connection.batch(SETTINGS)?;
     Ok(connection)
 }
@@ -57,7 +59,10 @@ impl SqlConnection for PostgresConnection {
     fn query(&mut self, sql: &'static str, parameters: &[Parameter<'_>]) -> Result<Vec<Row>> {
         let statement = match self.statements.entry(sql) {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(self.client.prepare(sql).map_err(describe)?),
+            Entry::Vacant(entry) => {
+                let prepared = self.connection.call(async |client| client.prepare(sql).await);
+                entry.insert(prepared.map_err(describe)?)
+            }
         };
         let parameters = parameters.iter().map(|parameter| -> &(dyn ToSql + Sync) {
             match parameter {
@@ -65,12 +70,20 @@ impl SqlConnection for PostgresConnection {
                 Parameter::Bytes(bytes) => bytes,
             }
         });
-        let rows = self.client.query(&*statement, &parameters.collect::<Vec<_>>());
-        rows.and_then(|rows| rows.iter().map(read_row).collect()).map_err(describe)
+        let parameters: Vec<_> = parameters.collect();
+
+        let rows = self.connection.call(async |client| {
+            client.query(&*statement, &parameters).await?.iter().map(read_row).collect()
+        });
+        rows.map_err(describe)
     }
 
     fn batch(&mut self, sql: &str) -> Result<()> {
-        self.client.batch_execute(sql).map_err(describe)
+        self.connection.call(async |client| client.batch_execute(sql).await).map_err(describe)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.connection.is_closed()
     }
 
     fn begin(&mut self) -> Result<()> {
@@ -91,7 +104,7 @@ impl SqlConnection for PostgresConnection {
     }
 }
 
-fn read_row(row: &postgres::Row) -> Result<Row, postgres::Error> {
+fn read_row(row: &tokio_postgres::Row) -> Result<Row, tokio_postgres::Error> {
     let mut columns = Vec::new();
     for (index, column) in row.columns().iter().enumerate() {
         let value = if *column.type_() == Type::INT8 {
@@ -105,10 +118,9 @@ fn read_row(row: &postgres::Row) -> Result<Row, postgres::Error> {
 }
 
 /// Keeps the server's message but not its detail, which can quote a row with a key.
-fn describe(error: postgres::Error) -> ServerError {
-    match (error.as_db_error(), std::error::Error::source(&error)) {
-        (Some(reported), _) => failure(reported.message()),
-        (None, Some(cause)) => failure(format!("{error}: {cause}")),
-        (None, None) => failure(error),
+fn describe(error: CallError) -> ServerError {
+    match error.refusal() {
+        Some(refusal) => failure(format!("{}: {}", error.server(), refusal.message())),
+        None => failure(error),
     }
 }

@@ -9,16 +9,17 @@ use std::{
     time::Duration,
 };
 
-use postgres::{Client, SimpleQueryMessage};
-use quorate_net::postgres::{Connector, PemReader, TlsRules, is_certificate_error};
+use quorate_net::postgres::{CallError, ConnectError, Connection, Connector, PemReader, TlsRules};
 use quorate_service::internal::{certificates, private_key};
+use tokio_postgres::SimpleQueryMessage;
 
 use super::{
     super::{StoreError, runner::unavailable},
     connection::failed,
+    pin::{SERVER_IDENTITY, ServerPin},
 };
 
-/// Connection timeout.
+/// The timeout of the TCP handshake.
 const CONNECT: Duration = Duration::from_secs(3);
 
 /// A server and its database. Its debug output leaves the password out.
@@ -27,11 +28,12 @@ pub struct Address {
     connector: Connector,
     /// Counts how often the server was lost or demoted. Shared by all connections of a store.
     generation: Arc<AtomicU64>,
+    pin: Option<Arc<ServerPin>>,
 }
 
 /// An open connection.
 pub(super) struct Session {
-    pub(super) client: Client,
+    pub(super) connection: Connection,
     /// A connection pooler is in between. Each transaction may then run on another server
     /// connection, so nothing may outlive it: no setting, prepared statement or `LISTEN`.
     pub(super) is_pooled: bool,
@@ -45,7 +47,52 @@ impl Address {
         let reader = PemReader { certificates, private_key };
         let mut connector = Connector::load(text, TlsRules::Coordinator, authority, base, reader)?;
         connector.config.connect_timeout(CONNECT).tcp_user_timeout(Duration::from_secs(20));
-        Ok(Self { connector, generation: Arc::default() })
+        Ok(Self { connector, generation: Arc::default(), pin: None })
+    }
+
+    /// Returns the address for one store that fails every step once its server has changed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pinned(&self) -> Self {
+        let connector = self.connector.clone();
+        let pin = Arc::new(ServerPin::new(connector.clone()));
+        Self { connector, generation: Arc::default(), pin: Some(pin) }
+    }
+
+    /// Waits until the server of a [pinned](Self::pinned) store has changed.
+    #[doc(hidden)]
+    pub async fn server_changed(&self) {
+        match &self.pin {
+            Some(pin) => pin.changed().await,
+            None => core::future::pending().await,
+        }
+    }
+
+    /// Fails if this address is pinned, and its server has changed.
+    pub(super) fn check_pin(&self) -> Result<(), StoreError> {
+        self.pin.as_deref().map_or(Ok(()), ServerPin::check)
+    }
+
+    /// Records that the server of a connection lacks earlier commits.
+    pub(super) fn note_lost_commits(&self, connection: &Connection) {
+        if let Some(pin) = &self.pin {
+            pin.note_change(&connection.server());
+        }
+    }
+
+    /// Runs commands and identifies their server, in one round trip. Behind a pooler, the server
+    /// can change without a new connection. The caller must then [check the pin](Self::check_pin).
+    pub(super) fn run_and_identify(
+        &self,
+        connection: &Connection,
+        commands: &str,
+    ) -> Result<(), CallError> {
+        let query = format!("{commands}; {SERVER_IDENTITY}");
+        let reply = connection.call(async |client| client.simple_query(&query).await)?;
+        if let Some(pin) = &self.pin {
+            pin.compare(last_value(&reply).unwrap_or_default(), || connection.server());
+        }
+        Ok(())
     }
 
     /// The generation of a connection that is opened now. Older ones must be replaced.
@@ -59,45 +106,45 @@ impl Address {
         self.generation.fetch_max(next, Ordering::Relaxed);
     }
 
-    pub(super) fn connect(&self) -> Result<Session, StoreError> {
-        let (connector, pooler_check) = self.connector()?;
-        let mut client = connector.connect().map_err(|error| connect_failed(&error))?;
-        let reply = client.simple_query(&pooler_check).map_err(|error| failed(&error))?;
-        Ok(Session { client, is_pooled: is_pooled(&reply) })
-    }
+    /// Opens a connection on which each call has this deadline.
+    pub(super) fn connect(&self, timeout: Duration) -> Result<Session, StoreError> {
+        self.check_pin()?;
 
-    /// Returns the settings of one connection, and the query whose reply [`is_pooled`] reads.
-    pub(super) fn connector(&self) -> Result<(Connector, String), StoreError> {
         // The server sees a unique name in its startup message only if the connection is direct. A
         // pooler opens its own connections, and passes the name on with `SET`.
         let name = format!("quorate-{:x}", getrandom::u64().map_err(|error| unavailable(&error))?);
         let mut connector = self.connector.clone();
         connector.config.application_name(&name);
+        let connection = connector.connect(timeout).map_err(|error| connect_failed(&error))?;
 
         let pooler_check = format!(
             "SELECT 1 FROM pg_settings WHERE name = 'application_name' AND source = 'client' AND setting = '{name}'; \
              SET application_name TO quorate"
         );
-        Ok((connector, pooler_check))
+        let reply = connection.call(async |client| client.simple_query(&pooler_check).await);
+        let is_pooled = last_value(&reply.map_err(|error| failed(&error))?).is_none();
+        Ok(Session { connection, is_pooled })
     }
 }
 
-/// Returns whether the reply to the query of [`Address::connector`] shows a connection pooler.
-pub(super) fn is_pooled(reply: &[SimpleQueryMessage]) -> bool {
-    !reply.iter().any(|message| matches!(message, SimpleQueryMessage::Row(_)))
+/// Returns the first column of a reply's last row.
+fn last_value(reply: &[SimpleQueryMessage]) -> Option<&str> {
+    reply.iter().rev().find_map(|message| match message {
+        SimpleQueryMessage::Row(row) => row.try_get(0).ok()?,
+        _ => None,
+    })
 }
 
-/// Converts a connection error, with advice if the server's certificate was rejected.
-pub(super) fn connect_failed(error: &postgres::Error) -> StoreError {
-    match failed(error) {
-        StoreError::Unavailable(message) if is_certificate_error(error) => {
-            StoreError::Unavailable(format!(
-                "{message}; set sslrootcert or `postgres_ca` to the server's CA or its own certificate, \
-                 and use sslmode=verify-ca if the certificate does not name the host"
-            ))
-        }
-        other => other,
+/// Converts a connection error, with advice if a server's certificate was rejected.
+fn connect_failed(error: &ConnectError) -> StoreError {
+    let mut message = format!("postgres: {error}");
+    if error.has_rejected_certificate {
+        message.push_str(
+            "; set sslrootcert or `postgres_ca` to the server's CA or its own certificate, \
+             and use sslmode=verify-ca if the certificate does not name the host",
+        );
     }
+    StoreError::Unavailable(message)
 }
 
 #[cfg(test)]

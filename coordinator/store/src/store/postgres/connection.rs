@@ -1,14 +1,9 @@
 //! A PostgreSQL connection for store steps. If it breaks or its server becomes read-only, it is
 //! replaced at the next transaction.
 
-use std::{
-    cell::RefCell,
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
-use postgres::types::Type;
-use quorate_net::postgres::describe;
+use quorate_net::postgres::CallError;
 
 use super::{
     super::{
@@ -20,30 +15,13 @@ use super::{
     pipeline::{Pipeline, ReplySlot},
 };
 
-/// Applied in order, once each; the table `layout` counts the applied ones.
-const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
-
-/// Applied if the named table is missing. They do not raise the layout version, so earlier builds
-/// still start on the database.
-const ADDITIONS: &[(&str, &str)] = &[
-    ("sign_count", include_str!("sign_count.sql")),
-    ("payment", include_str!("search.sql")),
-    ("proposal", include_str!("proposals.sql")),
-    ("request_conflict", include_str!("replacements.sql")),
-    ("transfer", include_str!("transfers.sql")),
-    ("allowance_report", include_str!("allowances.sql")),
-    ("transfer_closing", include_str!("closing.sql")),
-    ("book", include_str!("books.sql")),
-    ("renewal_file", include_str!("renewals.sql")),
-];
-
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.
-const WRITING: i64 = 0x7175_6f72_6174_6531;
+pub(super) const WRITING: i64 = 0x7175_6f72_6174_6531;
 
 /// Returns the settings of a transaction: its commit is durable, a stalled coordinator cannot block
 /// other writers for long, events record their author, and it may change transfers. They end with
 /// the transaction, because a pooler may then hand the server connection to another client.
-fn settings(number: i64) -> String {
+pub(super) fn settings(number: i64) -> String {
     format!(
         "SET LOCAL synchronous_commit TO on; SET LOCAL statement_timeout TO '30s'; \
          SET LOCAL lock_timeout TO '20s'; SET LOCAL idle_in_transaction_session_timeout TO '10s'; \
@@ -51,11 +29,11 @@ fn settings(number: i64) -> String {
     )
 }
 
-/// Minimum delay before reconnecting after a failure.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The deadline of each statement. It exceeds the `statement_timeout` of [`settings`].
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(35);
 
-pub(super) fn failed(error: &postgres::Error) -> StoreError {
-    StoreError::Unavailable(format!("postgres: {}", describe(error)))
+pub(super) fn failed(error: &CallError) -> StoreError {
+    StoreError::Unavailable(format!("postgres: {error}"))
 }
 
 /// A coordinator's connection to the server.
@@ -64,75 +42,17 @@ pub(super) struct Server {
     pipeline: RefCell<Pipeline>,
     /// The cache of [`Database::last_row`], by query.
     last_rows: RefCell<BTreeMap<&'static str, ReplySlot>>,
-    /// The time of the last try to reconnect, if that failed.
-    failed_at: Option<Instant>,
 }
 
 impl Server {
-    /// Migrates the tables and allocates a number for this coordinator.
-    pub(super) fn prepare(address: &Address) -> Result<i64, StoreError> {
-        let mut client = address.connect()?.client;
-        let mut run = || {
-            let mut migration = client.transaction()?;
-            migration.batch_execute(&format!(
-                "{}; SELECT pg_advisory_xact_lock({WRITING}); CREATE TABLE IF NOT EXISTS layout (version BIGINT NOT NULL)",
-                settings(0)
-            ))?;
-
-            let done = migration
-                .query_typed_opt("SELECT max(version) FROM layout HAVING count(*) > 0", &[])?;
-            let done: i64 = done.map_or(Ok(0), |row| row.try_get(0))?;
-            let done = usize::try_from(done).unwrap_or(usize::MAX);
-            if done > MIGRATIONS.len() {
-                return Ok(Err(StoreError::Newer { found: done, known: MIGRATIONS.len() }));
-            }
-
-            for (number, tables) in (1_i64..).zip(MIGRATIONS).skip(done) {
-                migration.batch_execute(tables)?;
-                migration.execute_typed(
-                    "INSERT INTO layout (version) VALUES ($1)",
-                    &[(&number, Type::INT8)],
-                )?;
-            }
-            for (table, tables) in ADDITIONS {
-                let missing = migration
-                    .query_typed_one("SELECT to_regclass($1) IS NULL", &[(table, Type::TEXT)])?;
-                if missing.try_get(0)? {
-                    migration.batch_execute(tables)?;
-                }
-            }
-
-            let number = migration.query_typed_one(
-                "INSERT INTO coordinator (alive_until) VALUES (clock_timestamp() + interval '10 s') RETURNING number",
-                &[],
-            )?;
-            let number = number.try_get(0)?;
-            migration.commit()?;
-            Ok(Ok(number))
-        };
-
-        run().map_err(|error: postgres::Error| failed(&error))?
-    }
-
     pub(super) fn connect(address: &Address, number: i64) -> Result<Self, StoreError> {
         let pipeline = RefCell::new(Pipeline::connect(address)?);
-        Ok(Self { number, pipeline, last_rows: RefCell::default(), failed_at: None })
+        Ok(Self { number, pipeline, last_rows: RefCell::default() })
     }
 
     fn reconnect(&mut self) -> Result<(), StoreError> {
         let pipeline = self.pipeline.get_mut();
-        if !pipeline.is_stale() {
-            return Ok(());
-        }
-        if self.failed_at.is_some_and(|failed_at| failed_at.elapsed() < PAUSE) {
-            return Err(StoreError::Unavailable(
-                "postgres: no primary server is reachable".to_owned(),
-            ));
-        }
-
-        let connected = pipeline.reconnect();
-        self.failed_at = connected.is_err().then(Instant::now);
-        connected
+        if pipeline.is_stale() { pipeline.reconnect() } else { Ok(()) }
     }
 
     fn queue(&self, sql: &str, values: &[Param<'_>]) -> Result<ReplySlot, StoreError> {
@@ -180,12 +100,12 @@ impl Database for Server {
 
         self.last_rows.get_mut().clear();
         self.reconnect()?;
-        let begun = self.pipeline.get_mut().run_boundary(&begin);
+        let begun = self.pipeline.get_mut().begin(&begin);
         // An idle connection detects a lost server only now. Nothing has run yet, so retrying is
         // safe.
         if begun.is_err() && self.pipeline.get_mut().is_stale() {
             self.reconnect()?;
-            return self.pipeline.get_mut().run_boundary(&begin);
+            return self.pipeline.get_mut().begin(&begin);
         }
         begun
     }
@@ -211,7 +131,7 @@ impl Database for Server {
     }
 
     fn roll_back(&self) -> Result<(), StoreError> {
-        self.pipeline.borrow_mut().run_boundary("ROLLBACK")
+        self.pipeline.borrow_mut().end("ROLLBACK")
     }
 
     /// A commit waits for synchronous standbys only if a row was written.

@@ -1,36 +1,21 @@
 //! Sends several statements to PostgreSQL in one round trip, and converts their values.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use futures_util::{FutureExt as _, TryStreamExt as _};
+use futures_util::TryStreamExt as _;
 use hashlink::LruCache;
-use quorate_net::postgres::ConnectionTask;
-use tokio::runtime::Runtime;
+use quorate_net::postgres::{CallError, Connection};
 use tokio_postgres::{
     Client, Error,
     types::{IsNull, ToSql, Type, private::BytesMut, to_sql_checked},
 };
 
-use super::{
-    Address,
-    address::{connect_failed, is_pooled},
-    connection::failed,
-};
-use crate::{
-    log,
-    store::{
-        StoreError,
-        runner::unavailable,
-        sql::{AsParam, Param, Row, Value},
-    },
-};
+use super::address::Session;
+use crate::store::sql::{AsParam, Param, Row, Value};
 
 /// Maximum number of prepared statements per connection. Searches have thousands of shapes, and
 /// each uses server memory.
 pub(super) const STATEMENTS: usize = 128;
-
-/// Maximum time for ending a session in an orderly way.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A statement that can be sent without waiting for the server first.
 #[derive(Clone)]
@@ -52,48 +37,15 @@ pub(super) struct Reply {
 
 /// A blocking connection with its cache of statements.
 pub(super) struct Driver {
-    // Dropped before the socket, which waits for that.
-    client: Client,
-    /// See [`Session::is_pooled`](super::address::Session::is_pooled).
+    pub(super) connection: Connection,
+    /// See [`Session::is_pooled`].
     is_pooled: bool,
     statements: LruCache<String, Statement>,
-    socket: SocketTask,
-}
-
-/// The task of a connection. It runs only while the caller blocks on the runtime.
-struct SocketTask {
-    task: ConnectionTask,
-    runtime: Runtime,
-}
-
-impl Drop for SocketTask {
-    fn drop(&mut self) {
-        let closing = async { tokio::time::timeout(CLOSE_TIMEOUT, &mut self.task).await };
-        if let Ok(Ok(Err(error))) = self.runtime.block_on(closing) {
-            log::warn!(error = %failed(&error), "a database connection was lost");
-        }
-    }
 }
 
 impl Driver {
-    pub(super) fn connect(address: &Address) -> Result<Self, StoreError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| unavailable(&error))?;
-        let (connector, pooler_check) = address.connector()?;
-        let connected = runtime.block_on(connector.connect_async());
-        let (client, task) = connected.map_err(|error| connect_failed(&error))?;
-
-        let reply = runtime.block_on(client.simple_query(&pooler_check));
-        Ok(Self {
-            client,
-            is_pooled: is_pooled(&reply.map_err(|error| failed(&error))?),
-            statements: LruCache::new(STATEMENTS),
-            socket: SocketTask { task, runtime },
-        })
-    }
-
-    pub(super) fn is_closed(&self) -> bool {
-        self.client.is_closed()
+    pub(super) fn new(Session { connection, is_pooled }: Session) -> Self {
+        Self { connection, is_pooled, statements: LruCache::new(STATEMENTS) }
     }
 
     /// Returns a statement that [`Self::prepare`] has cached.
@@ -102,9 +54,9 @@ impl Driver {
     }
 
     /// Prepares and caches a statement, in one round trip.
-    pub(super) fn prepare(&mut self, sql: &str) -> Result<Statement, Error> {
+    pub(super) fn prepare(&mut self, sql: &str) -> Result<Statement, CallError> {
         let text = translate(sql);
-        let prepared = self.socket.runtime.block_on(self.client.prepare(&text))?;
+        let prepared = self.connection.call(async |client| client.prepare(&text).await)?;
         // Dropping the prepared statement closes it while the transaction is still open.
         let statement = if self.is_pooled {
             Statement::Unnamed(Arc::new((text, prepared.params().to_vec())))
@@ -119,50 +71,33 @@ impl Driver {
     pub(super) fn execute_all<'a>(
         &self,
         statements: impl Iterator<Item = (&'a Statement, &'a [Value])>,
-    ) -> Vec<Result<Reply, Error>> {
-        // The first poll fixes a statement's place on the wire. A combinator such as `join_all`
-        // does not promise an order.
-        let mut executions = Vec::new();
-        for (statement, values) in statements {
-            let mut execution = Box::pin(self.execute(statement, values));
-            let early_result = execution.as_mut().now_or_never();
-            executions.push((execution, early_result));
-        }
-
-        self.socket.runtime.block_on(async {
-            let mut results = Vec::with_capacity(executions.len());
-            for (execution, early_result) in executions {
-                results.push(match early_result {
-                    Some(result) => result,
-                    None => execution.await,
-                });
-            }
-            results
-        })
+    ) -> Vec<Result<Reply, CallError>> {
+        self.connection
+            .call_all(statements, |client, (statement, values)| execute(client, statement, values))
     }
+}
 
-    async fn execute(&self, statement: &Statement, values: &[Value]) -> Result<Reply, Error> {
-        let values = values.iter().map(AsParam::param);
-        let stream = match statement {
-            Statement::Simple(sql) => {
-                self.client.batch_execute(sql).await?;
-                return Ok(Reply::default());
-            }
-            Statement::Prepared(prepared) => self.client.query_raw(prepared, values).await?,
-            Statement::Unnamed(unnamed) => {
-                let (text, types) = &**unnamed;
-                self.client.query_typed_raw(text, values.zip(types.iter().cloned())).await?
-            }
-        };
-
-        let mut stream = core::pin::pin!(stream);
-        let mut rows = Vec::new();
-        while let Some(row) = stream.try_next().await? {
-            rows.push(convert_row(&row)?);
+async fn execute(client: &Client, statement: &Statement, values: &[Value]) -> Result<Reply, Error> {
+    let values = values.iter().map(AsParam::param);
+    let stream = match statement {
+        Statement::Simple(sql) => {
+            client.batch_execute(sql).await?;
+            return Ok(Reply::default());
         }
-        let changed = stream.rows_affected().unwrap_or_default();
-        Ok(Reply { rows, changed: usize::try_from(changed).unwrap_or(usize::MAX) })
+        Statement::Prepared(prepared) => client.query_raw(prepared, values).await?,
+        Statement::Unnamed(unnamed) => {
+            let (text, types) = &**unnamed;
+            client.query_typed_raw(text, values.zip(types.iter().cloned())).await?
+        }
+    };
+
+    let mut stream = core::pin::pin!(stream);
+    let mut rows = Vec::new();
+    while let Some(row) = stream.try_next().await? {
+        rows.push(convert_row(&row)?);
     }
+    let changed = stream.rows_affected().unwrap_or_default();
+    Ok(Reply { rows, changed: usize::try_from(changed).unwrap_or(usize::MAX) })
 }
 
 /// Converts placeholders to PostgreSQL's syntax and removes SQLite's index hints.

@@ -1,7 +1,7 @@
 //! Watches the other coordinators through the database: their steps and their heartbeats.
 //!
-//! Its queries run outside transactions, so they use unnamed statements, which work through a
-//! connection pooler.
+//! Its queries use unnamed statements, which work through a connection pooler also outside a
+//! transaction.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -13,8 +13,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use postgres::{Client, fallible_iterator::FallibleIterator as _, types::Type};
+use quorate_net::postgres::Connection;
 use tokio::sync::mpsc::{self, error::TrySendError};
+use tokio_postgres::{Client, Error, types::Type};
 
 use super::{
     super::{News, RequestId, StoreError},
@@ -26,6 +27,14 @@ use crate::log;
 
 /// Interval at which a coordinator sends its heartbeat and checks the others'.
 const HEARTBEAT: Duration = Duration::from_secs(1);
+
+/// The deadline of each query. These are quick and wait for no standby, so they are the first to
+/// notice a server that hangs, and that ends the store's other calls too.
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Begins the transaction of a heartbeat, which need not be durable.
+const BEGIN: &str = "BEGIN; SET LOCAL synchronous_commit TO off; SET LOCAL statement_timeout TO '10s'; \
+     SET LOCAL idle_in_transaction_session_timeout TO '10s'";
 
 /// Interval at which new events are read through a connection pooler, which delivers no
 /// notifications.
@@ -115,39 +124,32 @@ struct Watcher {
 }
 
 impl Watcher {
-    /// Connects, and on the first connection starts at the latest event. A server with fewer events
-    /// than were already read was replaced or restored, so all state must be reloaded.
+    /// Connects, and on the first connection starts at the latest event.
     fn connect(&mut self, first: bool) -> Result<Session, StoreError> {
-        let Session { mut client, is_pooled } = self.address.connect()?;
-        let mut begin = || {
-            if !is_pooled {
-                client.batch_execute("LISTEN quorate")?;
+        let session = self.address.connect(CALL_TIMEOUT)?;
+        let last: i64 = call(&session.connection, async |client| {
+            if !session.is_pooled {
+                client.batch_execute("LISTEN quorate").await?;
             }
-            let last = client.query_typed_one("SELECT coalesce(max(seq), 0) FROM event", &[])?;
-            last.try_get(0)
-        };
-        let last = begin().map_err(|error| failed(&error))?;
-        if !first && last < self.seen {
-            for kind in ["policy", "key-active", "key-order", "node-drained", "alert"] {
-                self.backlog.push_back(News::Step { kind: kind.to_owned(), request: None });
-            }
+            client.query_typed_one("SELECT coalesce(max(seq), 0) FROM event", &[]).await?.try_get(0)
+        })?;
+
+        // A server that resumes from a VM snapshot keeps its identity.
+        if last < self.seen {
+            self.address.note_lost_commits(&session.connection);
         }
         if first || last < self.seen {
             self.seen = last;
         }
-        self.heartbeat(&mut client).map_err(|error| failed(&error))?;
-        Ok(Session { client, is_pooled })
+        self.heartbeat(&session.connection)?;
+        Ok(session)
     }
 
     fn run(mut self, session: Session) {
         let mut session = Some(session);
-        while !self.state.ended.load(Ordering::Relaxed) {
+        while !self.state.ended.load(Ordering::Relaxed) && self.address.check_pin().is_ok() {
             let open = session.take().map_or_else(|| self.connect(false), Ok);
-            let watched = open.and_then(|mut open| {
-                let watched = self.watch_once(&mut open);
-                watched.map(|()| open).map_err(|error| failed(&error))
-            });
-            match watched {
+            match open.and_then(|open| self.watch_once(&open).map(|()| open)) {
                 Ok(open) => session = Some(open),
                 Err(error) => {
                     log::warn!(%error, "failed to watch other coordinators; will retry");
@@ -158,79 +160,87 @@ impl Watcher {
             }
         }
 
-        if let Some(Session { mut client, .. }) = session {
-            let gone = client.execute_typed(
-                "DELETE FROM coordinator WHERE number = $1",
-                &[(&self.number, Type::INT8)],
-            );
-            if let Err(error) = gone {
-                log::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
-            }
+        if let Some(session) = session
+            && let Err(error) = self.deregister(&session.connection)
+        {
+            log::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
         }
+    }
+
+    /// Begins a transaction on the pinned server. On another, the number may be another coordinator's.
+    fn begin(&self, connection: &Connection) -> Result<(), StoreError> {
+        self.address.run_and_identify(connection, BEGIN).map_err(|error| failed(&error))?;
+        self.address.check_pin()
+    }
+
+    fn deregister(&self, connection: &Connection) -> Result<(), StoreError> {
+        self.begin(connection)?;
+        let delete = format!("DELETE FROM coordinator WHERE number = {}; COMMIT", self.number);
+        call(connection, async |client| client.batch_execute(&delete).await)
     }
 
     /// Waits for an event, at most one heartbeat interval, and forwards the notifications.
-    fn watch_once(&mut self, session: &mut Session) -> Result<(), postgres::Error> {
-        let wait = if session.is_pooled { POLL } else { HEARTBEAT };
-        let client = &mut session.client;
-        let woken = client.notifications().timeout_iter(wait).next()?;
-        // Several events may have arrived; one query reads them all.
-        while woken.is_some() && client.notifications().iter().next()?.is_some() {}
+    fn watch_once(&mut self, session: &Session) -> Result<(), StoreError> {
+        let connection = &session.connection;
+        connection.wait_for_notification(if session.is_pooled { POLL } else { HEARTBEAT });
         // Send the heartbeat even under constant load.
         if self.last_heartbeat.elapsed() >= HEARTBEAT {
-            self.heartbeat(client)?;
+            self.heartbeat(connection)?;
         }
-        self.read_steps(client)
+        self.read_steps(connection)
     }
 
     /// Reads as many events as fit into the engine's queue; the next call reads the rest.
-    fn read_steps(&mut self, client: &mut Client) -> Result<(), postgres::Error> {
+    fn read_steps(&mut self, connection: &Connection) -> Result<(), StoreError> {
         loop {
             self.flush_backlog();
             if !self.backlog.is_empty() {
                 return Ok(());
             }
 
-            let steps = client.query_typed(
-                "SELECT seq, kind, request, author FROM event WHERE seq > $1 ORDER BY seq LIMIT $2",
-                &[(&self.seen, Type::INT8), (&STEPS, Type::INT8)],
-            )?;
-            let is_last = steps.len() < usize::try_from(STEPS).unwrap_or(usize::MAX);
-
-            for step in steps {
-                self.seen = step.try_get(0)?;
-                let author: i64 = step.try_get(3)?;
-                if author == self.number {
-                    continue;
-                }
-                let request: Option<Vec<u8>> = step.try_get(2)?;
-                let request = request.and_then(|id| <[u8; 32]>::try_from(id).ok());
-                self.backlog.push_back(News::Step {
-                    kind: step.try_get(1)?,
-                    request: request.map(RequestId::from_bytes),
-                });
-            }
-
-            if is_last {
+            let count = call(connection, async |client| self.read_page(client).await)?;
+            if count < usize::try_from(STEPS).unwrap_or(usize::MAX) {
                 self.flush_backlog();
                 return Ok(());
             }
         }
     }
 
+    /// Adds the others' next events to the backlog, and returns the number of events read.
+    async fn read_page(&mut self, client: &Client) -> Result<usize, Error> {
+        let query =
+            "SELECT seq, kind, request, author FROM event WHERE seq > $1 ORDER BY seq LIMIT $2";
+        let steps =
+            client.query_typed(query, &[(&self.seen, Type::INT8), (&STEPS, Type::INT8)]).await?;
+
+        for step in &steps {
+            self.seen = step.try_get(0)?;
+            let author: i64 = step.try_get(3)?;
+            if author == self.number {
+                continue;
+            }
+            let request: Option<Vec<u8>> = step.try_get(2)?;
+            let request = request.and_then(|id| <[u8; 32]>::try_from(id).ok());
+            self.backlog.push_back(News::Step {
+                kind: step.try_get(1)?,
+                request: request.map(RequestId::from_bytes),
+            });
+        }
+        Ok(steps.len())
+    }
+
     /// Sends this coordinator's heartbeat and checks which others are alive.
-    fn heartbeat(&mut self, client: &mut Client) -> Result<(), postgres::Error> {
-        client.execute_typed(
-            "INSERT INTO coordinator (number, alive_until) OVERRIDING SYSTEM VALUE VALUES ($1, clock_timestamp() + interval '5 s') \
-             ON CONFLICT (number) DO UPDATE SET alive_until = excluded.alive_until",
-            &[(&self.number, Type::INT8)],
-        )?;
-        let others = client.query_typed(
-            "SELECT number FROM coordinator WHERE number <> $1 AND alive_until > clock_timestamp()",
-            &[(&self.number, Type::INT8)],
-        )?;
-        let others = others.iter().map(|row| row.try_get(0));
-        let alive: BTreeSet<i64> = others.collect::<Result<_, _>>()?;
+    fn heartbeat(&mut self, connection: &Connection) -> Result<(), StoreError> {
+        let beat = "WITH beat AS (INSERT INTO coordinator (number, alive_until) OVERRIDING SYSTEM VALUE \
+             VALUES ($1, clock_timestamp() + interval '5 s') ON CONFLICT (number) DO UPDATE SET alive_until = excluded.alive_until) \
+             SELECT number FROM coordinator WHERE number <> $1 AND alive_until > clock_timestamp()";
+        self.begin(connection)?;
+        let alive: BTreeSet<i64> = call(connection, async |client| {
+            let others = client.query_typed(beat, &[(&self.number, Type::INT8)]).await?;
+            client.batch_execute("COMMIT").await?;
+            others.iter().map(|row| row.try_get(0)).collect()
+        })?;
+
         let leads = alive.first().is_none_or(|first| *first > self.number);
         self.state.leads.store(leads, Ordering::Relaxed);
         let is_gone = !self.alive.is_subset(&alive);
@@ -238,7 +248,7 @@ impl Watcher {
         self.last_heartbeat = Instant::now();
         if is_gone {
             // Report the departure after that coordinator's last events.
-            self.read_steps(client)?;
+            self.read_steps(connection)?;
             self.backlog.push_back(News::Gone);
             self.flush_backlog();
         }
@@ -254,4 +264,11 @@ impl Watcher {
             }
         }
     }
+}
+
+fn call<T>(
+    connection: &Connection,
+    queries: impl AsyncFnOnce(&Client) -> Result<T, Error>,
+) -> Result<T, StoreError> {
+    connection.call(queries).map_err(|error| failed(&error))
 }

@@ -9,14 +9,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tokio_postgres::{
-    Error,
-    error::{DbError, Severity, SqlState},
-};
+use quorate_net::postgres::CallError;
+use tokio_postgres::error::{DbError, Severity, SqlState};
 
 use super::{
     Address,
-    connection::failed,
+    connection::{CALL_TIMEOUT, failed},
     driver::{Driver, Reply, Statement},
 };
 use crate::store::{
@@ -68,7 +66,7 @@ impl Pipeline {
         Ok(Self {
             address: address.clone(),
             generation: address.generation(),
-            driver: Driver::connect(address)?,
+            driver: Driver::new(address.connect(CALL_TIMEOUT)?),
             state: TransactionState::default(),
             round_trips: 0,
         })
@@ -80,12 +78,23 @@ impl Pipeline {
     }
 
     pub(super) fn is_stale(&self) -> bool {
-        self.generation < self.address.generation() || self.driver.is_closed()
+        self.generation < self.address.generation() || self.driver.connection.is_closed()
     }
 
-    /// Discards the queue, and begins or ends a transaction. The command is sent alone, so that no
-    /// statement can run outside the transaction or its lock.
-    pub(super) fn run_boundary(&mut self, command: &str) -> Result<(), StoreError> {
+    /// Discards the queue, and begins a transaction. The commands are sent alone, so that no
+    /// statement can run outside the transaction or its lock, or on another server.
+    pub(super) fn begin(&mut self, commands: &str) -> Result<(), StoreError> {
+        self.state = TransactionState::default();
+        self.round_trips = self.round_trips.saturating_add(1);
+        match self.address.run_and_identify(&self.driver.connection, commands) {
+            Ok(()) => self.state.failure = self.address.check_pin().err(),
+            Err(error) => self.recover(None, &error),
+        }
+        self.check_job()
+    }
+
+    /// Discards the queue, and ends the transaction with this command.
+    pub(super) fn end(&mut self, command: &str) -> Result<(), StoreError> {
         self.state = TransactionState::default();
         self.queue_control(command);
         self.flush()
@@ -94,7 +103,7 @@ impl Pipeline {
     pub(super) fn commit(&mut self) -> Result<RefusedJobs, StoreError> {
         self.flush()?;
         let refused = core::mem::take(&mut self.state.refused);
-        self.run_boundary("COMMIT")?;
+        self.end("COMMIT")?;
         Ok(refused)
     }
 
@@ -225,14 +234,15 @@ impl Pipeline {
 
     /// Fails only `job` if the server has refused its statement, and otherwise the transaction. The
     /// queue must be empty.
-    fn recover(&mut self, job: Option<usize>, error: &Error) {
+    fn recover(&mut self, job: Option<usize>, error: &CallError) {
         // If the server is gone or demoted, all connections of the store are replaced: readers
         // would otherwise go on reading from the former primary.
-        let severity = error.as_db_error().and_then(DbError::parsed_severity);
-        let is_demoted = error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION);
+        let severity = error.refusal().and_then(DbError::parsed_severity);
+        let is_demoted =
+            error.refusal().map(DbError::code) == Some(&SqlState::READ_ONLY_SQL_TRANSACTION);
         // A server that ends the session says so before it closes the socket.
         let is_ended = matches!(severity, Some(Severity::Fatal | Severity::Panic));
-        if is_demoted || is_ended || error.is_closed() || self.driver.is_closed() {
+        if is_demoted || is_ended || self.driver.connection.is_closed() {
             self.address.retire(self.generation);
         }
 

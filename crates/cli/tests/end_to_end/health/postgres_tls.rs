@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use quorate_coordinator::store::Postgres;
+use quorate_testkit::postgres::query;
 
 use super::postgres::Instance;
 
@@ -164,6 +165,45 @@ fn certificates_are_accepted_and_rejected_as_by_psql() {
     present("common-name", "");
     let identified = format!("{full}&sslcert=@client.pem&sslkey=@client.key");
     check(&server, &[(name, &identified, ""), (name, full, "valid client certificate")]);
+}
+
+#[test]
+fn renewed_certificates_are_read_for_each_connection() {
+    let Some(server) = Instance::primary() else {
+        return;
+    };
+    let renew = || {
+        server.shell(
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
+             -keyout data/server.key -out data/server.crt; cp data/server.crt trusted.pem; \
+             echo ssl=on >data/postgresql.auto.conf",
+        );
+        server.run("pg_ctl", "-m immediate stop");
+        server.start();
+    };
+    renew();
+
+    // Both other forms of the address are libpq's too.
+    let parameters = format!("port={}&sslmode=verify-ca&sslrootcert=", server.port);
+    let parameters = format!("{parameters}{}/trusted.pem", server.folder.display());
+    let addresses = [
+        format!("postgres://quorate@localhost/postgres?{parameters}"),
+        format!("postgres://quorate@/postgres?hostaddr=127.0.0.1&{parameters}"),
+    ];
+    let addresses = addresses.map(|url| {
+        assert_eq!(query(&url, "SELECT 1"), "1");
+        Postgres::address(&url, None).expect("an address")
+    });
+
+    renew();
+    for address in &addresses {
+        Postgres::open(address).expect("the new certificate is trusted");
+    }
+
+    server.shell("echo 'half written' >trusted.pem");
+    for address in &addresses {
+        Postgres::open(address).expect("the last valid file is used");
+    }
 }
 
 /// Nothing is contacted: these addresses are refused when they are parsed.

@@ -67,7 +67,7 @@ struct Fixture {
 
 impl Fixture {
     fn new(url: &str, writer_url: &str) -> Self {
-        let observer = Postgres::address(url, None).unwrap().connect().unwrap().client;
+        let observer = postgres::Client::connect(url, postgres::NoTls).unwrap();
         let writer = Server::connect(&Postgres::address(writer_url, None).unwrap(), 1).unwrap();
         let runner = Runner::start(Box::new(writer), 0, || Err(StoreError::NotFound)).unwrap();
         Self { runner, observer }
