@@ -1,58 +1,28 @@
-//! Starts the store, links, engine and services in this order, and stops them in reverse.
+//! Runs the coordinator, and restarts it within the process whenever its database server changes.
+//!
+//! **A change of database server is a restart.** Only a start relearns from the nodes what a store
+//! has lost, so there is no other way to recover. The configuration, the cluster file, the clock
+//! and the two listening sockets last as long as the process.
 
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use quorate_coordinator_engine::{
-    api::{Api, allowances, books},
-    clock,
-    engine::Engine,
-    error::RunError,
-    intake::unread::{Counted, Unread},
-    links::{LinkService, Links},
-    tasks::Tasks,
-};
+use quorate_coordinator_engine::{clock, error::RunError, tasks::spawn_blocking};
 use quorate_coordinator_store::store::{
-    Postgres, Sqlite, Store, StoreError, transfers::TransferStore,
+    Postgres, Sqlite, StoreError, postgres::Address, transfers::TransferStore,
 };
-use quorate_coordinator_web::http;
 use quorate_core::roster::Roster;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{
-    FILE_DESCRIPTOR_SET,
-    channel::{
-        acceptor,
-        config::{ConfigError, Files},
-    },
-    convert::reshare::roster_of,
-    internal::{
-        books::books_server::BooksServer, bounded, closings::closings_server::ClosingsServer,
-        link::node_link_server::NodeLinkServer, members::members_server::MembersServer,
-        quotes::quotes_server::QuotesServer, receipts::receipts_server::ReceiptsServer,
-        renewals::renewals_server::RenewalsServer,
-    },
-    limits,
-    v1::{
-        address_book_server::AddressBookServer, allowances_server::AllowancesServer,
-        audit_server::AuditServer, node_reader_server::NodeReaderServer,
-        node_recovery_server::NodeRecoveryServer, node_witness_server::NodeWitnessServer,
-        operator_server::OperatorServer, proposals_server::ProposalsServer,
-        quorate_server::QuorateServer, readiness_server::ReadinessServer,
-        readings_server::ReadingsServer, recovery_server::RecoveryServer,
-        restrictions_server::RestrictionsServer, transfers_server::TransfersServer,
-    },
-};
+use quorate_proto::{convert::reshare::roster_of, internal::bounded};
 use tokio::{net::TcpListener, sync::oneshot};
-use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
-use tower::{layer::layer_fn, limit::GlobalConcurrencyLimitLayer};
 
-use crate::{Config, health::GrpcHealth};
+use self::service::Service;
+use crate::Config;
 
-/// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
-const CALLS_PER_CONNECTION: usize = 512;
+mod grpc;
+mod service;
 
-/// Time allowed for closing connections and ending background tasks after the drain.
-const CLOSING: Duration = Duration::from_secs(5);
+/// The pause between two tries of a restart.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs a coordinator until `shutdown` is ready, then drains and stops.
 ///
@@ -91,184 +61,131 @@ fn start<'a>(
     Box::pin(serve(config, ready, shutdown))
 }
 
-async fn serve(
+/// The parts of a coordinator that outlast a restart.
+struct Setup {
     config: Config,
-    ready: oneshot::Sender<SocketAddr>,
-    shutdown: Pin<Box<dyn Future<Output = ()> + Send + '_>>,
-) -> Result<(), RunError> {
-    let cluster = read_cluster(&config)?;
-    let roster = Arc::new(read_roster(&cluster)?);
-    let listen_error = |source| RunError::Listen { address: config.listen, source };
-    let listener = TcpListener::bind(config.listen).await.map_err(listen_error)?;
-    let address = listener.local_addr().map_err(listen_error)?;
-    let store = open_store(&config)?;
-    clock::begin(&config.store, cluster.threshold)?;
-    let (tasks, stopping) = (Tasks::default(), CancellationToken::new());
-    tasks.spawn(clock::save_periodically(config.store.clone(), stopping.clone()));
-    let (links, reports) = Links::new(cluster.cluster_id.to_string(), roster, config.links.clone());
-    let mut options = acceptor::Options::coordinator(files(&config), cluster.cluster_id.clone());
-    options.limits.connections = config.limits.connections;
-    let engine = Engine::load(
-        config.clone(),
-        cluster,
-        Arc::clone(&links),
-        store,
-        tasks.clone(),
-        stopping.clone(),
-    )
-    .await?;
-    let (incoming, monitor) =
-        acceptor::accept(listener, options).map_err(|error| tls_failed(&config, error))?;
-    let channel_events = monitor.events();
-    let http = http::Listener::bind(&config, monitor.clone()).await?;
-    let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;
-    let supervisor = &engine.supervisor;
-    supervisor.start(reports, channel_events, exporter);
+    cluster: ClusterFile,
+    roster: Arc<Roster>,
+    grpc_port: Port,
+    http_port: Option<Port>,
+}
 
-    let api =
-        Api::new(Arc::clone(&engine), monitor, &config.limits, tasks.clone(), stopping.clone());
-    let link_service = LinkService::new(Arc::clone(&links), tasks.clone());
-    let (reporter, health_service) = tonic_health::server::health_reporter();
-    let mut health = GrpcHealth::new(reporter);
-    health.update(supervisor).await;
-    let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
-        .build_v1()
-        .map_err(|error| {
-            RunError::Tls(format!("the compiled service description is damaged: {error}"))
-        })?;
-    let unread = Unread::new(&config.limits);
-    if let Some(http) = http {
-        tasks.spawn(Arc::clone(&engine.queries).index_payments());
-        tasks.spawn(http.serve(api.clone(), Arc::clone(&unread), stopping.clone()));
-    }
-    let server = acceptor::server()
-        .concurrency_limit_per_connection(CALLS_PER_CONNECTION)
-        .max_concurrent_streams(u32::try_from(CALLS_PER_CONNECTION).ok())
-        .timeout(config.limits.call_timeout)
-        .layer(GlobalConcurrencyLimitLayer::new(config.limits.concurrent_calls))
-        .layer(layer_fn(move |services: Routes| Counted::new(services, Arc::clone(&unread))))
-        .add_service(health_service)
-        .add_service(reflection)
-        .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(
-            NodeWitnessServer::new(engine.audit.witnesses())
-                .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
-        )
-        .add_service(
-            AllowancesServer::new(api.clone()).max_decoding_message_size(allowances::MAX_REPORT),
-        )
-        .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(MembersServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(RecoveryServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(
-            NodeRecoveryServer::new(engine.supervisor.recovery_streams())
-                .max_decoding_message_size(limits::SMALL),
-        )
-        .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
-        .add_service(
-            NodeReaderServer::new(engine.requests.summary_streams())
-                .max_decoding_message_size(limits::READING),
-        )
-        .add_service(
-            AddressBookServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            ReceiptsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            ProposalsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            RestrictionsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            QuorateServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            TransfersServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            ClosingsServer::new(api.clone())
-                .max_decoding_message_size(limits::SMALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            BooksServer::new(api.clone())
-                .max_decoding_message_size(books::MAX_CALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            QuotesServer::new(api.clone())
-                .max_decoding_message_size(limits::SMALL)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            RenewalsServer::new(api.clone())
-                .max_decoding_message_size(limits::REQUEST)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            OperatorServer::new(api)
-                .max_decoding_message_size(limits::RECORDS)
-                .max_encoding_message_size(limits::ANSWER),
-        )
-        .add_service(
-            NodeLinkServer::new(link_service)
-                .max_decoding_message_size(limits::NODE_FRAME)
-                .max_encoding_message_size(limits::COORDINATOR_FRAME),
-        )
-        .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
-    let mut server = tokio::spawn(server);
-    tracing::info!(%address, "coordinator ready");
-    let watched = Arc::clone(supervisor);
-    quorate_service::systemd::ready(move || Arc::clone(&watched).is_responsive());
-    // The receiver may have been dropped.
-    let _uninterested = ready.send(address);
+/// A listening socket. Callers wait in its backlog during a restart, instead of being refused.
+struct Port {
+    socket: std::net::TcpListener,
+    address: SocketAddr,
+}
 
-    let served = tokio::select! {
-        () = shutdown => {
-            tracing::info!("shutting down: refusing new requests and finishing signatures in progress");
-            health.shut_down().await;
-            if tokio::time::timeout(config.limits.drain, supervisor.drain()).await.is_err() {
-                tracing::warn!("some signatures did not finish in time; they resume after the next start");
-            }
-            stopping.cancel();
-            links.close();
-            tokio::time::timeout(CLOSING, &mut server).await.ok()
-        }
-        served = &mut server => Some(served),
-        () = health.follow(supervisor) => None,
-    };
-    stopping.cancel();
-    links.close();
-    server.abort();
-    if tokio::time::timeout(CLOSING, tasks.finish()).await.is_err() {
-        tracing::warn!("background work did not end in time");
+impl Port {
+    async fn bind(address: SocketAddr) -> Result<Self, RunError> {
+        let failed = |source| RunError::Listen { address, source };
+        let socket = TcpListener::bind(address).await.and_then(TcpListener::into_std);
+        let socket = socket.map_err(failed)?;
+        Ok(Self { address: socket.local_addr().map_err(failed)?, socket })
     }
-    supervisor.close().await;
-    match served {
-        Some(Ok(Err(error))) => Err(RunError::Server(error)),
-        _ => Ok(()),
+
+    fn listener(&self) -> Result<TcpListener, RunError> {
+        let listener = self.socket.try_clone().and_then(TcpListener::from_std);
+        listener.map_err(|source| RunError::Listen { address: self.address, source })
     }
 }
 
-fn open_store(config: &Config) -> Result<(Arc<dyn Store>, TransferStore), RunError> {
-    match config.database().map_err(StoreError::Unavailable)? {
-        Some(address) => Ok(TransferStore::with_store(Postgres::open(&address)?)),
-        None => Ok(TransferStore::with_store(Sqlite::open(&config.store)?)),
+async fn serve(
+    config: Config,
+    ready: oneshot::Sender<SocketAddr>,
+    mut shutdown: Pin<Box<dyn Future<Output = ()> + Send + '_>>,
+) -> Result<(), RunError> {
+    let cluster = read_cluster(&config)?;
+    let roster = Arc::new(read_roster(&cluster)?);
+    let grpc_port = Port::bind(config.listen).await?;
+    let mut http_port = None;
+    if let Some(http) = &config.http {
+        http_port = Some(Port::bind(http.listen).await?);
+    }
+
+    let database = config.database().map_err(StoreError::Unavailable)?;
+    let mut database = database.as_ref().map(Address::pinned);
+    let store = match &database {
+        Some(address) => TransferStore::with_store(Postgres::open(address)?),
+        None => TransferStore::with_store(Sqlite::open(&config.store)?),
+    };
+    clock::begin(&config.store, cluster.threshold)?;
+
+    let setup = Setup { config, cluster, roster, grpc_port, http_port };
+    let mut service = Service::start(&setup, store).await?;
+    // The receiver may have been dropped.
+    let _uninterested = ready.send(setup.grpc_port.address);
+
+    loop {
+        // Until the next server's store is open, this service tells callers that it has none.
+        let reopened = tokio::select! {
+            () = &mut shutdown => break,
+            () = service.serve() => return service.stop().await,
+            reopened = reopen_after_change(database.as_ref()) => reopened,
+        };
+
+        tracing::warn!("restarting, to relearn from the nodes what the database may have lost");
+        service.stop().await?;
+        let (address, store) = reopened?;
+        let (address, restarted) = tokio::select! {
+            () = &mut shutdown => return Ok(()),
+            restarted = restart(&setup, address, store) => restarted?,
+        };
+        database = Some(address);
+        service = restarted;
+    }
+
+    let drain = setup.config.limits.drain;
+    drop(setup);
+    service.drain(drain).await;
+    service.stop().await
+}
+
+async fn reopen_after_change(
+    database: Option<&Address>,
+) -> Result<(Address, Postgres), StoreError> {
+    let Some(address) = database else { return core::future::pending().await };
+    address.server_changed().await;
+    reopen(address).await
+}
+
+/// Opens a store on the present primary, however long that is unavailable.
+async fn reopen(previous: &Address) -> Result<(Address, Postgres), StoreError> {
+    loop {
+        let address = previous.pinned();
+        let opening =
+            spawn_blocking(move || Postgres::open(&address).map(|store| (address, store)));
+        match opening.await.map_err(|error| StoreError::Unavailable(error.to_string()))? {
+            Err(StoreError::Unavailable(error)) => {
+                tracing::warn!(error, "failed to open the store again; will retry");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            opened => return opened,
+        }
+    }
+}
+
+/// Starts the service again. Nobody watches this start, so it outwaits every fault that can pass.
+async fn restart(
+    setup: &Setup,
+    mut address: Address,
+    mut store: Postgres,
+) -> Result<(Address, Service), RunError> {
+    loop {
+        match Service::start(setup, TransferStore::with_store(store)).await {
+            Ok(service) => return Ok((address, service)),
+            Err(
+                error @ (RunError::Store(StoreError::Unavailable(_))
+                | RunError::Device(_)
+                | RunError::Listen { .. }
+                | RunError::Metrics(_)
+                | RunError::Tls(_)),
+            ) => tracing::error!(%error, "failed to restart; will retry"),
+            Err(error) => return Err(error),
+        }
+
+        tokio::time::sleep(RETRY_PAUSE).await;
+        (address, store) = reopen(&address).await?;
     }
 }
 
@@ -283,20 +200,4 @@ fn read_cluster(config: &Config) -> Result<ClusterFile, RunError> {
 fn read_roster(cluster: &ClusterFile) -> Result<Roster, RunError> {
     roster_of(cluster)
         .map_err(|error| RunError::Cluster { path: "nodes".into(), message: error.to_string() })
-}
-
-fn tls_failed(config: &Config, error: ConfigError) -> RunError {
-    match (error, quorate_keystore::KeyFile::read(&config.tls.key)) {
-        (ConfigError::Refused(why), Ok(Some(_))) => RunError::Device(why),
-        (error, _) => RunError::Tls(error.to_string()),
-    }
-}
-
-fn files(config: &Config) -> Files {
-    Files {
-        ca: config.tls.ca.clone(),
-        crl: config.tls.crl.clone(),
-        cert: config.tls.cert.clone(),
-        key: config.tls.key.clone(),
-    }
 }

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use quorate_cluster_testkit::pooler::Pooler;
 use quorate_policy::approval::Decision;
+use quorate_proto::channel::identity::Role;
 use quorate_proto::v1::{self, RequestQuery, RequestState};
 use quorate_testkit::postgres::{database, query};
-use quorate_testkit::wait::Deadline;
+use quorate_testkit::wait::{Deadline, eventually};
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use super::{
     cluster::{Cluster, LOOKS, Running, freeze, submission, vote},
@@ -168,4 +170,27 @@ async fn a_request_of_a_coordinator_that_died_is_finished_by_the_other() {
     one.crash().await;
     until(&cluster, &two, &begun.request_id, RequestState::Released).await;
     assert!(asked(&at_two) >= 2);
+}
+
+/// `pg_restore --clean` recreates the tables while the server and its connections stay.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_coordinators_restart_on_restored_tables_also_behind_a_pooler() {
+    let Some(url) = database() else { return };
+    let Some(pooler) = Pooler::start(&url) else { return };
+    let (cluster, running, _nodes) = pair_on(pooler.url.clone(), "").await;
+    cluster.install_policy(&running[0]).await;
+    let mut health = HealthClient::new(cluster.channel(Role::Client, &running[0]).await);
+    let watch = health.watch(HealthCheckRequest::default()).await;
+    let mut watch = watch.expect("answers").into_inner();
+
+    let starts = || query(&url, "SELECT value FROM meta WHERE name = 'starts'");
+    assert_eq!(starts(), "2");
+    query(&url, "ALTER TABLE layout RENAME TO old; CREATE TABLE layout AS TABLE old");
+
+    // A watcher of the stopped engine would never learn that the next one serves.
+    while let Ok(Some(_status)) = watch.message().await {}
+    eventually("both have restarted", || starts() == "4").await;
+    for coordinator in &running {
+        until_policy(&cluster, coordinator, 1).await;
+    }
 }

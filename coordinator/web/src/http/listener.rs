@@ -70,29 +70,23 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds the HTTP port; returns `None` if none is configured. `members` verifies client
-    /// certificates.
+    /// Loads the TLS files for the socket of `http`. `members` verifies client certificates.
     ///
     /// # Errors
-    /// The address or the TLS files cannot be used.
-    pub fn bind(
+    /// The TLS files cannot be used.
+    pub fn new(
+        socket: TcpListener,
         config: &Config,
+        http: &Http,
         members: Monitor,
-    ) -> BoxFuture<'_, Result<Option<Self>, RunError>> {
-        Box::pin(async move {
-            let Some(http) = &config.http else {
-                return Ok(None);
-            };
-            let asks = matches!(http.tls, HttpTls::Files { client_certificates: true, .. });
-            let tls =
-                config.http_files().map(|files| WebAcceptor::load(files, asks.then_some(members)));
-            let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
-            let address = http.listen;
-            let socket = TcpListener::bind(address).await;
-            let socket = socket.map_err(|source| RunError::Listen { address, source })?;
-            log::info!(%address, origin = http.origin.as_str(), "listening for http");
-            Ok(Some(Self { socket, tls: tls.map(Arc::new), config: http.clone() }))
-        })
+    ) -> Result<Self, RunError> {
+        let asks = matches!(http.tls, HttpTls::Files { client_certificates: true, .. });
+        let tls =
+            config.http_files().map(|files| WebAcceptor::load(files, asks.then_some(members)));
+        let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
+
+        log::info!(address = %http.listen, origin = http.origin.as_str(), "listening for http");
+        Ok(Self { socket, tls: tls.map(Arc::new), config: http.clone() })
     }
 
     /// Serves until `stopping`, then finishes the calls in progress.

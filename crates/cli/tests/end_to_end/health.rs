@@ -18,7 +18,7 @@ use cli::{
 };
 use quorate_core::identity::ExchangeKey;
 use quorate_testkit::disk::SmallDisk;
-use quorate_testkit::wait::Deadline;
+use quorate_testkit::wait::{Deadline, eventually};
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
@@ -56,6 +56,11 @@ impl Checks {
         ok(&quorate(&self.root, &words))
     }
 
+    fn status(&self) -> Value {
+        let output = quorate(&self.root, &["cluster", "status", "--json"]);
+        serde_json::from_slice(&output.stdout).expect("JSON")
+    }
+
     fn http_status(&self, path: &str) -> u16 {
         let mut stream = TcpStream::connect(self.http).expect("it listens");
         let request = format!("GET {path} HTTP/1.0\r\n\r\n");
@@ -67,7 +72,14 @@ impl Checks {
     }
 
     async fn is_positive(&self, series: &str) -> bool {
-        let text = scrape(self.metrics).await.expect("metrics");
+        // The metrics' port is closed for a moment while a coordinator restarts.
+        let deadline = Deadline::start();
+        let text = loop {
+            match scrape(self.metrics).await {
+                Ok(text) => break text,
+                Err(_) => deadline.pause("the metrics are not served").await,
+            }
+        };
         let value = text.lines().find_map(|line| line.strip_prefix(series));
         value.expect(series).trim().parse::<f64>().expect(series) > 0.0
     }
@@ -95,17 +107,16 @@ impl Checks {
                 return;
             }
             deadline
-                .pause(&format!(
-                    "expected {reason:?}, found {found:?} and {}",
-                    self.run("cluster status")
-                ))
+                .pause(&format!("expected {reason:?}, found {found:?} and {}", self.status()))
                 .await;
         }
     }
 
     fn cli_agrees(&self, reason: Option<&str>) -> bool {
-        let status = self.run("cluster status");
-        let blockers = status["blockers"].as_array().expect("a list").iter();
+        let status = self.status();
+        // A restart of the coordinator ends the call.
+        let Some(blockers) = status["blockers"].as_array() else { return false };
+        let blockers = blockers.iter();
         let reasons = blockers.filter_map(|blocker| blocker["reason"].as_str());
         let text = quorate(&self.root, &["cluster", "status"]).stdout;
         let nagios = quorate(&self.root, &["cluster", "status", "--nagios"]);
@@ -281,4 +292,49 @@ async fn a_coordinator_reports_database_outages_and_follows_a_failover() {
     standby.start();
     checks.until_blocked_by(None).await;
     pay(&mut world, "after").await;
+}
+
+/// Resumes a stopped server, which could otherwise not be shut down.
+struct Hung<'a>(&'a Instance);
+
+impl Drop for Hung<'_> {
+    fn drop(&mut self) {
+        self.0.signal("CONT");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_coordinator_leaves_a_hung_primary_and_restarts_in_place() {
+    let Some(primary) = Instance::primary() else {
+        return;
+    };
+    let standby = primary.standby();
+    let (mut world, checks) = on_postgres(&primary, &standby).await;
+    pay(&mut world, "before").await;
+    let position = primary.sql("SELECT pg_current_wal_lsn()");
+    let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{position}'");
+    eventually("the standby has the payment", || standby.sql(&has_replayed) == "t").await;
+
+    primary.signal("STOP");
+    let _hung = Hung(&primary);
+    checks.until_blocked_by(Some("store")).await;
+    standby.run("pg_ctl", "-w promote");
+    let log = world.cluster.layout().coordinator().join("log");
+    let read_log = || fs::read_to_string(&log).expect("a log");
+    eventually("the coordinator restarts", || read_log().matches("coordinator ready").count() == 2)
+        .await;
+    checks.until_blocked_by(None).await;
+    pay(&mut world, "after").await;
+
+    let hung_host = format!("127.0.0.1:{}: no answer", primary.port);
+    assert!(read_log().contains(&hung_host), "{}", read_log());
+    // The first run must leave nothing behind, such as its store's writer.
+    let coordinator = *world.cluster.process_ids().last().expect("a process");
+    eventually("one store is open", || count_threads(coordinator, "store") == 1).await;
+}
+
+fn count_threads(process: u32, name: &str) -> usize {
+    let threads = fs::read_dir(format!("/proc/{process}/task")).expect("it runs").flatten();
+    let names = threads.filter_map(|thread| fs::read_to_string(thread.path().join("comm")).ok());
+    names.filter(|found| found.trim() == name).count()
 }

@@ -107,6 +107,14 @@ impl Instance {
         stdout(&output.expect("it runs"))
     }
 
+    /// Sends a signal to the server and its children.
+    pub(super) fn signal(&self, name: &str) {
+        self.shell(&format!(
+            "server=$(head -1 data/postmaster.pid); kill -{name} $server; \
+             kill -{name} $(cat /proc/$server/task/$server/children) || true"
+        ));
+    }
+
     /// Changes a setting, also for the sessions that are open.
     pub(super) fn set(&self, name: &str, value: &str) {
         self.sql(&format!("ALTER SYSTEM SET {name} = '{value}'"));
