@@ -4,6 +4,7 @@ from pathlib import Path
 
 from chain import Chain
 from clock import Clock
+from database import Database
 from history import History
 from model import BACKEND, KEY_SCHEMES, QUORUM, THRESHOLD, Wallet
 from party import Json, Party, free_port
@@ -22,13 +23,16 @@ INITIATOR_KEY = f"{OWN}/client/initiator.key"
 class Cluster:
     """The parties of one cluster."""
 
-    def __init__(self, root: Path, programs: Programs, history: History) -> None:
+    def __init__(self, root: Path, programs: Programs, history: History, database: Database | None) -> None:
         self._root, self._programs, self._history = root, programs, history
         # The packaged node ignores an offset, so no other process may follow one.
         self.clock = Clock(is_adjustable=programs.node is None)
         self.parties: list[Party] = []
         self.authority = self.new_party("authority")
         self.coordinator = self.new_party("coordinator")
+        self.database = database
+        #: Two coordinators share a database. The operations that restore one know only SQLite.
+        self.coordinators = [self.coordinator, *([self.new_party("coordinator-2")] if database else [])]
         self.operator = self.new_party("olga")
         self.backend = self.new_party(BACKEND)
         self.relayer = self.new_party("relayer")
@@ -59,10 +63,11 @@ class Cluster:
     def found(self) -> None:
         """Follows the guide up to the first policy: certificates, running services and keys."""
         self.id = self.authority.run("setup", "ca", "--dir", OWN)["cluster_id"]
-        address = f"127.0.0.1:{self.port}"
+        store = ["--postgres", self.database.url] if self.database else []
         machines = (self.backend, self.relayer, self.scripted_relayer, self.observer)
         roles = [(node, ["node"], ["--service", f"node-{index}"]) for index, node in self.nodes.items()]
-        roles += [(self.coordinator, ["coordinator", "--address", address], ["--service", "coordinator"])]
+        for host, port in zip(self.coordinators, (self.port, free_port()), strict=False):
+            roles += [(host, ["coordinator", "--address", f"127.0.0.1:{port}", *store], ["--service", "coordinator"])]
         roles += [(person, ["governor"], ["--approver", name]) for name, person in self.people.items()]
         roles += [(self.operator, ["operator"], ["--operator", self.operator.name])]
         roles += [(machine, ["backend"], ["--client", machine.name]) for machine in machines]
@@ -79,8 +84,9 @@ class Cluster:
         for node in self.nodes.values():
             self.configure_node(node)
         # Most waits are for a node's status, which the coordinator reads at this interval.
-        self.coordinator.append(COORDINATOR_CONFIG, '\n[links]\nheartbeat = "500ms"\n')
-        self.start(self.coordinator, *self.nodes.values())
+        for host in self.coordinators:
+            host.append(COORDINATOR_CONFIG, '\n[links]\nheartbeat = "500ms"\n')
+        self.start(*self.coordinators, *self.nodes.values())
 
         for machine in machines:
             self.publish_key(machine, INITIATOR_KEY)
@@ -159,7 +165,7 @@ confirmations = 1
         for host in hosts:
             if host.is_running:
                 continue
-            if host is self.coordinator:
+            if host in self.coordinators:
                 host.start("coordinator", "run", "--config", COORDINATOR_CONFIG)
             elif host is self.relayer:
                 host.start("relayer", "run", "--config", "relayer.toml")

@@ -9,6 +9,7 @@ from pathlib import Path
 from chain import Anvil, Chain
 from checker import Checker
 from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
+from database import Database, find_programs
 from history import History
 from model import JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy
 from operations import payments, policies, recovery, stops, transfers
@@ -18,12 +19,15 @@ from world import World
 
 
 @contextlib.contextmanager
-def founded(root: Path, programs: Programs, anvil_binary: str, seed: str, transfer_seconds: int) -> Iterator[World]:
+def founded(
+    root: Path, programs: Programs, anvil_binary: str, seed: str, transfer_seconds: int, *, is_on_postgres: bool
+) -> Iterator[World]:
     """Founds a cluster with a policy, an address book, a relayer and a recovery key, for one run."""
     history = History(root / "history.jsonl")
     with (
+        _new_database() if is_on_postgres else contextlib.nullcontext() as database,
         contextlib.closing(Anvil(anvil_binary, root / "anvil.log")) as anvil,
-        contextlib.closing(Cluster(root, programs, history)) as cluster,
+        contextlib.closing(Cluster(root, programs, history, database)) as cluster,
     ):
         cluster.found()
         anvil.wait_until_ready()
@@ -55,6 +59,16 @@ def conclude(world: World) -> None:
         world.checker.check_final(payment, status)
     payments.broadcast_all(world)
     payments.check_balances(world)
+
+
+@contextlib.contextmanager
+def _new_database() -> Iterator[Database]:
+    programs = find_programs()
+    if programs is None:
+        raise FileNotFoundError("PostgreSQL's server was not found; install it, or put `initdb` on PATH")
+    with contextlib.closing(Database(programs)) as database:
+        database.primary.create()
+        yield database
 
 
 def _start_relayer(world: World) -> None:

@@ -23,7 +23,7 @@ from history import Fault
 from lifecycle import conclude, founded
 from programs import Programs
 from steps import noise
-from templates import GROUPS, TEMPLATES, mix
+from templates import GROUPS, ON_POSTGRES, TEMPLATES, mix
 from waiting import Interrupted, interrupted
 
 GROUPED = {name: template for group in GROUPS for name, template in group.items()}
@@ -110,7 +110,14 @@ def run_templates(arguments: argparse.Namespace, names: list[str], seed: int) ->
     root, started, fault = Path(tempfile.mkdtemp(prefix="quorate-system-")), time.monotonic(), None
     name, *remaining = names
     try:
-        with founded(root, arguments.programs, arguments.anvil, f"{name} {seed}", arguments.transfer_seconds) as world:
+        with founded(
+            root,
+            arguments.programs,
+            arguments.anvil,
+            f"{name} {seed}",
+            arguments.transfer_seconds,
+            is_on_postgres=name in ON_POSTGRES,
+        ) as world:
             while True:
                 world.history.record("operation", name=name, seed=seed)
                 if name in GROUPED:

@@ -9,6 +9,7 @@ from cluster import FOUNDERS
 from model import LARGE_COINS, QUORUM, SOLANA_RAW, WALLETS, StopKind
 from operations import (
     backups,
+    failover,
     host_loss,
     json_rpc,
     keys,
@@ -28,6 +29,9 @@ Template = Callable[[World], None]
 
 #: The templates that need their own cluster. Lanes take them in this order, so the slow ones come first.
 TEMPLATES: dict[str, Template] = {}
+
+#: The templates whose cluster has two coordinators on PostgreSQL.
+ON_POSTGRES = ("lossy-failover",)
 
 #: Groups of templates that leave the cluster healed. Each group shares one cluster.
 GROUPS: tuple[dict[str, Template], ...] = (
@@ -55,6 +59,17 @@ GROUPS: tuple[dict[str, Template], ...] = (
 def template(function: Template) -> Template:
     TEMPLATES[function.__name__.replace("_", "-")] = function
     return function
+
+
+@template
+def lossy_failover(world: World) -> None:
+    """Under load, PostgreSQL fails over to a standby that lacks commits. Every transfer is paid once, and reads so."""
+    database = world.cluster.database
+    if database is None:
+        raise ValueError("this template needs a cluster on PostgreSQL; list it in ON_POSTGRES")
+    for keeps_journal in world.rng.sample((True, False), 2):
+        failover.fail_over(world, database, keeps_journal=keeps_journal)
+    failover.read_from_each_coordinator(world)
 
 
 @template
