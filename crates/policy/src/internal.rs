@@ -48,8 +48,8 @@ pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::governance::key_operation::KeyOperation;
 pub use crate::governance::records::GovernanceRecord;
 pub use crate::governance::records::attestation::GovernanceAttestation;
-pub use crate::governance::records::book::RecordSet;
 pub use crate::governance::records::book::stops::StopError;
+pub use crate::governance::records::book::{RecordSet, suspended_in_policy};
 pub use crate::rules::decode::context::decode_context;
 pub use crate::rules::decode::request::{decode_payload, decode_request};
 #[cfg(not(quorate_node_only))]

@@ -13,6 +13,7 @@ use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::time::{NowExt as _, WallTime, WitnessedTime};
 use quorate_policy::amount::Amount;
 use quorate_policy::document::PolicyHash;
+use quorate_policy::internal::suspended_in_policy;
 use quorate_policy::internal::{CountedQuantity, LimitCounter, QuotaShare};
 use quorate_policy::ledger::window_start;
 use quorate_policy::meter::standing;
@@ -196,8 +197,8 @@ impl MetricsReporter {
         if let Ok(now) = now {
             let policies = &state.governance;
             let policy = policies.policy_state(now);
-            let suspended = policies.suspended(now);
-            host::decisions(scrape, &policy, policies.frozen(now), suspended.len());
+            let suspended = suspended_in_policy(policies.book(), &now.into()).len();
+            host::decisions(scrape, &policy, policies.frozen(now), suspended);
             let count = state.governance.count_disagreements(now);
             scrape.put(&DISAGREEMENTS, &[], count);
         }

@@ -152,6 +152,12 @@ impl Calls {
         self.api.engine.governance.suspended()
     }
 
+    /// Returns the suspended credentials whose key the active or the pending policy has.
+    #[must_use]
+    pub fn suspended_in_policy(&self) -> Vec<v1::Suspended> {
+        self.api.engine.governance.suspended_in_policy()
+    }
+
     /// Returns the pending governance changes that can still be vetoed.
     #[must_use]
     pub fn pending_changes(&self) -> Vec<WaitingChange> {

@@ -108,7 +108,7 @@ impl Api {
             software: SOFTWARE.to_owned(),
             stopped: self.engine.key_lifecycle.stopped_sets(),
             convicted: self.engine.key_lifecycle.blamed_nodes(),
-            suspended: self.engine.governance.suspended(),
+            suspended: self.engine.governance.suspended_in_policy(),
             records: self.engine.governance.records_digest(),
             clock: self.clock_state(),
         }

@@ -9,6 +9,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{FreezeError, GovernanceError, Phase};
+use quorate_policy::internal::suspended_in_policy;
 use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Testimony, moment_of};
 use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
 use quorate_testkit::edit::EditText as _;
@@ -261,10 +262,29 @@ fn a_suspension_ends_by_reinstatement_and_not_by_renaming() {
         let book = book_with(&[(first(), NOW), (stop.clone(), NOW), policy]);
         assert_eq!(book.suspended(&at(NOW)).count(), 1);
         assert_eq!(book.suspended(&after).count(), count);
+        assert_eq!(suspended_in_policy(&book, &after).len(), count);
         let policy = book.in_force(&after).unwrap();
         let credential = if count == 1 { "desk" } else { "laptop" };
         assert_eq!(policy.document().credential("alice", credential).is_none(), count == 1);
     }
+}
+
+#[test]
+fn a_suspension_is_reported_only_while_a_policy_has_its_key() {
+    let names = ["erin", "frank", "grace"];
+    let others = people().edit(&person("carol", "\"treasury\"", &["laptop"]), "");
+    let text = version(2, &first(), &[GOVERNANCE, &others, &wallet(), RULE]);
+    let removal = Record::Policy(signed_document(&text, &names, NOW));
+    let stop = suspend("carol", "laptop", "erin", NOW);
+    let book = book_with(&[(first(), NOW), (stop, NOW), (removal.clone(), NOW)]);
+    let later_ms = NOW + 2 * DAY;
+    assert_eq!(suspended_in_policy(&book, &at(NOW)).len(), 1);
+    assert_eq!(suspended_in_policy(&book, &at(later_ms)).len(), 0);
+
+    let text = version(3, &removal, &[GOVERNANCE, &people(), &wallet(), RULE]);
+    let pending = Record::Policy(signed_document(&text, &names, later_ms));
+    let book = book.with(pending, at(later_ms)).unwrap();
+    assert_eq!(suspended_in_policy(&book, &at(later_ms)).len(), 1);
 }
 
 #[test]

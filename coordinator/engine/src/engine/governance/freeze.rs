@@ -7,7 +7,8 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_policy::{
     governance::Phase,
-    records::{Moment, Record, RecordError, RecordId},
+    internal::suspended_in_policy,
+    records::{Moment, Record, RecordError, RecordId, Suspension},
     statement::{SignedStatement, Statement, StatementKind},
     time::format_utc,
 };
@@ -25,6 +26,16 @@ pub(super) const ACTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn name(record: &RecordId) -> Bytes {
     Bytes::copy_from_slice(record.as_bytes())
+}
+
+fn suspension_to_wire(suspension: &Suspension) -> v1::Suspended {
+    v1::Suspended {
+        record: name(&suspension.record),
+        person: suspension.holder.clone(),
+        credential: suspension.credential.clone(),
+        by: suspension.by.clone(),
+        since_ms: suspension.since_ms,
+    }
 }
 
 /// Returns the name of a governance action in the event table.
@@ -88,18 +99,17 @@ impl Governance {
         }
     }
 
-    /// Returns the suspended credentials.
+    /// Returns the suspended credentials, including those that the policy no longer has.
     pub(crate) fn suspended(&self) -> Vec<v1::Suspended> {
         let now = Moment::of_wall(clock::now_ms());
+        self.policies.records().suspended(&now).map(suspension_to_wire).collect()
+    }
+
+    /// Returns the suspended credentials whose key the active or the pending policy has.
+    pub(crate) fn suspended_in_policy(&self) -> Vec<v1::Suspended> {
+        let now = Moment::of_wall(clock::now_ms());
         let records = self.policies.records();
-        let suspended = records.suspended(&now).map(|one| v1::Suspended {
-            record: name(&one.record),
-            person: one.holder.clone(),
-            credential: one.credential.clone(),
-            by: one.by.clone(),
-            since_ms: one.since_ms,
-        });
-        suspended.collect()
+        suspended_in_policy(&records, &now).into_iter().map(suspension_to_wire).collect()
     }
 
     /// Applies a governance action durably and sends it to every connected node. Only statements of

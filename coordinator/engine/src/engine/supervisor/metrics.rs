@@ -57,7 +57,8 @@ impl Supervisor {
         }
         host::clock(scrape, clock::check_trusted().is_ok());
         let (policy, freeze) = (self.governance.policy_state(), self.governance.freeze_state());
-        host::decisions(scrape, &policy, freeze.frozen, self.governance.suspended().len());
+        let suspended = self.governance.suspended_in_policy().len();
+        host::decisions(scrape, &policy, freeze.frozen, suspended);
         self.store.report(scrape);
         self.requests.report_requests(scrape);
         self.requests.report_transfers(scrape);

@@ -120,7 +120,7 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
 
 /// Lists the suspended credentials, each with the record id by which a policy reinstates it.
 fn suspensions(visit: &Visit) -> Vec<Fact> {
-    let all = visit.calls.suspended().into_iter();
+    let all = visit.calls.suspended_in_policy().into_iter();
     all.map(|one| Fact::new(format!("{}/{}", one.person, one.credential), hex::encode(&one.record)))
         .collect()
 }

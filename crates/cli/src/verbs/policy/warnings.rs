@@ -31,7 +31,11 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all.extend(old.and_then(|old| check_senders_kept(old, new).err()).map(|it| it.to_string()));
 
     if !cautions.reinstated.is_empty() {
-        let suspended = cluster_info(context).await.unwrap_or_default().suspended;
+        let info = cluster_info(context).await.unwrap_or_default();
+        let mut suspended = info.suspended;
+        // Only the nodes also list the suspensions of keys that the policy no longer has.
+        let statuses = info.nodes.into_iter().filter_map(|node| node.status);
+        suspended.extend(statuses.flat_map(|status| status.suspended));
         all.extend(cautions.reinstated.iter().map(|record| reinstated(record, &suspended)));
     }
 

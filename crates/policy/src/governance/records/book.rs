@@ -482,6 +482,17 @@ impl RecordSet {
     }
 }
 
+/// Returns the suspensions whose key the active or the pending policy has. Only these need an
+/// operator's attention; the others apply again if a later policy lists their key.
+#[must_use]
+pub fn suspended_in_policy<'a>(records: &'a RecordSet, now: &Moment) -> Vec<&'a Suspension> {
+    let policies = [records.in_force(now), records.pending(now)];
+    let is_listed = |suspension: &&Suspension| {
+        policies.iter().flatten().any(|policy| policy.document().has_key(&suspension.key))
+    };
+    records.suspended(now).filter(is_listed).collect()
+}
+
 fn parse_address_record(record: &GovernanceRecord) -> Result<AddressRecord, RecordError> {
     match record {
         GovernanceRecord::Policy(signed) => Ok(AddressRecord::parse(&signed.document)?),
