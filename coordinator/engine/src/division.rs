@@ -39,6 +39,10 @@ pub(crate) struct Nodes {
     pub(crate) quota_holders: Arc<Keepers>,
     /// Nodes that are reachable now.
     pub(crate) up: BTreeSet<u16>,
+    /// Quota holders and members that are disconnected and not retired.
+    pub(crate) offline: BTreeSet<u16>,
+    /// Quota holders and members that are connected and do not answer.
+    pub(crate) silent: BTreeSet<u16>,
     /// Reachable nodes that reserve quota only while signing and issue no reservation proofs.
     pub(crate) mute: BTreeSet<u16>,
     /// Nodes that reported insufficient quota without saying how much remains.
@@ -63,6 +67,24 @@ impl Nodes {
             signers: vec![self.committee.clone()],
             ..self.clone()
         }
+    }
+
+    /// Returns a copy in which these nodes are reachable too; `None` if they already are.
+    pub(crate) fn with_reachable(&self, more: &BTreeSet<u16>) -> Option<Self> {
+        if more.is_subset(&self.up) {
+            return None;
+        }
+        let mut nodes = self.clone();
+        nodes.up.extend(more);
+        let mut signers = self.signers.last().cloned().unwrap_or_default();
+        signers.extend(more.intersection(&self.committee));
+        nodes.signers.push(signers);
+        Some(nodes)
+    }
+
+    /// Names the offline and the silent nodes, if there are any.
+    pub(crate) fn describe_missing(&self) -> Option<String> {
+        refusal::describe(&self.offline, &self.silent, &BTreeSet::new())
     }
 }
 

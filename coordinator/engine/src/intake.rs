@@ -36,6 +36,7 @@ use crate::{
 };
 
 pub mod limit;
+mod missing_nodes;
 pub mod unread;
 
 /// An intent with valid encoding, size, cluster, initiator and wallet. The policy has not evaluated
@@ -60,7 +61,7 @@ pub(crate) struct Intake {
     pub(crate) embedded: Vec<Arc<Record>>,
 }
 
-/// Reason code for an attempt that too few connected quota holders could acknowledge.
+/// Reason code for an attempt that too few connected quota holders could acknowledge or reserve.
 pub(crate) const TOO_FEW_HOLDERS: &str = "too_few_holders";
 
 /// Returns a wallet of the policy by its id.
@@ -167,7 +168,7 @@ pub(crate) fn describe(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// Just submitted. Even a temporary obstacle is a refusal, so that the caller learns of it at
-    /// once.
+    /// once. [`missing_nodes`] has the exceptions.
     New,
     /// Waiting or being signed. After a temporary obstacle it keeps waiting.
     Waiting,
@@ -188,12 +189,11 @@ pub(crate) fn judge(
     let first_seen: FirstSeen =
         embedded.iter().map(|record| (*record.id.as_bytes(), record.status.created_ms)).collect();
 
-    Arc::new(move |case: &Case<'_>| {
-        case.books.report_conflict_keys(&conflict_keys);
+    let evaluate = move |case: &Case<'_>, nodes: &Nodes| {
         let approvals = case.approvals.iter().chain(embedded.iter().flat_map(|it| &it.approvals));
         let approvals: Vec<_> =
             approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
-        let planner = QuotaPlanner::new(case, &nodes);
+        let planner = QuotaPlanner::new(case, nodes);
         let facts = Facts {
             now_ms: case.now_ms,
             first_seen_ms: Some(case.first_seen_ms),
@@ -224,7 +224,7 @@ pub(crate) fn judge(
             Verdict::Approved(approved) => {
                 let strictness = obligations(&approved).filter(|_| stage == Stage::New);
                 let lacking =
-                    strictness.and_then(|it| too_few_holders(&nodes, it.is_strict, case.now_ms));
+                    strictness.and_then(|it| too_few_holders(nodes, it.is_strict, case.now_ms));
                 if let Some(reason) = lacking {
                     return refuse(vec![reason], true);
                 }
@@ -249,6 +249,12 @@ pub(crate) fn judge(
                 }
             }
         }
+    };
+
+    let kind = intake.kind;
+    Arc::new(move |case: &Case<'_>| {
+        case.books.report_conflict_keys(&conflict_keys);
+        missing_nodes::judge(kind, stage, &nodes, |nodes| evaluate(case, nodes))
     })
 }
 
@@ -286,6 +292,11 @@ fn too_few_holders(nodes: &Nodes, is_strict: bool, now_ms: u64) -> Option<v1::Re
         ),
         remedy: "submit it again when more nodes are connected".to_owned(),
     })
+}
+
+/// Returns whether a reason comes from a limit.
+pub(crate) fn is_limit(reason: &v1::Reason) -> bool {
+    reason.code == Code::Limit.as_str()
 }
 
 /// The reason given when each limit has enough quota at some nodes, but not all at the same ones.

@@ -28,6 +28,7 @@ mod link;
 mod recovery;
 mod relay;
 mod service;
+mod silence;
 mod streams;
 mod witnesses;
 
@@ -45,6 +46,8 @@ const EVENT_QUEUE: usize = 4_096;
 pub enum LinkEvent {
     /// A node has authenticated.
     Connected(Arc<Link>),
+    /// A node has answered a heartbeat after a call to it timed out.
+    Responsive(Arc<Link>),
     /// A node's link has closed.
     Disconnected(Arc<Link>),
     /// A node sent an unsolicited message, or key generation progress.

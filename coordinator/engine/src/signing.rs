@@ -483,7 +483,7 @@ impl Signing {
             sharing: Some(sharing_to_wire(sharing_of(&key.package))),
         });
         let node_frame::Body::Commitments(answer) =
-            link.call(prepare, self.config.answer_timeout).await?
+            link.call_or_mark_silent(prepare, self.config.answer_timeout).await?
         else {
             return Err(CallError::WrongKind);
         };

@@ -64,11 +64,16 @@ pub(crate) enum Script {
     KeepsAndRefuses(FailureCode),
     /// The same, but its reservation proofs are not signed.
     KeepsAndForges,
+    /// The same, but hangs at a request for a reservation proof until it gets another script.
+    KeepsAndHangs,
 }
 
 impl Script {
     const fn keeps(self) -> bool {
-        matches!(self, Self::Keeps | Self::KeepsAndRefuses(_) | Self::KeepsAndForges)
+        matches!(
+            self,
+            Self::Keeps | Self::KeepsAndRefuses(_) | Self::KeepsAndForges | Self::KeepsAndHangs
+        )
     }
 }
 
@@ -315,6 +320,11 @@ impl Actor {
             if is_slow && matches!(body, coordinator_frame::Body::Sign(_)) {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
+            let asks_for_proof =
+                matches!(&body, coordinator_frame::Body::Announce(call) if !call.parts.is_empty());
+            while asks_for_proof && *self.script.lock().expect("lock") == Script::KeepsAndHangs {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
             if let Some(body) = self.answer(body) {
                 let answer = NodeFrame { version: 1, call_id: frame.call_id, body: Some(body) };
                 if frame.call_id != 0 && out.send(answer).await.is_err() {
@@ -392,7 +402,7 @@ impl Actor {
                     Script::Refuses(code) | Script::KeepsAndRefuses(code) => {
                         Some(Answer::Failure(Failure::new(code, "scripted refusal")))
                     }
-                    Script::Keeps | Script::KeepsAndForges => {
+                    Script::Keeps | Script::KeepsAndForges | Script::KeepsAndHangs => {
                         let booked = self.books.lock().expect("lock").sign(&sign);
                         Some(match booked {
                             Ok(()) => self.sign(&sign, false),

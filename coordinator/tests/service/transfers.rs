@@ -39,6 +39,7 @@ use super::{
 };
 
 mod closing;
+mod missing_nodes;
 
 const EXPLORERS: &str =
     "[explorers]\n\"solana:devnet\" = \"https://explorer.test/tx/{hash}?net=dev\"\n";

@@ -2,6 +2,7 @@
 //! now, the reason for a difference, and the remedy.
 
 use core::fmt;
+use std::collections::BTreeSet;
 
 use quorate_policy::{
     amount::Amount,
@@ -67,47 +68,56 @@ fn requests(account: &CounterState<'_>, left: Amount, why: Option<&Shortfall>) -
 /// The reason why less than the remaining limit is available now.
 struct Shortfall {
     /// Quota holders that are not connected.
-    offline: Vec<u16>,
+    offline: BTreeSet<u16>,
+    /// Quota holders that are connected and do not answer.
+    silent: BTreeSet<u16>,
     /// Quota holders that issue no reservation proofs.
-    mute: Vec<u16>,
+    mute: BTreeSet<u16>,
 }
 
 impl Shortfall {
     fn of(account: &CounterState<'_>) -> Self {
         let nodes = account.nodes;
         let quota_holders = nodes.quota_holders.at(account.now_ms()).cloned().unwrap_or_default();
-        Self {
-            offline: quota_holders.difference(&nodes.up).copied().collect(),
-            mute: quota_holders.intersection(&nodes.mute).copied().collect(),
-        }
+        let missing = quota_holders.difference(&nodes.up).copied();
+        let (silent, offline) = missing.partition(|node| nodes.silent.contains(node));
+        let mute = quota_holders.intersection(&nodes.mute).filter(|node| nodes.up.contains(node));
+        Self { offline, silent, mute: mute.copied().collect() }
     }
 
     /// Describes the event that would remove the shortfall, if waiting helps.
     fn back(&self) -> Option<String> {
         let plain = self.mute.is_empty();
-        listed(&self.offline, "is back", "are back").filter(|_| plain)
+        listed(&(&self.offline | &self.silent), "is back", "are back").filter(|_| plain)
     }
 }
 
 impl fmt::Display for Shortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let offline = listed(&self.offline, "is offline", "are offline");
-        let mute =
-            listed(&self.mute, "issues no reservation proofs", "issue no reservation proofs");
-        let reasons: Vec<String> = offline.into_iter().chain(mute).collect();
-        if reasons.is_empty() {
-            f.write_str("too few nodes are available")
-        } else {
-            f.write_str(&reasons.join(" and "))
-        }
+        let reasons = describe(&self.offline, &self.silent, &self.mute);
+        f.write_str(reasons.as_deref().unwrap_or("too few nodes are available"))
     }
 }
 
-fn listed(nodes: &[u16], one: &str, many: &str) -> Option<String> {
-    let (last, others) = nodes.split_last()?;
+/// Names the nodes that are offline, silent or without reservation proofs, if there are any.
+pub(super) fn describe(
+    offline: &BTreeSet<u16>,
+    silent: &BTreeSet<u16>,
+    mute: &BTreeSet<u16>,
+) -> Option<String> {
+    let reasons = [
+        listed(offline, "is offline", "are offline"),
+        listed(silent, "does not answer", "do not answer"),
+        listed(mute, "issues no reservation proofs", "issue no reservation proofs"),
+    ];
+    reasons.into_iter().flatten().reduce(|first, next| format!("{first} and {next}"))
+}
+
+fn listed(nodes: &BTreeSet<u16>, one: &str, many: &str) -> Option<String> {
+    let numbers: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    let (last, others) = numbers.split_last()?;
     if others.is_empty() {
         return Some(format!("node {last} {one}"));
     }
-    let others: Vec<String> = others.iter().map(ToString::to_string).collect();
     Some(format!("nodes {} and {last} {many}", others.join(", ")))
 }

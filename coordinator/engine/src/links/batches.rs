@@ -225,7 +225,10 @@ async fn exchange(link: &Link, calls: Vec<QueuedCall>, sent: SentBatch) -> bool 
             Ok(None) => Err(CallError::Gone),
             Err(error) => Err(error.clone()),
         };
-        has_timed_out |= matches!(answer, Err(CallError::TimedOut));
+        if !has_timed_out && matches!(answer, Err(CallError::TimedOut)) {
+            has_timed_out = true;
+            link.mark_silent();
+        }
         let _gone = caller.send(answer);
     }
     has_timed_out

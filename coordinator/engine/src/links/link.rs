@@ -5,7 +5,7 @@ use std::{
     fmt,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -32,8 +32,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::{
+    LinkEvent, Links,
     batches::{BatchHold, Batches, MAX_UNANSWERED_CALLS, SigningCall},
     handshake::Authenticated,
+    silence::Silence,
 };
 use crate::clock;
 
@@ -94,6 +96,9 @@ pub struct Link {
     deprioritised_until_ms: AtomicU64,
     /// Whether the node's build cannot report or prove quota reservations.
     mute: AtomicBool,
+    silence: Mutex<Silence>,
+    /// Whether a call has timed out since the last [`LinkEvent::Responsive`].
+    has_missed_call: AtomicBool,
 }
 
 impl fmt::Debug for Link {
@@ -133,7 +138,10 @@ impl PendingCall<'_> {
                 Err(_) => Err(CallError::Gone),
             },
             () = self.link.closed.cancelled() => Err(CallError::Gone),
-            () = tokio::time::sleep_until(deadline) => Err(CallError::TimedOut),
+            () = tokio::time::sleep_until(deadline) => {
+                self.link.has_missed_call.store(true, Ordering::Relaxed);
+                Err(CallError::TimedOut)
+            }
         }
     }
 }
@@ -171,6 +179,8 @@ impl Link {
             offset_ms: AtomicI64::new(0),
             deprioritised_until_ms: AtomicU64::new(0),
             mute: AtomicBool::new(false),
+            silence: Mutex::default(),
+            has_missed_call: AtomicBool::new(false),
         }
     }
 
@@ -285,6 +295,21 @@ impl Link {
         self.deprioritised_until_ms.fetch_max(until_ms, Ordering::Relaxed);
     }
 
+    /// Returns whether the node is known not to answer within `answer_timeout`.
+    pub(crate) fn is_silent(&self, answer_timeout: Duration) -> bool {
+        self.is_closed() || self.silence().is_silent(answer_timeout, Instant::now())
+    }
+
+    /// Records that a signing call was sent and not answered in time.
+    pub(super) fn mark_silent(&self) {
+        log::warn!(node = self.index, "the node does not answer; it is not asked to sign for now");
+        self.silence().on_timeout(Instant::now());
+    }
+
+    fn silence(&self) -> MutexGuard<'_, Silence> {
+        self.silence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns whether the node has shown that it can neither report nor prove quota reservations.
     pub(crate) fn lacks_quota_reports(&self) -> bool {
         self.mute.load(Ordering::Relaxed)
@@ -308,7 +333,7 @@ impl Link {
         &self.closed
     }
 
-    fn table(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Answer>>> {
+    fn table(&self) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Answer>>> {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -349,6 +374,22 @@ impl Link {
         deadline: Duration,
     ) -> Result<node_frame::Body, CallError> {
         self.start(Call::Body(body))?.answer(from_now(deadline)).await
+    }
+
+    /// Like [`Self::call`], for a step of signing. A timeout makes the node silent.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`].
+    pub(crate) async fn call_or_mark_silent(
+        &self,
+        body: coordinator_frame::Body,
+        deadline: Duration,
+    ) -> Result<node_frame::Body, CallError> {
+        let answer = self.call(body, deadline).await;
+        if matches!(answer, Err(CallError::TimedOut)) {
+            self.mark_silent();
+        }
+        answer
     }
 
     /// Asks for a non-signing commitment, which the caller must verify.
@@ -447,7 +488,7 @@ impl Link {
         deadline: Duration,
     ) -> Result<node_frame::Body, CallError> {
         if !self.takes_batches() {
-            return self.call(body, deadline).await;
+            return self.call_or_mark_silent(body, deadline).await;
         }
         tokio::select! {
             biased;
@@ -498,6 +539,7 @@ impl Link {
         let waiting = self.table().remove(&call_id);
         if waiting.is_none_or(|sender| sender.send(answer).is_err()) {
             log::debug!(node = self.index, call = call_id, "a late answer was dropped");
+            self.silence().on_late_answer();
         }
     }
 
@@ -511,9 +553,12 @@ impl Link {
     pub(crate) async fn heartbeat(&self, deadline: Duration) -> Result<(), CallError> {
         let (start, start_ms) = (Instant::now(), clock::now_ms());
         let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
+        self.silence().on_heartbeat_sent(start);
         let node_frame::Body::Status(status) = self.call(query, deadline).await? else {
             return Err(CallError::WrongKind);
         };
+        self.silence().on_heartbeat_answered(Instant::now());
+
         let took_us = clock::micros_since(start).max(1);
         let old_us = self.rtt_us.load(Ordering::Relaxed);
         let smooth_us = if old_us == 0 {
@@ -541,9 +586,9 @@ fn from_now(duration: Duration) -> tokio::time::Instant {
 }
 
 /// Sends heartbeats until the link ends. Disconnects a node that stops answering.
-pub(super) async fn keep_alive(link: Arc<Link>, pause: Duration, deadline: Duration) {
+pub(super) async fn keep_alive(links: Arc<Links>, link: Arc<Link>) {
     loop {
-        match link.heartbeat(deadline).await {
+        match link.heartbeat(links.config.heartbeat_timeout).await {
             Ok(()) => {}
             Err(CallError::Gone) => return,
             Err(error) => {
@@ -552,8 +597,11 @@ pub(super) async fn keep_alive(link: Arc<Link>, pause: Duration, deadline: Durat
                 return;
             }
         }
+        if link.has_missed_call.swap(false, Ordering::Relaxed) {
+            links.report(LinkEvent::Responsive(Arc::clone(&link))).await;
+        }
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(links.config.heartbeat) => {}
             () = link.closed().cancelled() => return,
         }
     }

@@ -96,11 +96,7 @@ async fn run(
         "node connected"
     );
 
-    let beats = tokio::spawn(link::keep_alive(
-        Arc::clone(&link),
-        links.config.heartbeat,
-        links.config.heartbeat_timeout,
-    ));
+    let beats = tokio::spawn(link::keep_alive(Arc::clone(&links), Arc::clone(&link)));
     let sender = tokio::spawn(batches::send_batches(Arc::clone(&link)));
     links.report(LinkEvent::Connected(Arc::clone(&link))).await;
     listen(&links, &link, &mut stream).await;

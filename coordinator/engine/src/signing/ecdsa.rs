@@ -174,8 +174,9 @@ impl<'a> Run<'a> {
     /// set.
     fn choose(&self) -> Option<SignerSet> {
         let size = usize::from(self.job.key.package.params().threshold());
-        let free: Vec<u16> =
-            self.ranked.iter().copied().filter(|index| !self.out.contains(index)).collect();
+        // Another run may have found a node silent since this one began.
+        let is_free = |index: &u16| !self.out.contains(index) && self.signing.is_available(*index);
+        let free: Vec<u16> = self.ranked.iter().copied().filter(is_free).collect();
         let trusted: Vec<u16> =
             free.iter().copied().filter(|index| !self.signing.is_blamed(*index)).collect();
         let dissents = |index: &u16| {
@@ -548,7 +549,7 @@ impl Signing {
         let lists = self.entries.lists(set, link.index());
         let body = coordinator_frame::Body::FillPool(fill);
         let node_frame::Body::PoolEntries(list) =
-            link.call(body, self.config.answer_timeout).await?
+            link.call_or_mark_silent(body, self.config.answer_timeout).await?
         else {
             return Err(CallError::WrongKind);
         };

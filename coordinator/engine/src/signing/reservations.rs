@@ -188,7 +188,7 @@ impl Signing {
         let mut pauses = CLOCK_PAUSES_MS.into_iter();
         loop {
             let body = coordinator_frame::Body::Announce(announce.clone());
-            match link.call(body, self.config.answer_timeout).await {
+            match link.call_or_mark_silent(body, self.config.answer_timeout).await {
                 Ok(node_frame::Body::Receipt(acknowledgement)) => return Ok(acknowledgement),
                 Ok(_) => return Err(CallError::WrongKind),
                 Err(error) => match pauses.next() {

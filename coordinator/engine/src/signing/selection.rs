@@ -21,14 +21,20 @@ const FAR_US: u64 = 100_000;
 const OUT_OF_QUOTA_MS: u64 = 30_000;
 
 impl Signing {
-    /// Returns the connected members of a key that are not drained.
+    /// Returns whether a node is connected and not silent.
+    pub(crate) fn is_available(&self, index: u16) -> bool {
+        self.links.get(index).is_some_and(|link| !link.is_silent(self.config.answer_timeout))
+    }
+
+    /// Returns the connected members of a key that are neither drained nor silent.
     pub(super) fn members(&self, key: &Key) -> Vec<Arc<Link>> {
         let links = key.package.nodes().values();
         let links = links.filter_map(|node| self.links.by_node(node));
+        let links = links.filter(|link| !link.is_silent(self.config.answer_timeout));
         links.filter(|link| !self.is_drained(link.index())).collect()
     }
 
-    /// Returns whether enough members of a key are connected.
+    /// Returns whether enough members of a key can be asked to sign.
     pub(crate) fn has_quorum(&self, key: &Key) -> bool {
         self.members(key).len() >= usize::from(key.package.params().threshold())
     }
@@ -72,18 +78,29 @@ impl Signing {
         let roster = self.links.roster();
         let committee = key.package.nodes().values();
         let committee = committee.filter_map(|node| Some(roster.index(node)?.get()));
+        let committee: BTreeSet<u16> = committee.collect();
         let threshold = key.package.params().threshold();
+
+        let connected: BTreeSet<u16> = links.iter().map(number).collect();
+        let up: BTreeSet<u16> =
+            connected.iter().copied().filter(|node| self.is_available(*node)).collect();
+        let needed = quota_holders.at(now_ms).into_iter().flatten().chain(&committee).copied();
+        // A retired node never returns, so nothing waits for it.
+        let missing = needed.filter(|node| !up.contains(node) && !self.links.is_retired(*node));
+        let (silent, offline) = missing.partition(|node| connected.contains(node));
 
         let nodes = Nodes {
             quota_holders,
-            up: links.iter().map(number).collect(),
+            up,
+            offline,
+            silent,
             mute: links.iter().filter(|link| link.lacks_quota_reports()).map(number).collect(),
             full: links
                 .iter()
                 .map(number)
                 .filter(|node| self.is_out_of_quota(wallet, *node, now_ms))
                 .collect(),
-            committee: committee.collect(),
+            committee,
             signers: vec![
                 members.iter().filter(near).map(number).collect(),
                 members.iter().filter(is_good).map(number).collect(),

@@ -113,11 +113,19 @@ impl Calls {
         let explorer_url = self.api.config().explorer_url(&intent.chain, &transaction_hash);
         let retry_id = transfer.waiting_retry().map(|retry| retry.status.request_id.clone());
 
+        // The store does not know which nodes are connected.
+        let mut detail = transfer.detail();
+        if audience == Audience::Client
+            && let Some(missing) = self.api.engine.requests.describe_missing_nodes(transfer)
+        {
+            detail.push_str(&format!(" At present {missing}."));
+        }
+
         v1::TransferStatus {
             transfer_id: transfer.request.status.request_id.clone(),
             state: transfer.state.as_str().to_owned(),
             vouched_by: transfer.vouched_by().as_str().to_owned(),
-            detail: transfer.detail(),
+            detail,
             next_step: transfer.next_step(),
             signed_intent: transfer.request.status.signed_intent.clone(),
             wallet: intent.wallet.clone(),

@@ -10,7 +10,7 @@ use quorate_coordinator_store::{
 };
 
 use super::Requests;
-use crate::{clock, engine::deadlines::Wake};
+use crate::{clock, engine::deadlines::Wake, intake::is_limit};
 
 /// Interval for evaluating a request that only waits for time, such as a full limit window or a
 /// freeze, in milliseconds.
@@ -48,7 +48,10 @@ fn next_check(record: &Record, live: usize, now_ms: u64) -> u64 {
     } else {
         end_ms
     };
-    next_ms.min(end_ms)
+    // A transfer can lack a node besides its approvals or delay, and stops naming it when it is back.
+    let lacks_node = record.status.reasons.iter().any(is_limit);
+    let recheck_ms = if lacks_node { next_recheck(record.id, live, now_ms) } else { end_ms };
+    next_ms.min(recheck_ms).min(end_ms)
 }
 
 /// Returns a request's expiry: its own, or that of the policy's rules if earlier.

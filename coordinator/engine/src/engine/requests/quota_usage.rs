@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 
 use quorate_coordinator_store::{log, store::bookings::Told};
@@ -49,6 +49,13 @@ impl Requests {
             return Vec::new();
         };
         standing(policy.document()).into_keys().collect()
+    }
+
+    /// Repeats what a node missed while it hung, and learns what it has reserved since.
+    pub(in crate::engine) async fn on_node_responsive(self: Arc<Self>, link: Arc<Link>) {
+        self.refresh_node_quota_usage(&link, &self.limit_counters()).await;
+        self.refund_outstanding().await;
+        self.has_new_node.store(true, Ordering::Relaxed);
     }
 
     /// Queries every connected node. Returns those that gave no report.

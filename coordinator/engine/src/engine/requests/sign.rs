@@ -13,11 +13,11 @@ use quorate_coordinator_store::{
     failure::from_store,
     log,
     state::{Event, State},
-    store::{Decision, Move, Record, RequestId},
+    store::{Decision, Move, Record, RequestId, bookings::Plan},
     transfer_machine::is_being_closed,
 };
 use quorate_policy::internal::deposit::wallet_id;
-use quorate_policy::{evaluate::Code, meter::Meter};
+use quorate_policy::meter::Meter;
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{
@@ -28,7 +28,7 @@ use super::{
 use crate::{
     clock,
     engine::deadlines::Wake,
-    intake::{Intake, Stage},
+    intake::{Intake, Stage, is_limit},
     signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
 };
 
@@ -63,13 +63,17 @@ enum SignError {
 /// Returns a `LIMIT` failure if limits are the only reasons against a request.
 fn quota_failure(reasons: &[v1::Reason]) -> Option<Failure> {
     let first = reasons.first()?;
-    let is_limit = |reason: &v1::Reason| reason.code == Code::Limit.as_str();
     reasons.iter().all(is_limit).then(|| {
         let messages = reasons.iter().map(|reason| reason.message.clone());
         Failure::new(FailureCode::Limit, first.message.clone())
             .hint(first.remedy.clone())
             .reasons(messages)
     })
+}
+
+/// Returns the nodes to which a plan assigns quota shares.
+fn planned_nodes(plan: &Plan) -> BTreeSet<u16> {
+    plan.divisions.iter().flat_map(|division| division.parts.keys().copied()).collect()
 }
 
 impl Requests {
@@ -267,14 +271,25 @@ impl Requests {
         record: &Record,
         intake: &Intake,
     ) -> Result<Arc<Record>, AttemptOutcome> {
-        if !self.signing.has_quorum(&intake.key) {
-            return Err(self.retry_or_expire(record, too_few_nodes()).await);
-        }
+        self.check_quorum(record, intake).await?;
         let step = Move::plain(Event::Sign, clock::now_ms());
         match self.store.advance(record.id, step).await {
             Ok(moved) => Ok(self.update(moved)),
             Err(error) => Err(self.on_transition_error(record.id, error).await),
         }
+    }
+
+    /// Postpones a request for which too few members can be asked to sign.
+    async fn check_quorum(
+        self: &Arc<Self>,
+        record: &Record,
+        intake: &Intake,
+    ) -> Result<(), AttemptOutcome> {
+        if self.signing.has_quorum(&intake.key) {
+            return Ok(());
+        }
+        let failure = too_few_nodes().reasons(self.nodes(intake).describe_missing());
+        Err(self.retry_or_expire(record, failure).await)
     }
 
     /// Runs one signing round: reservation proofs if the plan needs them, then the signature.
@@ -284,6 +299,15 @@ impl Requests {
         avoid: &mut BTreeSet<u16>,
         is_first_run: bool,
     ) -> Result<Signed, SignError> {
+        // A plan that counts on a missing node would only make the others reserve or sign in vain.
+        let planned = planned_nodes(&job.plan);
+        if !planned.iter().all(|node| self.signing.is_available(*node)) {
+            if is_first_run {
+                self.remove_reservations(job.id, &planned).await;
+            }
+            return Err(SignError::InsufficientQuota(too_few_nodes()));
+        }
+
         let begun = Instant::now();
         job.reservation_proofs = match self.signing.collect_reservation_proofs(job).await {
             Ok(proofs) => proofs,
@@ -350,9 +374,7 @@ impl Requests {
         }
         self.remove_reservations(job.id, &found.refused).await;
 
-        let planned = job.plan.divisions.iter();
-        let planned: BTreeSet<u16> =
-            planned.flat_map(|division| division.parts.keys().copied()).collect();
+        let planned = planned_nodes(&job.plan);
         let unasked: BTreeSet<u16> = planned.difference(&found.asked).copied().collect();
         // A coordinator that has taken the request over may have asked these nodes.
         if is_only_run
@@ -425,6 +447,11 @@ impl Requests {
 
         let mut asked = false;
         loop {
+            // Once nodes have been asked, each division adds reservations, so none is made in vain.
+            if record.state == State::Signing {
+                self.check_quorum(record, intake).await?;
+            }
+
             let mut nodes = self.nodes(intake);
             nodes.mute.extend(avoid);
             let everybody = nodes.all_up(clock::now_ms());

@@ -12,7 +12,7 @@ use quorate_coordinator_store::{
     failure::from_store,
     state::State,
     store::{Case, Decided, Decision, Judge, Judgement, RequestId, StoreError},
-    transfer_machine::{TransferRecord, is_ready},
+    transfer_machine::{TransferRecord, TransferState, is_ready},
 };
 use quorate_policy::{
     chain::{Asset, Chain},
@@ -210,13 +210,8 @@ impl Requests {
             return Ok(decided);
         }
 
-        let mut reasons = decided.record.status.reasons.iter();
-        if let Some(reason) = reasons.find(|reason| reason.code == TOO_FEW_HOLDERS) {
-            return Err(Failure { message: reason.message.clone(), ..unavailable() }.into());
-        }
-
         // Ready transfers are not evaluated periodically, so this is how one learns that a limit is
-        // used up, that signing is frozen or that an approval has expired.
+        // used up or needs a missing node, that signing is frozen or that an approval has expired.
         let stale = intake.embedded.iter().filter(|record| is_ready(&record.status));
         join_all(stale.map(|record| self.reevaluate(record.id))).await;
         let shared = [Code::Limit, Code::Frozen].map(Code::as_str);
@@ -224,7 +219,24 @@ impl Requests {
         if status.reasons.iter().any(|reason| shared.contains(&reason.code.as_str())) {
             self.reevaluate_wallet(&status.wallet);
         }
+
+        if let Some(reason) = status.reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS) {
+            return Err(Failure { message: reason.message.clone(), ..unavailable() }.into());
+        }
         Ok(decided)
+    }
+
+    /// Names the offline and silent nodes that an allowed, unsigned transfer may be waiting for.
+    pub(crate) fn describe_missing_nodes(&self, transfer: &TransferRecord) -> Option<String> {
+        let is_unsigned =
+            matches!(transfer.state, TransferState::Waiting | TransferState::Approved);
+        if !is_unsigned || !is_ready(&transfer.request.status) {
+            return None;
+        }
+        let key = self.key_lifecycle.keys().get(&transfer.signed.intent().key_id)?;
+        let holders = self.governance.quota_holders();
+        let wallet = &transfer.request.status.wallet;
+        self.signing.nodes(&key, wallet, holders, self.cluster.threshold).describe_missing()
     }
 
     /// Evaluates the ready transfers of a wallet again, in the background. Otherwise the relayer

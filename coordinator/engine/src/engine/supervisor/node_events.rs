@@ -47,6 +47,9 @@ impl Supervisor {
                 Some(LinkEvent::Connected(link)) => {
                     self.tasks.spawn(Arc::clone(&self).on_node_connected(link));
                 }
+                Some(LinkEvent::Responsive(link)) => {
+                    self.tasks.spawn(Arc::clone(&self.requests).on_node_responsive(link));
+                }
                 Some(LinkEvent::Disconnected(link)) => self.on_node_disconnected(&link),
                 Some(LinkEvent::Message(link, body)) => self.on_node_message(&link, *body),
             }

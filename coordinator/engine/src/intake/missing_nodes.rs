@@ -1,0 +1,60 @@
+//! Decides a request that exceeds the quota of the reachable nodes.
+//!
+//! A transfer is refused only for what would refuse it with all nodes, because its denial is
+//! permanent. The same holds for an attempt, whose denial costs its transfer a round. A new raw
+//! request is denied while a node is offline, but not while one is merely silent.
+
+use quorate_coordinator_store::store::{Decision, Judgement};
+use quorate_policy::internal::transfers::PayloadKind;
+use quorate_proto::v1;
+
+use super::{Stage, TOO_FEW_HOLDERS, is_limit};
+use crate::division::Nodes;
+
+/// Evaluates a request with the reachable nodes and, if a limit refuses it, with the missing ones.
+pub(super) fn judge(
+    kind: Option<PayloadKind>,
+    stage: Stage,
+    nodes: &Nodes,
+    evaluate: impl Fn(&Nodes) -> Judgement,
+) -> Judgement {
+    let judgement = evaluate(nodes);
+    let mut limits: Vec<v1::Reason> = match &judgement.decision {
+        Decision::Deny(reasons) | Decision::Wait(reasons, _) if reasons.iter().any(is_limit) => {
+            reasons.iter().filter(|reason| is_limit(reason)).cloned().collect()
+        }
+        _ => return judgement,
+    };
+
+    let awaited = match (kind, stage) {
+        (Some(PayloadKind::Transfer), _) | (Some(PayloadKind::Attempt), Stage::New) => {
+            &nodes.offline | &nodes.silent
+        }
+        (None, Stage::New) => nodes.silent.clone(),
+        _ => return judgement,
+    };
+    let Some(restored) = nodes.with_reachable(&awaited) else {
+        return judgement;
+    };
+
+    // The limit's own remedy suggests a smaller request, which would be a second payment.
+    for limit in &mut limits {
+        "wait; it continues when the missing nodes are back".clone_into(&mut limit.remedy);
+    }
+    let Judgement { decision, token } = evaluate(&restored);
+    let decision = match (kind, decision) {
+        (Some(PayloadKind::Transfer), Decision::Wait(reasons, needs))
+            if !reasons.iter().any(is_limit) =>
+        {
+            Decision::Wait([limits, reasons].concat(), needs)
+        }
+        // An attempt cannot wait in the store. With this code its relayer is told to repeat it.
+        (Some(PayloadKind::Attempt), Decision::Approve(..)) => {
+            let first = limits.first().cloned().unwrap_or_default();
+            limits.push(v1::Reason { code: TOO_FEW_HOLDERS.to_owned(), ..first });
+            Decision::Deny(limits)
+        }
+        (_, decision) => return Judgement { decision, token },
+    };
+    Judgement { decision, token: None }
+}
