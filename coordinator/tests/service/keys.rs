@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use coordinator::store::{KeyStage, Store as _};
+use coordinator::store::{KeyRow, KeyStage, Store as _};
 use quorate_core::{
     id::Purpose,
     testing::{Committee, Simulator},
@@ -48,6 +48,7 @@ fn memories_of(nodes: u16) -> Vec<Memory> {
             nodes: (1..=u32::from(nodes)).collect(),
             active: false,
             imported: false,
+            stopped: false,
         };
         Arc::new(Mutex::new(Some(generation)))
     };
@@ -240,6 +241,52 @@ async fn a_node_that_leaves_ends_a_generation_soon() {
     drop(nodes.pop());
     let end = tokio::time::timeout(Duration::from_secs(20), last(progress)).await.expect("soon");
     assert_eq!(end.stage, "aborted");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_ends_without_its_dealer_and_every_member_is_told() {
+    let (cluster, running) = start("");
+    let memories = memories();
+    for memory in &memories {
+        change(memory, |generation| (generation.gives_part, generation.part) = (false, Vec::new()));
+    }
+    let is_stopped =
+        |memory: &Memory| memory.lock().expect("lock").as_ref().expect("there").stopped;
+    let mut nodes = connect(&cluster, &running, &memories).await;
+    drop(ask(&cluster, &running, &[], Some(v1::Import::default())).await);
+    eventually("the stop at every node", || memories.iter().all(is_stopped)).await;
+    assert_eq!(key(&cluster, &running).await.state, "aborted");
+
+    // A node that was away is told when it connects.
+    drop(nodes.pop());
+    change(&memories[2], |generation| generation.stopped = false);
+    let memory = Arc::clone(&memories[2]);
+    let _back = Node::connect_with(&cluster, &running, 3, Script::Honest, memory).await;
+    eventually("the stop at the returned node", || is_stopped(&memories[2])).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_generation_that_every_host_has_lost_leaves_its_name_free() {
+    let (cluster, running) = start("");
+    running.stop().await;
+    let interrupted = KeyRow {
+        request_id: [2; 32],
+        name: "new".into(),
+        scheme: "ed25519".into(),
+        threshold: 2,
+        stage: KeyStage::Running,
+        created_ms: 1,
+        package: prost::bytes::Bytes::new(),
+        parts: std::collections::BTreeMap::new(),
+        nodes: Vec::new(),
+        imported: false,
+    };
+    cluster.store().add_key(interrupted).await.expect("stored");
+
+    let running = start_again(&cluster);
+    let _nodes = connect(&cluster, &running, &memories()).await;
+    let end = last(create(&cluster, &running).await).await;
+    assert_eq!(end.stage, "active", "{:?}", end.failure);
 }
 
 /// The last certificate part reached the other nodes, but not the coordinator, before its sender

@@ -93,6 +93,8 @@ pub(crate) struct Generation {
     pub(crate) active: bool,
     /// Whether it reports the key as imported.
     pub(crate) imported: bool,
+    /// Whether the coordinator has stopped its session.
+    pub(crate) stopped: bool,
 }
 
 /// A connected scripted node.
@@ -344,6 +346,12 @@ impl Actor {
             Call::StartDkg(start) => Some(Answer::DkgProgress(self.generate(&start))),
             Call::DkgCertificate(certificate) => {
                 Some(Answer::DkgProgress(self.certify(&certificate)))
+            }
+            Call::StopReshare(stop) => {
+                let mut generation = self.generation.lock().expect("lock");
+                let generation = generation.as_mut()?;
+                generation.stopped |= generation.request_id == Some(stop.key_id.to_vec());
+                Some(Answer::ReshareProgress(v1::ReshareProgress::default()))
             }
             Call::Order(_) => {
                 let frozen = script != Script::Thawed;

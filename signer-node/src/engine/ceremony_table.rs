@@ -206,6 +206,25 @@ impl CeremonyTable {
         self.running.values().any(|running| running.slot.name == name)
     }
 
+    /// Returns the generations of this name that a later request replaces. One that has stored its
+    /// share is kept: the other members may have finished it.
+    pub(crate) fn replaced_by(&self, order: &DkgRequest) -> Vec<[u8; 32]> {
+        // A request id starts with its creation time.
+        let earlier = self.running.range(..order.request);
+        let replaced = earlier.filter(|(request, running)| {
+            running.slot.name == order.name && !self.uncertified.contains_key(*request)
+        });
+        replaced.map(|(request, _)| *request).collect()
+    }
+
+    /// Stops a running key generation, and returns the name of its key.
+    pub(crate) fn stop_generation(&mut self, request: &[u8]) -> Option<String> {
+        if self.running.get(request)?.slot.reshare.is_some() {
+            return None;
+        }
+        self.running.remove(request).map(|running| running.slot.name)
+    }
+
     pub(crate) fn uncertified(&self, request: &[u8; 32]) -> Option<&UncertifiedShare> {
         self.uncertified.get(request)
     }

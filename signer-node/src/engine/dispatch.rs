@@ -14,7 +14,7 @@ use quorate_node_state::requests::sync::wire::{is_key_page, is_key_query};
 use quorate_policy::records::{Origin, Role};
 use quorate_proto::internal::link::{self as wire, node_query, node_reply, transfer_call};
 use quorate_proto::internal::non_signing::NonSigningSubject;
-use quorate_proto::v1::{Tunnel, coordinator_frame, node_frame};
+use quorate_proto::v1::{ReshareProgress, Tunnel, coordinator_frame, node_frame};
 use quorate_proto::versions::{GREETING, Versions};
 use tonic::codegen::Bytes;
 
@@ -229,7 +229,14 @@ impl Components {
                 self.key_generator.on_import(&call)?;
                 return Ok(None);
             }
-            Call::StopReshare(call) => Answer::ReshareProgress(self.resharer.stop_reshare(&call)?),
+            Call::StopReshare(call) => {
+                // In place of a key id, the call may have the request id of a key generation.
+                if self.key_generator.stop(&call.key_id) {
+                    Answer::ReshareProgress(ReshareProgress::default())
+                } else {
+                    Answer::ReshareProgress(self.resharer.stop_reshare(&call)?)
+                }
+            }
             Call::Activate(call) => {
                 Answer::ReshareProgress(Box::pin(self.resharer.activate_sharing(call)).await?)
             }

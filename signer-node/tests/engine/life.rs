@@ -359,6 +359,35 @@ async fn key_names_are_unique_on_a_node() {
 }
 
 #[tokio::test]
+async fn a_later_generation_replaces_a_stalled_one_of_its_name() {
+    let mut cluster = Cluster::new().await;
+    let order =
+        |ms| v1::StartDkg { nodes: vec![1, 2, 3], ..Cluster::order_of(ms, "new", "ed25519") };
+    let (stalled, retry) = (order(NOW), order(NOW + 1));
+    for node in [0, 1] {
+        cluster.call(node, Call::StartDkg(stalled.clone())).await.unwrap();
+    }
+
+    // A node that hung may get the two starts in either order.
+    cluster.call(2, Call::StartDkg(retry.clone())).await.unwrap();
+    assert_eq!(code(cluster.call(2, Call::StartDkg(stalled)).await), FailureCode::Conflict);
+    for node in [0, 1] {
+        cluster.call(node, Call::StartDkg(retry.clone())).await.unwrap();
+    }
+    cluster.finish(&retry).await;
+}
+
+#[tokio::test]
+async fn a_stopped_generation_does_not_block_the_pair_setups() {
+    let cluster = Cluster::new().await;
+    let stalled = Cluster::order("first", "ecdsa");
+    let stop = v1::StopReshare { key_id: stalled.request_id.clone(), epoch: 0, attempt: 0 };
+    cluster.call(0, Call::StartDkg(stalled)).await.unwrap();
+    cluster.call(0, Call::StopReshare(stop)).await.unwrap();
+    cluster.call(0, Call::StartDkg(Cluster::order("second", "ecdsa"))).await.unwrap();
+}
+
+#[tokio::test]
 async fn concurrent_key_generations_take_turns() {
     let mut cluster = Cluster::new().await;
     let all: Vec<v1::StartDkg> = (0..10)

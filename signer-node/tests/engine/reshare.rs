@@ -289,6 +289,17 @@ async fn a_refresh_keeps_the_key_and_every_quorum_signs_before_and_after_a_resta
 }
 
 #[tokio::test]
+async fn a_later_attempt_replaces_a_stalled_one_that_creates_pair_setups() {
+    let mut cluster = Cluster::new().await;
+    cluster.generate("eth", "ecdsa").await;
+    cluster.install(&cluster.document(&[]), &["erin", "frank"]).await;
+    for attempt in [1, 2] {
+        let (start, _) = cluster.draft("eth", &Wish { attempt, ..Wish::refresh(&[0, 1, 2]) });
+        assert_eq!(cluster.begin(0, &start).await.unwrap().stage, "round1");
+    }
+}
+
+#[tokio::test]
 async fn two_of_three_become_three_of_five_and_the_node_that_is_gone_has_nothing() {
     let (mut cluster, policy) = ready(6).await;
     // Node 2 is permanently offline; nodes 3 to 5 are new.

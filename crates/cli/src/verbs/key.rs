@@ -16,7 +16,7 @@ use quorate_client::{
 };
 use quorate_policy::{cluster::ClusterFile, governance::Matter};
 use quorate_proto::{
-    internal::states::{ShareState, Stateful as _},
+    internal::states::{KeyStatus, ShareState, Stateful as _},
     v1::KeyInfo,
 };
 use serde_json::{Value, json};
@@ -214,12 +214,18 @@ async fn wait_for_confirmations(client: &Client, name: &str) -> Result<KeyInfo, 
     }
 }
 
-/// Finds the single key with this name, id or id prefix.
 async fn find(client: &Client, wanted: &str) -> Result<KeyInfo, Fail> {
-    let keys = client.keys().await?;
-    let mut found =
+    select(client.keys().await?, wanted)
+}
+
+/// Selects the single key with this name, id or id prefix. Aborted generations leave their name
+/// free, so the latest of them is chosen only if nothing else matches.
+fn select(keys: Vec<KeyInfo>, wanted: &str) -> Result<KeyInfo, Fail> {
+    let matching =
         keys.into_iter().filter(|k| k.name == wanted || hex::encode(&k.key_id).starts_with(wanted));
-    match (found.next(), found.next()) {
+    let (mut aborted, mut found): (Vec<_>, Vec<_>) =
+        matching.partition(|key| key.is(KeyStatus::Aborted));
+    match (found.pop().or_else(|| aborted.pop()), found.pop()) {
         (Some(key), None) => Ok(key),
         _ => Err(Fail::invalid(format_args!("{wanted} does not select exactly one key"))
             .hint("`quorate key list` shows names and ids")),
@@ -392,4 +398,25 @@ fn object(key: &KeyInfo, now_ms: u64) -> Value {
         fields.extend(age);
     }
     object
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_aborted_generation_does_not_hide_the_key_of_its_name() {
+        let selected = |states: &[&str]| {
+            let keys = (0..).zip(states).map(|(created_ms, state)| KeyInfo {
+                name: "hot".to_owned(),
+                state: (*state).to_owned(),
+                created_ms,
+                ..KeyInfo::default()
+            });
+            select(keys.collect(), "hot").ok().map(|key| key.created_ms)
+        };
+        assert_eq!(selected(&["aborted", "active", "aborted"]), Some(1));
+        assert_eq!(selected(&["aborted", "aborted"]), Some(1));
+        assert_eq!(selected(&["active", "active"]), None);
+    }
 }

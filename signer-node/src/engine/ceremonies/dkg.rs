@@ -111,6 +111,12 @@ impl KeyGenerator {
             state.check_not_retired(now, roster.nodes())?;
         }
 
+        // The coordinator starts a name again only after it has aborted the earlier generation.
+        let replaced = self.state.lock().ceremonies.replaced_by(&order);
+        for request in replaced {
+            self.stop(&request);
+        }
+
         let parties = u16::try_from(roster.len()).unwrap_or(u16::MAX);
         let start_guard = self.sessions.wait_for_capacity(false, order.purpose.needs_pairs()).await;
         let pairs = if order.purpose.needs_pairs() {
@@ -176,6 +182,19 @@ impl KeyGenerator {
             effects,
         ));
         Ok(answer)
+    }
+
+    /// Stops a generation as its timeout would, keeping a pending share. Returns false if none is
+    /// running under this request id.
+    pub(crate) fn stop(&self, request: &[u8]) -> bool {
+        let Some(name) = self.state.lock().ceremonies.stop_generation(request) else {
+            return false;
+        };
+        let reason = "the coordinator has ended the key generation";
+        tracing::warn!(request = %hex::encode(request), %name, reason, "key generation aborted");
+        let refusal = NodeRefusal::new(FailureCode::Aborted, reason, "create the key again");
+        self.audit.note_generation_failed(request, &name, &refusal);
+        true
     }
 
     fn read_request(&self, call: &StartDkg) -> Result<DkgRequest, NodeRefusal> {

@@ -159,6 +159,12 @@ impl Resharer {
         self.state.check_space()?;
         let needs_pairs = request.active().purpose().needs_pairs();
         let makes_pairs = needs_pairs && self.makes_pairs(&request);
+        // An earlier attempt whose stop this node missed would block the pair setups until it times
+        // out.
+        let (epoch, attempt) = position_of_request(&request);
+        if makes_pairs && let Some(earlier) = attempt.checked_sub(1) {
+            self.state.lock().ceremonies.stop_reshares_through(&key, (epoch, earlier));
+        }
         let start_guard = self.sessions.wait_for_capacity(true, makes_pairs).await;
         let approved = self.approve(&call, &request)?;
 

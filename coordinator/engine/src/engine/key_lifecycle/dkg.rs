@@ -41,6 +41,8 @@ mod recovery;
 const PROGRESS_QUEUE: usize = 256;
 /// Timeout for a node to answer the start of a generation or to activate a key.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time that an import's members get to finish after its dealer has disconnected.
+const DEALER_GRACE: Duration = Duration::from_secs(5);
 /// Maximum length of a key's name, in bytes.
 const NAME_BYTES: usize = 64;
 
@@ -95,6 +97,7 @@ impl KeyLifecycle {
     ) -> Result<Progress, Failure> {
         let row = self.read_key_request(&request)?;
         let _one_at_a_time = self.governance.lock_administration().await;
+        self.abort_abandoned(&row.name).await;
         let taken = self
             .ceremonies
             .rows()
@@ -316,6 +319,14 @@ impl KeyLifecycle {
             }
         };
         tokio::pin!(end);
+        // The dealer of an import is its caller. A resumed generation has no caller.
+        let has_dealer = ceremony.row.imported && deadline.is_some();
+        let caller_gone = ceremony.caller_gone();
+        let dealer_gone = async {
+            caller_gone.await;
+            tokio::time::sleep(DEALER_GRACE).await;
+        };
+        tokio::pin!(dealer_gone);
 
         let result = loop {
             match self.advance_ceremony(&mut ceremony).await {
@@ -326,6 +337,10 @@ impl KeyLifecycle {
             tokio::select! {
                 () = self.stopping.cancelled() => return,
                 () = &mut end => break Err(self.timeout_failure(&ceremony)),
+                () = &mut dealer_gone, if has_dealer && ceremony.parts.is_empty() => {
+                    let message = "the dealer disconnected during the import";
+                    break Err(refuse(FailureCode::Aborted, message, "import the key again"));
+                }
                 said = progress_queue.recv() => {
                     // The key was recovered from the nodes' history in the meantime.
                     let Some((index, progress)) = said else { return };
@@ -338,7 +353,9 @@ impl KeyLifecycle {
 
         self.ceremonies.close(&request_id);
         if let Err(failure) = result {
-            self.abort_generation(&ceremony, failure).await;
+            self.abort_generation(&ceremony.row, &failure.message).await;
+            let aborted = stage(CeremonyStage::Aborted);
+            ceremony.report(v1::DkgProgress { failure: Some(failure), ..aborted });
         }
     }
 
@@ -471,18 +488,33 @@ impl KeyLifecycle {
         Ok(true)
     }
 
-    async fn abort_generation(&self, ceremony: &Ceremony, failure: Failure) {
-        log::error!(
-            name = ceremony.row.name,
-            reason = failure.message,
-            "key generation ended without a key"
-        );
-        match self.store.step_key(ceremony.row.request_id, KeyStep::Abort, clock::now_ms()).await {
+    /// Stores a generation as aborted, and stops its sessions. They would otherwise block the name,
+    /// and other ceremonies that create pair setups, until their round times out.
+    async fn abort_generation(&self, row: &KeyRow, reason: &str) {
+        log::error!(name = row.name, reason, "key generation ended without a key");
+        match self.store.step_key(row.request_id, KeyStep::Abort, clock::now_ms()).await {
             Ok(row) => self.ceremonies.record(row),
-            Err(error) => log::error!(%error, "failed to store the end of a key generation"),
+            Err(error) => {
+                log::error!(%error, "failed to store the end of a key generation");
+                return;
+            }
         }
-        ceremony
-            .report(v1::DkgProgress { failure: Some(failure), ..stage(CeremonyStage::Aborted) });
+
+        for link in self.committee(row).into_iter().filter_map(|index| self.links.get(index)) {
+            self.stop_on(link, row);
+        }
+    }
+
+    /// Stops a generation's session on one node. `StopReshare` names it by its request id, which an
+    /// older node refuses.
+    fn stop_on(&self, link: Arc<Link>, row: &KeyRow) {
+        let key_id = Bytes::copy_from_slice(&row.request_id);
+        let stop = v1::StopReshare { key_id, epoch: 0, attempt: 0 };
+        self.tasks.spawn(async move {
+            // A node that misses this stops at the next generation of the name.
+            let _undelivered =
+                link.call(coordinator_frame::Body::StopReshare(stop), NODE_TIMEOUT).await;
+        });
     }
 
     /// Sends a node all parts of a certificate. Its answer is routed like any other progress

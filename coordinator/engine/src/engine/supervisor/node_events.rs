@@ -61,6 +61,7 @@ impl Supervisor {
         self.requests.follow_index(Arc::clone(&link));
         let _measured = link.heartbeat(self.config.links.heartbeat_timeout).await;
         self.governance.sync_records(&link).await;
+        self.key_lifecycle.stop_aborted_generations(&link);
         self.key_lifecycle.end_lost_sessions(link.index());
         self.key_lifecycle.recover_keys().await;
         self.key_lifecycle.send_certificates(&link).await;

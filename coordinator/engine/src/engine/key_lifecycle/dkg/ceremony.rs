@@ -136,6 +136,12 @@ impl Ceremony {
         let _undelivered = self.out.try_send(progress);
     }
 
+    /// Resolves when the caller has disconnected.
+    pub(super) fn caller_gone(&self) -> impl Future<Output = ()> + use<> {
+        let out = self.out.clone();
+        async move { out.closed().await }
+    }
+
     /// Returns the package that a threshold of nodes reports for the certified key.
     pub(super) fn agreed_package(&self) -> Option<Bytes> {
         let certified = self.certified?;

@@ -23,6 +23,10 @@ use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link};
 
 /// Time that a node may be disconnected before its key generations are aborted.
 const RECONNECT_GRACE: Duration = Duration::from_secs(5);
+/// Age below which a generation is left to the coordinator that started it, in milliseconds.
+const ABANDONED_AFTER_MS: u64 = 10_000;
+/// Age up to which an aborted generation may still run on a node that was away, in milliseconds.
+const MAY_RUN_MS: u64 = 600_000;
 
 /// Converts a node's reported key state into a progress message.
 fn part_of(state: &v1::KeyState) -> v1::DkgProgress {
@@ -77,6 +81,45 @@ impl KeyLifecycle {
                 ..stage(CeremonyStage::Aborted)
             };
             self.ceremonies.route_progress(index, aborted);
+        }
+    }
+
+    /// Stops the generations that may have been aborted while this node was disconnected.
+    pub(in crate::engine) fn stop_aborted_generations(&self, link: &Arc<Link>) {
+        for row in self.ceremonies.rows().values().filter(|row| row.stage == KeyStage::Aborted) {
+            let is_recent = clock::now_ms().abs_diff(row.created_ms) < MAY_RUN_MS;
+            if is_recent && self.committee(row).contains(&link.index()) {
+                self.stop_on(Arc::clone(link), row);
+            }
+        }
+    }
+
+    /// Aborts a generation of this name whose coordinator has restarted, and that has made no key.
+    /// If its nodes have restarted too, nothing else would end it. Should they finish it after all,
+    /// it is resumed. The caller holds the administration lock.
+    pub(super) async fn abort_abandoned(&self, name: &str) {
+        let is_running = |row: &&KeyRow| row.name == name && row.stage == KeyStage::Running;
+        let Some(row) = self.ceremonies.rows().values().find(is_running).cloned() else {
+            return;
+        };
+        let is_recent = clock::now_ms().abs_diff(row.created_ms) < ABANDONED_AFTER_MS;
+        if is_recent || self.ceremonies.needs_no_recovery(&row.request_id) {
+            return;
+        }
+
+        // The key exists only if every member has stored a share, and a restored store may not
+        // know that they have.
+        let members = self.committee(&row);
+        let has_status =
+            |index: &u16| self.links.get(*index).and_then(|link| link.status()).is_some();
+        let claims = self.claims(&Bytes::copy_from_slice(&row.request_id));
+        let is_unfinished = members.iter().all(has_status)
+            && claims.len() < members.len()
+            && claims.iter().all(|(_, claim)| claim.is(ShareState::Pending));
+        if is_unfinished {
+            self.ceremonies.close(&row.request_id);
+            self.abort_generation(&row, "it was interrupted, and its name is requested again")
+                .await;
         }
     }
 
