@@ -7,7 +7,7 @@
 #
 # Takes minutes; honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
-released=${2:-c51f889c}
+released=${2:-f1ac19c2}
 mkdir -p "${1:?name a folder for the program}"
 folder=$(realpath "$1")
 cd "$(dirname "$0")/../.."

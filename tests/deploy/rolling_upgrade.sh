@@ -4,7 +4,7 @@
 #   tests/deploy/rolling_upgrade.sh OLD NEW [SERVICE…]    two binaries, and optionally an upgrade order other than that in
 #                                                         docs/guides/upgrades.md
 #
-# OLD is the latest release, c51f889c, or an earlier one: 5a494c80 or a45eb382. tests/deploy/build_released.sh builds each.
+# OLD is the latest release, f1ac19c2, or an earlier one: c51f889c, 5a494c80 or a45eb382. tests/deploy/build_released.sh builds each.
 #
 # Four payers submit continuously: each binary with a Solana and an Ethereum wallet. A request that does not reach the coordinator
 # or takes too long is resent, as a backend would. At the end, each idempotency key has one released transaction, and nothing has failed.

@@ -1,5 +1,5 @@
-//! The server's folder and the devices that release c51f889c stored. `tests/compat/README.md`
-//! describes the archive.
+//! The server's folder and the devices that releases stored, from c51f889c on.
+//! `tests/compat/README.md` describes the archives.
 
 mod snapshot;
 
@@ -32,6 +32,28 @@ const SOL: u64 = 10_u64.pow(9);
 const WINDOW_MS: i64 = 366 * 86_400_000;
 /// The archived payments precede the manifest by less than this, and a test takes less.
 const MARGIN_MS: i64 = 3_600_000;
+
+/// The facts in which the archives differ.
+#[derive(Clone, Copy)]
+struct Release {
+    commit: &'static str,
+    /// The URLs in the archived configuration.
+    webhook_url: &'static str,
+    jwks_url: &'static str,
+}
+
+const RELEASES: [Release; 2] = [
+    Release {
+        commit: "c51f889c",
+        webhook_url: "http://127.0.0.1:43087",
+        jwks_url: "http://127.0.0.1:43431/keys",
+    },
+    Release {
+        commit: "f1ac19c2",
+        webhook_url: "http://127.0.0.1:45427",
+        jwks_url: "http://127.0.0.1:36059/keys",
+    },
+];
 
 /// The archive's secrets, and the release's answers.
 #[derive(Deserialize)]
@@ -67,9 +89,9 @@ struct ArchivedServer {
 }
 
 impl ArchivedServer {
-    async fn start() -> Self {
+    async fn start(release: Release) -> Self {
         let mut installation = Installation::empty().await;
-        archives::unpack("wallet-server-c51f889c", &installation.path("."));
+        archives::unpack(&format!("wallet-server-{}", release.commit), &installation.path("."));
         for entry in fs::read_dir(installation.path("server")).unwrap() {
             let entry = entry.unwrap();
             fs::rename(entry.path(), installation.path(".").join(entry.file_name())).unwrap();
@@ -77,8 +99,8 @@ impl ArchivedServer {
 
         // The issuer stays, because the wallets' names derive from it. It is never contacted.
         let url = &installation.services.url;
-        installation.edit("http://127.0.0.1:43087", &format!("{url}/events"));
-        installation.edit("http://127.0.0.1:43431/keys", &format!("{url}/keys"));
+        installation.edit(release.webhook_url, &format!("{url}/events"));
+        installation.edit(release.jwks_url, &format!("{url}/keys"));
 
         let manifest: Manifest = serde_json::from_str(&installation.read("manifest.json")).unwrap();
         installation.keys = manifest.keys.clone();
@@ -125,89 +147,97 @@ fn secret(text: &str) -> Zeroizing<[u8; 32]> {
 
 #[tokio::test]
 async fn the_archived_server_keeps_its_keys_account_and_charges() {
-    let archive = ArchivedServer::start().await;
-    let ArchivedServer { server, installation, manifest, token } = &archive;
+    for release in RELEASES {
+        let archive = ArchivedServer::start(release).await;
+        let ArchivedServer { server, installation, manifest, token } = &archive;
 
-    assert_eq!(installation.succeeds("check"), manifest.keys);
-    assert_eq!(installation.succeeds("verify")["verified"], true);
+        assert_eq!(installation.succeeds("check"), manifest.keys);
+        assert_eq!(installation.succeeds("verify")["verified"], true);
 
-    let account = get(&format!("{}/v1/account", server.url), token).await.json();
-    let age_ms = Timestamp::now().as_millisecond() - manifest.made_at_ms;
-    for wallet in &manifest.wallets {
-        assert!(account["wallets"].as_array().unwrap().contains(&wallet.name.as_str().into()));
+        let account = get(&format!("{}/v1/account", server.url), token).await.json();
+        let age_ms = Timestamp::now().as_millisecond() - manifest.made_at_ms;
+        for wallet in &manifest.wallets {
+            assert!(account["wallets"].as_array().unwrap().contains(&wallet.name.as_str().into()));
 
-        let limits = limits(server, &Device::new(&wallet.name, token)).await;
-        let mut limits = limits.as_array().unwrap().iter();
-        let limit = limits.find(|limit| limit["chain"] == wallet.chain).unwrap();
-        if age_ms < WINDOW_MS - MARGIN_MS {
-            assert_eq!(limit["remaining"], wallet.remaining);
-        } else if age_ms > WINDOW_MS + WINDOW_MS / 24 {
-            assert_eq!(limit["remaining"], limit["amount"]);
+            let limits = limits(server, &Device::new(&wallet.name, token)).await;
+            let mut limits = limits.as_array().unwrap().iter();
+            let limit = limits.find(|limit| limit["chain"] == wallet.chain).unwrap();
+            if age_ms < WINDOW_MS - MARGIN_MS {
+                assert_eq!(limit["remaining"], wallet.remaining);
+            } else if age_ms > WINDOW_MS + WINDOW_MS / 24 {
+                assert_eq!(limit["remaining"], limit["amount"]);
+            }
         }
     }
 }
 
 #[tokio::test]
 async fn archived_devices_sign_within_their_limits() {
-    let archive = ArchivedServer::start().await;
-    let ArchivedServer { server, installation, manifest, token } = &archive;
+    for release in RELEASES {
+        let archive = ArchivedServer::start(release).await;
+        let ArchivedServer { server, installation, manifest, token } = &archive;
 
-    for wallet in &manifest.wallets {
-        let path = format!("device/{}/{}/15.snapshot", wallet.key_type, wallet.name);
-        let file = fs::read(installation.path(&path)).unwrap();
-        let records = snapshot::decrypt(&file, &wallet.name, &*secret(&manifest.secret));
-        let device = Device::new(&wallet.name, token);
-        snapshot::copy_records(&records, device.open_store().await).await;
+        for wallet in &manifest.wallets {
+            let path = format!("device/{}/{}/15.snapshot", wallet.key_type, wallet.name);
+            let file = fs::read(installation.path(&path)).unwrap();
+            let records = snapshot::decrypt(&file, &wallet.name, &*secret(&manifest.secret));
+            let device = Device::new(&wallet.name, token);
+            snapshot::copy_records(&records, device.open_store().await).await;
 
-        Box::pin(device.party(server).await.sync_wallet(&wallet.name)).await.unwrap();
-        archive.pay(&device, wallet, 1).await.unwrap();
+            Box::pin(device.party(server).await.sync_wallet(&wallet.name)).await.unwrap();
+            archive.pay(&device, wallet, 1).await.unwrap();
 
-        let excess = archive.pay(&device, wallet, 101).await;
-        assert!(matches!(decline(excess), Decline::LimitExceeded(_)));
+            let excess = archive.pay(&device, wallet, 101).await;
+            assert!(matches!(decline(excess), Decline::LimitExceeded(_)));
+        }
     }
 }
 
 #[tokio::test]
 async fn archived_copies_sign_on_new_devices() {
-    let archive = ArchivedServer::start().await;
-    let ArchivedServer { server, manifest, token, .. } = &archive;
-    let now_ms = Timestamp::now().as_millisecond().try_into().unwrap();
+    for release in RELEASES {
+        let archive = ArchivedServer::start(release).await;
+        let ArchivedServer { server, manifest, token, .. } = &archive;
+        let now_ms = Timestamp::now().as_millisecond().try_into().unwrap();
 
-    for wallet in &manifest.wallets {
-        let device = Device::new(&wallet.name, token);
-        let copy_secret = CopySecret::from_bytes(secret(&manifest.copy_secret));
-        let mut party = device.party(server).await.with_copy_secret(copy_secret);
-        let copy = Box::pin(party.fetch_copy(&wallet.name, &server.key)).await.unwrap();
-        Box::pin(party.store_copy(copy, now_ms)).await.unwrap();
-        drop(party);
+        for wallet in &manifest.wallets {
+            let device = Device::new(&wallet.name, token);
+            let copy_secret = CopySecret::from_bytes(secret(&manifest.copy_secret));
+            let mut party = device.party(server).await.with_copy_secret(copy_secret);
+            let copy = Box::pin(party.fetch_copy(&wallet.name, &server.key)).await.unwrap();
+            Box::pin(party.store_copy(copy, now_ms)).await.unwrap();
+            drop(party);
 
-        // The next party has the copy's identity.
-        let mut party = device.party(server).await;
-        Box::pin(party.activate_copy(&wallet.name, &server.key)).await.unwrap();
-        drop(party);
+            // The next party has the copy's identity.
+            let mut party = device.party(server).await;
+            Box::pin(party.activate_copy(&wallet.name, &server.key)).await.unwrap();
+            drop(party);
 
-        archive.pay(&device, wallet, 1).await.unwrap();
+            archive.pay(&device, wallet, 1).await.unwrap();
+        }
     }
 }
 
 #[tokio::test]
 async fn archived_cards_recover_the_wallets() {
-    let archive = ArchivedServer::start().await;
-    let ArchivedServer { server, manifest, token, .. } = &archive;
-    let recovery_key = GuardianKey::from_seed(secret(&manifest.recovery_seed));
+    for release in RELEASES {
+        let archive = ArchivedServer::start(release).await;
+        let ArchivedServer { server, manifest, token, .. } = &archive;
+        let recovery_key = GuardianKey::from_seed(secret(&manifest.recovery_seed));
 
-    for wallet in &manifest.wallets {
-        let card = WalletCard::decode(&URL_SAFE_NO_PAD.decode(&wallet.card).unwrap()).unwrap();
-        let device = Device::new(&wallet.name, token);
+        for wallet in &manifest.wallets {
+            let card = WalletCard::decode(&URL_SAFE_NO_PAD.decode(&wallet.card).unwrap()).unwrap();
+            let device = Device::new(&wallet.name, token);
 
-        let mut party = device.party(server).await;
-        while let RecoveryProgress::Waiting { .. } =
-            Box::pin(party.recover_with_key(&card, &recovery_key, &guardians())).await.unwrap()
-        {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            let mut party = device.party(server).await;
+            while let RecoveryProgress::Waiting { .. } =
+                Box::pin(party.recover_with_key(&card, &recovery_key, &guardians())).await.unwrap()
+            {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            drop(party);
+
+            archive.pay(&device, wallet, 1).await.unwrap();
         }
-        drop(party);
-
-        archive.pay(&device, wallet, 1).await.unwrap();
     }
 }

@@ -17,7 +17,8 @@ use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};
 
 use self::releases::{
-    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_A45EB382, RELEASE_C51F889C, Release,
+    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_A45EB382, RELEASE_C51F889C, RELEASE_F1AC19C2,
+    Release,
 };
 use super::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
@@ -301,7 +302,17 @@ fn the_cluster_of_5a494c80_opens_whole_and_signs() {
 
 #[test]
 fn the_cluster_of_c51f889c_opens_whole_certifies_its_pending_policy_and_signs() {
-    let mut cluster = ArchivedCluster::unpack(RELEASE_C51F889C);
+    open_whole_with_pending_policy(RELEASE_C51F889C, &["o1"], [105, 44, 44, 41]);
+}
+
+#[test]
+fn the_cluster_of_f1ac19c2_opens_whole_certifies_its_pending_policy_and_signs() {
+    open_whole_with_pending_policy(RELEASE_F1AC19C2, &["o1", "g1"], [113, 49, 49, 45]);
+}
+
+/// `receipts` has the idempotency keys of the archive's further receipts.
+fn open_whole_with_pending_policy(release: Release, receipts: &[&str], log_sizes: [u64; 4]) {
+    let mut cluster = ArchivedCluster::unpack(release);
     let policies = cluster.read_json("policies.json");
 
     // The pending version is due, but the votes for it are in the stores of nodes 1 and 2.
@@ -319,13 +330,16 @@ fn the_cluster_of_c51f889c_opens_whole_certifies_its_pending_policy_and_signs() 
     recorded::assert_transfers(&cluster);
     recorded::assert_books(&cluster);
     recorded::assert_backups(&cluster);
-    assert_eq!(cluster.run("receipt verify ../receipt-o1.json")["idempotency_key"], "o1");
+    for key in receipts {
+        let receipt = cluster.run(&format!("receipt verify ../receipt-{key}.json"));
+        assert_eq!(receipt["idempotency_key"], *key);
+    }
 
     cluster.assert_removal_holds();
     cluster.sign_with_every_key(31337);
 
     cluster.services.clear();
-    recorded::assert_audit_logs(&cluster, [105, 44, 44, 41]);
+    recorded::assert_audit_logs(&cluster, log_sizes);
 }
 
 #[test]
@@ -347,6 +361,12 @@ fn backups_of_c51f889c_restore_a_node_among_its_peers() {
 }
 
 #[test]
+#[ignore = "slow: restores a node and refreshes a key"]
+fn backups_of_f1ac19c2_restore_a_node_among_its_peers() {
+    restore_a_node_among_its_peers(RELEASE_F1AC19C2);
+}
+
+#[test]
 #[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_a45eb382_and_a_policy_export_recover_from_total_loss() {
     recover_from_total_loss(RELEASE_A45EB382, RECOVERY_KEY);
@@ -359,8 +379,14 @@ fn backups_of_5a494c80_and_a_policy_export_recover_from_total_loss() {
 }
 
 #[test]
+#[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_c51f889c_and_a_policy_export_recover_from_total_loss() {
     recover_from_total_loss(RELEASE_C51F889C, RECOVERY_PARTS);
+}
+
+#[test]
+fn backups_of_f1ac19c2_and_a_policy_export_recover_from_total_loss() {
+    recover_from_total_loss(RELEASE_F1AC19C2, RECOVERY_PARTS);
 }
 
 fn restore_a_node_among_its_peers(release: Release) {

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{
     ArchivedCluster, EXCHANGE, INITIATOR, Service,
-    releases::{RELEASE_5A494C80, RELEASE_A45EB382, RELEASE_C51F889C, Release},
+    releases::{RELEASE_5A494C80, RELEASE_A45EB382, RELEASE_C51F889C, RELEASE_F1AC19C2, Release},
 };
 use crate::end_to_end::{
     books::expected::{BookSource, COIN, ExpectedBooks, ExpectedRow},
@@ -124,6 +124,18 @@ async fn the_journals_of_c51f889c_continue_the_books_and_repeat_no_deposit_or_pa
         url: "http://127.0.0.1:25754",
         main: "0xf5D23774aFd7715eF22053Ba9d3a0673cC5d3384",
         customer: "0x348928625173D2723EC34a00F4E39B3c250e9281",
+    };
+    continue_journals(&journals, archived_books(&journals)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a cluster and waits for finality"]
+async fn the_journals_of_f1ac19c2_continue_the_books_and_repeat_no_deposit_or_payment() {
+    let journals = ArchivedJournals {
+        release: RELEASE_F1AC19C2,
+        url: "http://127.0.0.1:25754",
+        main: "0x3c968DC73b54803C773B66F20dC13e155dcfe9e4",
+        customer: "0x2fDc737a908CBc64EF55a2fFA07cFF01d053b28F",
     };
     continue_journals(&journals, archived_books(&journals)).await;
 }

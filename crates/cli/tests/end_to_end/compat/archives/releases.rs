@@ -25,6 +25,7 @@ pub(super) const RELEASE_C51F889C: Release = Release {
     has_pending_policy: true,
     has_opaque_key: true,
 };
+pub(super) const RELEASE_F1AC19C2: Release = Release { commit: "f1ac19c2", ..RELEASE_C51F889C };
 
 impl Release {
     pub(super) fn key_count(self) -> usize {
