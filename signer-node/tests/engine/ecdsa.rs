@@ -25,6 +25,7 @@ mod batches;
 mod blame;
 mod decoy;
 mod hostile;
+mod lifetime;
 mod renew;
 
 use crate::engine::cluster::*;

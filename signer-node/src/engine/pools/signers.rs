@@ -68,12 +68,17 @@ pub(crate) fn signer_sets(
 /// The committees of the active ECDSA keys.
 pub(crate) fn committees(keyring: &Keyring<ActiveShare>) -> BTreeSet<Committee> {
     let keys = keyring.shares().map(|key| key.share.public());
-    keys.filter(|public| matches!(public.purpose(), Purpose::Ecdsa | Purpose::EcdsaRaw))
+    keys.filter(|public| is_ecdsa(public.purpose()))
         .map(|public| {
             let nodes = public.nodes().values().copied().collect();
             (nodes, usize::from(public.params().threshold()))
         })
         .collect()
+}
+
+/// Returns whether a key signs with pool entries.
+pub(crate) const fn is_ecdsa(purpose: Purpose) -> bool {
+    matches!(purpose, Purpose::Ecdsa | Purpose::EcdsaRaw)
 }
 
 /// Returns whether a set of nodes is a signer set of one of the committees.

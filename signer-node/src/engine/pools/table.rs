@@ -44,8 +44,21 @@ const MAX_EARLY: usize = 256;
 /// Maximum total size of those messages, in bytes.
 const MAX_EARLY_BYTES: usize = 16 << 20;
 
-/// Age in milliseconds at which an unused entry is replaced, because peers may have lost theirs.
-const MAX_AGE_MS: u64 = 900_000;
+/// Age in milliseconds at which an unused entry is replaced. It must stay well below the 31 days
+/// for which the ids of spent entries are stored.
+const MAX_AGE_MS: u64 = 7 * 86_400_000;
+
+/// The lower maximum age for the entries of a pool that is full, or in which a coordinator lacked
+/// one. Other signers may have lost their halves, and such entries only take up room.
+const SUSPECT_AGE_MS: u64 = 900_000;
+
+/// Minimum time in milliseconds for which entries outlive a coordinator's request for more. It may
+/// have chosen them for the signatures that wait.
+const REQUEST_GRACE_MS: u64 = 30_000;
+
+/// Time for which pools are filled only on request after a refresh that keeps the pair setups. A
+/// peer that activates the sharing later discards the entries made until then.
+const REFILL_PAUSE: Duration = Duration::from_secs(2);
 
 /// Maximum time that an opened signature waits for its second round, in milliseconds.
 const OPENED_MS: u64 = 60_000;
@@ -69,10 +82,11 @@ const EXPLAIN_MS: u64 = 3_600_000;
 /// Interval between repeated greetings to a peer that uses a different setup.
 const GREETING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An entry and its creation time.
+/// An entry, with the times of its creation and expiry.
 struct PooledEntry {
     entry: PoolEntry,
     at_ms: u64,
+    expires_ms: u64,
 }
 
 /// The pool of one set of signers.
@@ -91,6 +105,16 @@ struct Pool {
     reduction: u8,
 }
 
+impl Pool {
+    /// Limits the present entries to [`SUSPECT_AGE_MS`], but expires none before `earliest_ms`.
+    fn shorten_lifetimes(&mut self, earliest_ms: u64) {
+        for kept in self.entries.values_mut() {
+            let limit_ms = kept.at_ms.saturating_add(SUSPECT_AGE_MS).max(earliest_ms);
+            kept.expires_ms = kept.expires_ms.min(limit_ms);
+        }
+    }
+}
+
 /// A message for a run's task.
 pub(crate) struct RunInput {
     pub(crate) from: NodeId,
@@ -105,12 +129,23 @@ struct Run {
     header: RunHeader,
     /// Set if this node started the run.
     own: bool,
+    /// Set if it began before the latest refresh, so that its entries must be discarded.
+    is_obsolete: bool,
     inbox: mpsc::Sender<RunInput>,
     /// The messages that a run for one entry has sent, resent when a peer session is replaced.
     sent: Vec<(NodeId, Vec<u8>)>,
 }
 
 impl Run {
+    const fn new(
+        signers: BTreeSet<NodeId>,
+        header: RunHeader,
+        own: bool,
+        inbox: mpsc::Sender<RunInput>,
+    ) -> Self {
+        Self { signers, header, own, is_obsolete: false, inbox, sent: Vec::new() }
+    }
+
     fn deliver(&self, from: NodeId, message: RunMessage) {
         let input = RunInput { from, number: message.number, envelope: message.envelope };
         if message.run == self.header
@@ -162,6 +197,8 @@ pub(crate) struct PoolTable {
     changed: BTreeSet<BTreeSet<NodeId>>,
     /// The number of runs that this node has started.
     turns: u64,
+    /// The start of the latest [`REFILL_PAUSE`].
+    paused_at: Option<Instant>,
     /// Notified when an entry is created or taken, so that another run may be due. A failed run
     /// does not notify; the next one waits for a tick.
     moved: Arc<Notify>,
@@ -201,6 +238,23 @@ impl PoolTable {
     /// Drops every opened signature of a key, because the share that opened it is obsolete.
     pub(crate) fn forget_key(&mut self, key: &[u8; 32]) {
         self.opened.retain(|_, waiting| waiting.key.share.public().key_id().as_bytes() != key);
+    }
+
+    /// Drops every entry, and those that the runs in progress will make. An entry serves any key,
+    /// so one that was stolen before a refresh would reveal the new share. The runs continue,
+    /// because their other signers would wait for them until a timeout.
+    pub(crate) fn forget_entries(&mut self) {
+        for (set, pool) in &mut self.pools {
+            if !core::mem::take(&mut pool.entries).is_empty() {
+                self.changed.insert(set.clone());
+            }
+        }
+        self.runs.values_mut().for_each(|run| run.is_obsolete = true);
+    }
+
+    /// Starts a [`REFILL_PAUSE`].
+    pub(crate) fn pause_refills(&mut self) {
+        self.paused_at = Some(Instant::now());
     }
 
     /// Records a peer's greeting, and returns whether it is the first with this boot id. Entries
@@ -266,12 +320,18 @@ impl PoolTable {
         }
     }
 
-    /// Adds a new entry to the pool of its signers.
-    pub(crate) fn keep(&mut self, entry: PoolEntry, at_ms: u64) {
-        let signers = entry.signers().clone();
-        let pool = self.pool(&signers);
-        pool.entries.insert(entry.name(), PooledEntry { entry, at_ms });
-        self.changed.insert(signers);
+    /// Ends a run that has succeeded, and adds its entries to their pool unless it is obsolete.
+    pub(crate) fn complete_run(&mut self, id: &[u8; 32], entries: Vec<PoolEntry>, at_ms: u64) {
+        let Some(run) = self.runs.remove(id).filter(|run| !run.is_obsolete) else {
+            return;
+        };
+
+        let pool = self.pool(&run.signers);
+        let expires_ms = at_ms.saturating_add(MAX_AGE_MS);
+        for entry in entries {
+            pool.entries.insert(entry.name(), PooledEntry { entry, at_ms, expires_ms });
+        }
+        self.changed.insert(run.signers);
         self.moved.notify_one();
     }
 
@@ -338,14 +398,18 @@ impl PoolTable {
         self.opened.remove(name)
     }
 
-    /// Drops expired entries and signatures, and notes which pools are idle.
-    pub(crate) fn age(&mut self, boot_ms: u64) {
+    /// Drops expired entries and signatures, and notes which pools are idle. A pool with `most`
+    /// entries is full.
+    pub(crate) fn age(&mut self, boot_ms: u64, most: usize) {
         let [peak, _] = self.peak_opened;
         self.peak_opened = [0, peak];
         for (set, pool) in &mut self.pools {
             pool.is_idle = !core::mem::take(&mut pool.is_in_use);
             let before = pool.entries.len();
-            pool.entries.retain(|_, kept| boot_ms.saturating_sub(kept.at_ms) < MAX_AGE_MS);
+            if before >= most {
+                pool.shorten_lifetimes(boot_ms);
+            }
+            pool.entries.retain(|_, kept| boot_ms < kept.expires_ms);
             if pool.entries.len() != before {
                 self.changed.insert(set.clone());
             }
@@ -406,8 +470,10 @@ impl PoolTable {
         signers: &BTreeSet<NodeId>,
         count: usize,
         most: usize,
+        boot_ms: u64,
     ) -> PoolEntries {
         let pool = self.pool(signers);
+        pool.shorten_lifetimes(boot_ms.saturating_add(REQUEST_GRACE_MS));
         pool.wanted = pool.entries.len().saturating_add(count).min(most);
         self.list(local, signers)
     }
@@ -430,6 +496,8 @@ impl PoolTable {
         all.extend(pooled.filter(|set| is_quorum(committees, set)).cloned());
         let free_slots = OWN_RUNS.saturating_sub(self.runs.values().filter(|run| run.own).count());
         let opened = self.peak_opened.into_iter().max().unwrap_or_default();
+        let is_paused = self.paused_at.is_some_and(|since| since.elapsed() < REFILL_PAUSE);
+        let target = if is_paused { 0 } else { target };
 
         for signers in all {
             let size = self.size(&signers);
@@ -549,7 +617,7 @@ impl PoolTable {
             return false;
         }
 
-        let run = Run { signers: signers.clone(), header, own, inbox, sent: Vec::new() };
+        let run = Run::new(signers.clone(), header, own, inbox);
         for (from, message) in core::mem::take(&mut self.early) {
             if message.run.id == header.id {
                 run.deliver(from, message);
@@ -620,18 +688,31 @@ mod tests {
         let (inbox, _messages) = mpsc::channel(1);
         for name in 0..=u8::MAX {
             if pools.has_free_run_slot(|set| set.contains(&hostile)) {
-                let run = Run {
-                    signers: [hostile, me].into(),
-                    header: RunHeader { id: [name; 32], signers: 5, count: 1 },
-                    own: false,
-                    inbox: inbox.clone(),
-                    sent: Vec::new(),
-                };
+                let header = RunHeader { id: [name; 32], signers: 5, count: 1 };
+                let run = Run::new([hostile, me].into(), header, false, inbox.clone());
                 pools.runs.insert([name; 32], run);
             }
         }
         assert!(pools.runs.len() >= OWN_RUNS);
         assert!(pools.has_free_run_slot(|set| set.contains(&honest)));
+    }
+
+    #[test]
+    fn a_run_that_spans_a_refresh_continues_but_adds_nothing_to_its_pool() {
+        let signers = BTreeSet::new();
+        let mut pools = PoolTable::default();
+        let (inbox, _messages) = mpsc::channel(1);
+        let [before, after] = [1, 2].map(|id| RunHeader { id: [id; 32], signers: 3, count: 1 });
+
+        pools.begin_run(before, &signers, true, inbox.clone());
+        pools.forget_entries();
+        pools.begin_run(after, &signers, true, inbox);
+        assert_eq!(pools.running(&signers), 2);
+
+        pools.complete_run(&before.id, Vec::new(), 0);
+        assert!(pools.changed.is_empty());
+        pools.complete_run(&after.id, Vec::new(), 0);
+        assert!(pools.changed.contains(&signers) && pools.is_idle());
     }
 
     #[test]
@@ -673,7 +754,7 @@ mod tests {
         let mut pools = PoolTable::default();
         let (inbox, _messages) = mpsc::channel(1);
         let header = RunHeader { id: [9; 32], signers: 3, count: 1 };
-        let run = Run { signers: gone.clone(), header, own: true, inbox, sent: Vec::new() };
+        let run = Run::new(gone.clone(), header, true, inbox);
         pools.runs.insert([9; 32], run);
         let mut due = vec![gone.clone(), here.clone()];
         pools.select_runs(&mut due, 1);
@@ -688,7 +769,7 @@ mod tests {
     fn a_closed_queue_is_not_logged_as_full() {
         let (inbox, receiver) = mpsc::channel(1);
         let header = RunHeader { id: [9; 32], signers: 3, count: 1 };
-        let run = Run { signers: BTreeSet::new(), header, own: true, inbox, sent: Vec::new() };
+        let run = Run::new(BTreeSet::new(), header, true, inbox);
         let message = || RunMessage { run: header, number: 0, envelope: Vec::new() };
         let send = || run.deliver(NodeId::from_bytes([1; 32]), message());
 

@@ -76,7 +76,8 @@ impl Preprocessor {
         let needs_sessions = {
             let mut state = self.state.lock();
             let reading = state.read_clocks();
-            let aged = reading.map(|reading| self.pools.lock().age(reading.boot_ms));
+            let max_entries = self.max_entries();
+            let aged = reading.map(|reading| self.pools.lock().age(reading.boot_ms, max_entries));
             aged.is_ok() && state.keyring.has_shares()
         };
         // All nonces need peer sessions, because clone detection runs over them. A node without
@@ -95,7 +96,8 @@ impl Preprocessor {
         }
         let count = usize::try_from(call.count).unwrap_or(usize::MAX);
         let max_entries = self.max_entries();
-        let list = self.pools.lock().request(&self.local, &signers, count, max_entries);
+        let boot_ms = self.time.boot_ms()?;
+        let list = self.pools.lock().request(&self.local, &signers, count, max_entries, boot_ms);
         self.dialer.redial();
         self.refill_pools();
         Ok(list)

@@ -29,6 +29,7 @@ use crate::engine::key_store::{
     erasures, prepared_label, seal_lineage, sealed_digest, share_label,
 };
 use crate::engine::metrics::calls::CertificateRefusal;
+use crate::engine::pools::signers::is_ecdsa;
 use crate::store::{Change, StoreError};
 
 /// The changes that a certificate causes at this node.
@@ -467,7 +468,7 @@ impl Resharer {
     }
 
     /// Applies a durable activation in memory. This drops the nonces, sessions and openings of
-    /// lower sharings.
+    /// lower sharings, and for an ECDSA key all pool entries.
     fn apply_activation(
         &self,
         key: &[u8; 32],
@@ -477,6 +478,7 @@ impl Resharer {
         share: Option<KeyShare>,
         setups: Vec<PairRecord>,
     ) -> ReshareProgress {
+        let uses_pools = is_ecdsa(lineage.active().purpose());
         let mut state = self.state.lock();
         state.ceremonies.stop_reshares_through(key, position);
         state.keyring.activate(key, lineage, position, activated_at, share.map(ActiveShare::new));
@@ -489,6 +491,13 @@ impl Resharer {
         let mut pairs = self.pairs.write();
         let mut pools = self.pools.lock();
         pools.forget_key(key);
+        if uses_pools {
+            pools.forget_entries();
+            // With new setups, no run starts before both nodes have activated them.
+            if setups.is_empty() {
+                pools.pause_refills();
+            }
+        }
         for setup in setups {
             let peer = setup.peer();
             pairs.install(setup);

@@ -166,8 +166,7 @@ impl Preprocessor {
                 let mut pools = self.pools.lock();
                 if guard.are_live(&task.pairs) && !task.inbox.is_closed() {
                     task.inbox.close();
-                    pools.end_run(&task.run.id);
-                    task.entries.into_iter().for_each(|entry| pools.keep(entry, boot_ms));
+                    pools.complete_run(&task.run.id, task.entries, boot_ms);
                 }
                 drop(pools);
                 drop(guard);
