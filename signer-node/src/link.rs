@@ -24,7 +24,7 @@ use quorate_proto::channel::config::{Files, read_leaf};
 use quorate_proto::channel::dial::{Target, connect};
 use quorate_proto::channel::identity::SpkiPin;
 use quorate_proto::internal::link::node_link_client::NodeLinkClient;
-use quorate_proto::internal::link::{Answer, NodeFrame};
+use quorate_proto::internal::link::{Answer, NodeFrame, status_digest};
 use quorate_proto::limits;
 use quorate_proto::v1::{Challenge, Failure, Hello, HelloProof, coordinator_frame, node_frame};
 use quorate_proto::versions::{TooFarApart, Versions};
@@ -312,11 +312,14 @@ impl CoordinatorLink {
         let mut unsolicited = engine.attach_link(self.number, version);
         let mut calls = CallReceiver::new(self, &outgoing, version);
         let mut heartbeat = ticks(config);
+        let mut sent_digest = None;
+        let mut was_queried = false;
 
         loop {
             tokio::select! {
                 frame = incoming.next() => {
                     let frame = frame.ok_or(DisconnectReason::Closed)??;
+                    was_queried |= frame.query.is_some();
                     calls.take(frame).await?;
                 }
                 frame = unsolicited.recv() => {
@@ -325,7 +328,13 @@ impl CoordinatorLink {
                     outgoing.send(frame.into()).await.map_err(|_| DisconnectReason::Closed)?;
                 }
                 _ = heartbeat.tick() => {
-                    send_body(&outgoing, version, node_frame::Body::Status(engine.status())).await?;
+                    let status = engine.status();
+                    let digest = status_digest(&status);
+                    let has_changed = sent_digest.replace(digest) != Some(digest);
+                    // A coordinator that sends queries knows that the node is alive.
+                    if !core::mem::take(&mut was_queried) || has_changed {
+                        send_body(&outgoing, version, node_frame::Body::Status(status)).await?;
+                    }
                 }
             }
         }

@@ -195,6 +195,17 @@ pub struct SigningCapacity {
     /// it signed without the answers to its latest VM snapshot check
     #[prost(bool, tag = "4")]
     pub snapshot_check_timed_out: bool,
+    /// The next three spare the coordinator a StatusQuery while the status is unchanged.
+    ///
+    /// of NodeStatus without the next two fields; zero from older builds
+    #[prost(fixed64, tag = "5")]
+    pub status_digest: u64,
+    /// as in NodeStatus
+    #[prost(uint64, tag = "6")]
+    pub clock_ms: u64,
+    /// as in NodeStatus
+    #[prost(uint64, tag = "7")]
+    pub free_bytes: u64,
 }
 /// Asks what a node has kept under a transfer's idempotency key. It stores nothing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -13,6 +13,7 @@ mod coordinator;
 use prost::Message as _;
 use quorate_policy::internal::OptionalFamilies;
 use quorate_policy::internal::transfers::MAX_ROUNDS;
+use sha2::{Digest as _, Sha256};
 
 pub use self::generated::*;
 use super::{cause::Cause, compat};
@@ -143,6 +144,17 @@ impl NodeFrame {
             ..Self::default()
         }
     }
+}
+
+/// Returns a digest of a status, without the clock and the free space, which change all the time.
+/// It only saves sending the status again, so it need not resist a node's attacks.
+#[must_use]
+pub fn status_digest(status: &v1::NodeStatus) -> u64 {
+    let mut stable = v1::NodeStatus { clock_ms: 0, free_bytes: 0, ..status.clone() };
+    stable.keys.sort_by(|one, other| one.key_id.cmp(&other.key_id));
+
+    let digest = Sha256::digest(stable.encode_to_vec());
+    u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default())
 }
 
 impl From<v1::CoordinatorFrame> for CoordinatorFrame {

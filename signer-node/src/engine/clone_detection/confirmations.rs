@@ -36,6 +36,10 @@ const PAUSE_MS: u64 = 1_000;
 /// milliseconds. A lying peer must not be able to block signing.
 const DROP_INTERVAL_MS: u64 = 60_000;
 
+/// The number of heartbeats without a nonce use after which a node is idle, and the number between
+/// the markers of an idle node.
+const IDLE_HEARTBEATS: u64 = 24;
+
 /// The peers that have confirmed a marker.
 type AnsweringPeers = BTreeSet<NodeId>;
 
@@ -70,6 +74,8 @@ pub(super) struct Confirmations {
     /// The last nonce use: boot-clock time and number of times that a coordinator link had opened
     /// or closed.
     used: Option<(u64, u64)>,
+    /// The number of heartbeats since then.
+    unused_heartbeats: u64,
     /// Peers that have answered and not timed out since. Peers of older builds never answer.
     answering: BTreeSet<NodeId>,
     /// The time at which each peer last caused a nonce reset.
@@ -97,10 +103,19 @@ impl Confirmations {
     /// Records a nonce use and returns whether it ends a pause. A resumed machine's clocks may not
     /// show the pause, but its connections are broken.
     fn ends_pause(&mut self, boot_ms: u64, breaks: u64) -> bool {
+        self.unused_heartbeats = 0;
         let before = self.used.replace((boot_ms, breaks));
         before.is_none_or(|(used_ms, known)| {
             known != breaks || boot_ms.saturating_sub(used_ms) >= PAUSE_MS
         })
+    }
+
+    /// Counts a heartbeat, and returns whether it sends a marker. An idle node needs few: it has no
+    /// nonce use to reveal, and its next one ends a pause and sends its own marker.
+    const fn count_heartbeat(&mut self) -> bool {
+        self.unused_heartbeats = self.unused_heartbeats.saturating_add(1);
+        self.unused_heartbeats < IDLE_HEARTBEATS
+            || self.unused_heartbeats.is_multiple_of(IDLE_HEARTBEATS)
     }
 
     fn watch(&mut self, marker: LivenessMarker) -> watch::Receiver<AnsweringPeers> {
@@ -244,6 +259,15 @@ impl CloneDetector {
         self.detector.tracker.has_timed_out
     }
 
+    /// Sends the periodic marker if one is due, and asks for the missing peer sessions.
+    pub(crate) fn heartbeat(&mut self, keyring: &Keyring<ActiveShare>) {
+        if self.detector.tracker.count_heartbeat() {
+            self.publish_marker(keyring);
+        } else if keyring.has_shares() {
+            self.peers.request_dials();
+        }
+    }
+
     /// Sends a marker without waiting, so that an earlier snapshot can be recognised.
     pub(crate) fn publish_marker(&mut self, keyring: &Keyring<ActiveShare>) {
         // Without a key there are no nonces, so no peer session is needed.
@@ -339,6 +363,19 @@ impl CloneDetector {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_idle_node_sends_few_markers_until_it_uses_a_nonce() {
+        let mut tracker = Confirmations::default();
+        let markers = |tracker: &mut Confirmations, heartbeats| {
+            (0..heartbeats).filter(|_| tracker.count_heartbeat()).count()
+        };
+        assert_eq!(markers(&mut tracker, 24), 24);
+        assert_eq!(markers(&mut tracker, 240), 10);
+
+        assert!(tracker.ends_pause(0, 0));
+        assert_eq!(markers(&mut tracker, 24), 24);
+    }
 
     #[test]
     fn a_lying_peer_drops_nonces_at_most_once_a_minute_and_hides_no_other_finding() {

@@ -71,9 +71,9 @@ impl LockedState {
         Ok(())
     }
 
-    /// Sends the peers a liveness marker that nobody waits for.
+    /// Sends the peers a liveness marker that nobody waits for, if one is due.
     pub(crate) fn publish_marker(&mut self) {
-        self.clones.publish_marker(&self.state.keyring);
+        self.clones.heartbeat(&self.state.keyring);
     }
 
     /// Sends the open liveness markers again in a new session.
