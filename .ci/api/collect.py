@@ -23,6 +23,7 @@ WITHOUT_API = {
     "benches",
     "quickstart",
     "quorate-cluster-testkit",
+    "quorate-file-guard",
     "quorate-fuzz",
     "quorate-net",
     "quorate-node-cli",

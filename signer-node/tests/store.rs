@@ -444,3 +444,47 @@ fn a_full_disk_is_unavailable_and_recovers() {
     Command::new("umount").arg("-l").arg(&disk).status().unwrap();
     outcome.unwrap();
 }
+
+fn append_entry(store: &Store, number: u8) -> Result<(), StoreError> {
+    let change = append(Table::Entries, &[number; 32], &[number]);
+    store.commit(vec![change], mark(number.into())).durable_blocking().map(drop)
+}
+
+#[test]
+fn writes_fail_while_a_file_of_the_store_is_not_at_its_path() {
+    for name in ["node.db", "node.db-wal", "node.db-shm"] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("node.db");
+        new_store(&path);
+        let (store, _, _) = open(&path).unwrap();
+        append_entry(&store, 1).unwrap();
+
+        let (file, moved) = (dir.path().join(name), dir.path().join("moved"));
+        std::fs::rename(&file, &moved).unwrap();
+        std::fs::copy(&moved, &file).unwrap();
+        let error = append_entry(&store, 2).unwrap_err().to_string();
+        assert!(error.contains(&format!("{name} was removed, moved or replaced")), "{error}");
+
+        std::fs::rename(&moved, &file).unwrap();
+        append_entry(&store, 2).unwrap();
+    }
+}
+
+#[test]
+fn the_commits_of_a_removed_write_ahead_log_survive_a_crash() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("node.db");
+    new_store(&path);
+    let (store, _, _) = open(&path).unwrap();
+    // The first commit is followed by a checkpoint.
+    append_entry(&store, 1).unwrap();
+    append_entry(&store, 2).unwrap();
+
+    std::fs::remove_file(dir.path().join("node.db-wal")).unwrap();
+    append_entry(&store, 3).unwrap_err();
+
+    let crashed = dir.path().join("crashed.db");
+    std::fs::copy(&path, &crashed).unwrap();
+    let (restarted, _, _) = open(&crashed).unwrap();
+    assert_eq!(restarted.lookup(Table::Entries, &[2; 32]), Ok(Some(vec![2])));
+}

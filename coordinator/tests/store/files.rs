@@ -148,3 +148,22 @@ async fn the_released_builds_store_opens_whole() {
     Sqlite::copy(&folder.path().join("coordinator.db"), &backend.path()).expect("copies");
     super::books::assert_usable(&backend).await;
 }
+
+#[tokio::test]
+async fn a_store_is_unavailable_while_one_of_its_files_is_not_at_its_path() {
+    for name in ["c.db", "c.db-wal"] {
+        let backend = SqliteBackend::new();
+        let store = backend.open();
+        pay(&*store, 0..1).await;
+
+        let file = backend.path().with_file_name(name);
+        let moved = file.with_file_name("moved");
+        std::fs::rename(&file, &moved).expect("moved");
+        assert!(store.submit(new(1), approve(1), Reach::Sign, 1).await.is_err());
+        let error = store.events(0, 1).await.expect_err("not read").to_string();
+        assert!(error.contains(&format!("{name} was removed, moved or replaced")), "{error}");
+
+        std::fs::rename(&moved, &file).expect("moved back");
+        pay(&*store, 1..2).await;
+    }
+}

@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::str::FromStr;
 
+use quorate_file_guard::FileGuard;
 use rustix::fs::{Mode, OFlags};
 
 use crate::{Error, Invalid, MAX_MESSAGE};
@@ -39,6 +40,11 @@ impl Lock {
             Err(TryLockError::Error(error)) => Err(Error::io(dir)(error)),
         }
     }
+
+    /// Returns a guard of the locked folder, which was opened at `dir`.
+    pub(crate) fn guard(&self, dir: &Path) -> Result<FileGuard, Error> {
+        guard(dir, &self.0)
+    }
 }
 
 impl Drop for Lock {
@@ -47,6 +53,11 @@ impl Drop for Lock {
         // descriptor.
         let _ = self.0.unlock();
     }
+}
+
+/// Returns a guard of the file that was opened at `path`.
+pub(crate) fn guard(path: &Path, file: &File) -> Result<FileGuard, Error> {
+    Ok(FileGuard::new(path, &file.metadata().map_err(Error::io(path))?))
 }
 
 /// Opens a file for reading if it exists. It does not block on a named pipe, since the folder may
@@ -138,4 +149,18 @@ pub(crate) fn sync_parent(path: &Path) -> Result<(), Error> {
 pub(crate) fn make_folder(dir: &Path) -> Result<(), Error> {
     let made = DirBuilder::new().recursive(true).mode(0o750).create(dir);
     made.map_err(Error::io(dir))
+}
+
+/// Creates a folder below `root`, but never `root` itself: a restart would refuse the remains of a
+/// removed log.
+pub(crate) fn make_subfolder(root: &Path, dir: &Path) -> Result<(), Error> {
+    let below_root: Vec<&Path> = dir.ancestors().take_while(|folder| *folder != root).collect();
+    for folder in below_root.into_iter().rev() {
+        if let Err(error) = DirBuilder::new().mode(0o750).create(folder)
+            && !folder.is_dir()
+        {
+            return Err(Error::io(folder)(error));
+        }
+    }
+    Ok(())
 }

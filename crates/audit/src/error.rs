@@ -6,6 +6,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_file_guard::LostFile;
+
 /// A parse or verification error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -89,6 +91,10 @@ pub enum Error {
         /// The entry.
         index: u64,
     },
+    /// The folder or the journal of an open log is no longer at its path.
+    #[doc(hidden)]
+    #[error("{0}; put it back, or restart the service, which begins a new log if there is none")]
+    Lost(String),
     /// The folder cannot be used for archiving.
     #[doc(hidden)]
     #[error("cannot use {}: {problem}", path.display())]
@@ -110,6 +116,11 @@ impl Error {
             kind: error.kind(),
             cause: error.to_string(),
         }
+    }
+
+    #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+    pub(crate) fn lost(file: LostFile) -> Self {
+        Self::Lost(file.to_string())
     }
 
     pub(crate) fn damaged(path: &Path, problem: impl Into<String>) -> Self {

@@ -297,9 +297,10 @@ impl Log {
         &self.0.shared.key
     }
 
+    /// Checks that the log is open, and that its folder is still at its path.
     pub(crate) fn check_open(&self) -> Result<(), Error> {
         let closing = lock(&self.0.shared.queue).closing;
-        if closing { Err(Error::Closed) } else { Ok(()) }
+        if closing { Err(Error::Closed) } else { self.0.shared.check_folder() }
     }
 
     /// Sets whether a local `Witness` uses the log's folder, and returns the previous value.

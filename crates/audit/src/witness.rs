@@ -189,7 +189,7 @@ impl Witness {
         let all = self.log.dir().join(disk::WITNESS);
         let origin = new.origin();
         let dir = all.join(format!("{}-{}", origin.party(), hex::encode(origin.id())));
-        disk::make_folder(&dir)?;
+        disk::make_subfolder(self.log.dir(), &dir)?;
         disk::sync_parent(&all)?;
         disk::sync_parent(&dir)?;
         disk::replace(&dir.join(disk::KEY), format!("{}\n", offer.key).as_bytes())?;

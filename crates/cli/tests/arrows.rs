@@ -15,6 +15,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         "quorate-audit",
         "quorate-service",
         "quorate-keystore",
+        "quorate-file-guard",
     ];
     let [store, engine, web] =
         ["quorate-coordinator-store", "quorate-coordinator-engine", "quorate-coordinator-web"];
@@ -24,7 +25,8 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ("quorate-core", BTreeSet::new()),
         ("quorate-policy", BTreeSet::new()),
         ("quorate-proto", BTreeSet::from(["quorate-core", "quorate-policy"])),
-        ("quorate-audit", BTreeSet::new()),
+        ("quorate-file-guard", BTreeSet::new()),
+        ("quorate-audit", BTreeSet::from(["quorate-file-guard"])),
         ("quorate-net", BTreeSet::new()),
         ("quorate-service", BTreeSet::from(["quorate-audit", "quorate-proto"])),
         (
@@ -44,6 +46,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             BTreeSet::from([
                 "quorate-audit",
                 "quorate-client",
+                "quorate-file-guard",
                 "quorate-net",
                 "quorate-policy",
                 "quorate-proto",
@@ -57,6 +60,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             "quorate-wallet-server",
             BTreeSet::from([
                 "quorate-core",
+                "quorate-file-guard",
                 "quorate-net",
                 "quorate-policy",
                 "quorate-wallet-client",

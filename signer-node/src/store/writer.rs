@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use quorate_file_guard::{LostFile, SqliteGuard};
 use quorate_service::metrics::Writes;
 use rusqlite::{Connection, TransactionBehavior};
 use tokio::sync::oneshot;
@@ -14,7 +15,7 @@ use super::head::Head;
 use super::keyed::{self, Tags};
 use super::lock::Lock;
 use super::open::failed;
-use super::{Change, CommitToken, StoreError, wal};
+use super::{Change, CommitToken, StoreError, disk_failed, wal};
 use crate::clock::ClockCheckpoint;
 use crate::seal::{Kind, Vault};
 
@@ -38,6 +39,10 @@ pub(super) enum Command {
 struct Writer {
     connection: Connection,
     path: PathBuf,
+    files: SqliteGuard,
+    /// The error of all further writes once a commit has gone into a lost file. Its callers were
+    /// told that it failed, so only a restart makes the memory agree with the store again.
+    fatal: Option<StoreError>,
     vault: Arc<Vault>,
     /// The last committed head record, which authenticates all tables.
     head: Head,
@@ -63,6 +68,8 @@ pub(super) fn start(
     let writer = Writer {
         connection,
         path: path.to_path_buf(),
+        files: SqliteGuard::at(path).map_err(disk_failed)?,
+        fatal: None,
         vault,
         head,
         tags,
@@ -102,6 +109,7 @@ impl Writer {
             }
         }
 
+        let _reported_by_writes = self.files.check_and_rescue(&self.connection);
         self.wipe();
         // The last connection to close moves the write-ahead log into the database and removes it.
         drop(self);
@@ -133,7 +141,8 @@ impl Writer {
     /// Wipes the write-ahead log after a secret was removed; the database file is already zeroed
     /// there. An active reader may delay this until the next change.
     fn wipe(&mut self) {
-        if !self.needs_wipe {
+        // The log is overwritten by its path, which must not lead to another store's.
+        if !self.needs_wipe || self.files.check().is_err() {
             return;
         }
         match wal::wipe(&self.connection, &self.path) {
@@ -147,21 +156,33 @@ impl Writer {
         }
     }
 
-    /// Returns only after the commit is on disk; on an error nothing was written and the head is as
-    /// before.
+    /// Returns only after the commit is on disk, in the files that a restart would open.
     fn write(&mut self, group: &[Job]) -> Result<(), StoreError> {
         let started = Instant::now();
-        let written = self.transact(group);
+        let written = self.commit(group);
         match &written {
-            Ok(_) => self.writes.done(started),
+            Ok(()) => self.writes.done(started),
             Err(StoreError::Unavailable { .. }) => self.writes.failed(),
             Err(_) => {}
         }
+        written
+    }
 
+    /// On an error nothing was written and the head is as before, unless the error is `fatal`.
+    fn commit(&mut self, group: &[Job]) -> Result<(), StoreError> {
+        let checked = self.files.check_and_rescue(&self.connection);
+        checked.map_err(|file| lost(&file, "put it back, or restart the node"))?;
+        self.fatal.clone().map_or(Ok(()), Err)?;
+
+        let written = self.transact(group);
         keyed::lock(&self.tags).end(written.is_ok());
         self.head = written?;
         self.needs_wipe |= group.iter().flat_map(|job| &job.changes).any(is_erasure);
-        Ok(())
+
+        if let Err(file) = self.files.check_and_rescue(&self.connection) {
+            self.fatal = Some(lost(&file, "put it back if it was moved, and restart the node"));
+        }
+        self.fatal.clone().map_or(Ok(()), Err)
     }
 
     fn transact(&mut self, group: &[Job]) -> Result<Head, StoreError> {
@@ -189,6 +210,10 @@ impl Writer {
         transaction.commit().map_err(|error| failed(&error))?;
         Ok(head)
     }
+}
+
+fn lost(file: &LostFile, remedy: &str) -> StoreError {
+    StoreError::Unavailable { reason: format!("{file}; {remedy}") }
 }
 
 /// Returns whether a change removes a secret that must be unrecoverable.

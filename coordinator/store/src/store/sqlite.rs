@@ -4,9 +4,11 @@
 use std::{
     fs::{File, TryLockError},
     path::Path,
+    sync::Arc,
     time::Duration,
 };
 
+use quorate_file_guard::{LostFile, SqliteGuard};
 use quorate_service::metrics::host;
 use rusqlite::{
     Connection, OpenFlags, ToSql, TransactionBehavior,
@@ -78,13 +80,16 @@ impl Sqlite {
     /// [`StoreError::Newer`] if a newer build wrote it.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let lock = lock(path)?;
-        let writer = connect(path)?;
+        let connection = connect(path)?;
+        let files = Arc::new(SqliteGuard::at(path).map_err(|error| unavailable(&error))?);
+        let writer = GuardedConnection { connection, files: Arc::clone(&files) };
         let reader = path.to_path_buf();
         let runner = Runner::start(Box::new(writer), READERS, move || {
+            files.check()?;
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let connection = Connection::open_with_flags(&reader, flags)?;
             connection.busy_timeout(Duration::from_secs(5))?;
-            Ok(Box::new(connection))
+            Ok(Box::new(GuardedConnection { connection, files: Arc::clone(&files) }))
         })?;
         Ok(Self { runner, _lock: lock })
     }
@@ -102,6 +107,12 @@ impl From<rusqlite::Error> for StoreError {
             rusqlite::Error::QueryReturnedNoRows => Self::NotFound,
             other => unavailable(&other),
         }
+    }
+}
+
+impl From<LostFile> for StoreError {
+    fn from(file: LostFile) -> Self {
+        Self::Unavailable(format!("{file}; put it back, or restart the coordinator"))
     }
 }
 
@@ -127,17 +138,28 @@ fn value(found: ValueRef<'_>) -> Result<Value, StoreError> {
     })
 }
 
-impl Database for Connection {
+/// A connection that reads and writes only while the store's files are at their paths.
+struct GuardedConnection {
+    connection: Connection,
+    files: Arc<SqliteGuard>,
+}
+
+impl Database for GuardedConnection {
     fn kind(&self) -> Kind {
         Kind::Sqlite
     }
 
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError> {
-        let begin = match purpose {
-            Purpose::Read => "BEGIN",
-            Purpose::Write => "BEGIN IMMEDIATE",
-        };
-        self.run(begin)
+        match purpose {
+            Purpose::Read => {
+                self.files.check()?;
+                self.run("BEGIN")
+            }
+            Purpose::Write => {
+                self.files.check_and_rescue(&self.connection)?;
+                self.run("BEGIN IMMEDIATE")
+            }
+        }
     }
 
     fn begin_job(&self, _index: usize) -> Result<(), StoreError> {
@@ -155,6 +177,7 @@ impl Database for Connection {
 
     fn commit(&self) -> Result<RefusedJobs, StoreError> {
         self.run("COMMIT")?;
+        self.files.check_and_rescue(&self.connection)?;
         Ok(RefusedJobs::new())
     }
 
@@ -163,16 +186,16 @@ impl Database for Connection {
     }
 
     fn probe(&self) -> Result<(), StoreError> {
-        let free = self.path().map(Path::new).and_then(host::free_bytes);
+        let free = self.connection.path().map(Path::new).and_then(host::free_bytes);
         if let Some(free) = free.filter(|free| *free < MIN_FREE_BYTES) {
             let message = format!("only {free} bytes are free on its disk");
             return Err(StoreError::Unavailable(message));
         }
-        Ok(self.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?)
+        Ok(self.connection.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?)
     }
 
     fn run(&self, sql: &str) -> Result<(), StoreError> {
-        self.prepare_cached(sql)?.execute([])?;
+        self.connection.prepare_cached(sql)?.execute([])?;
         Ok(())
     }
 
@@ -181,12 +204,12 @@ impl Database for Connection {
         sql: &str,
         values: &[Param<'_>],
     ) -> Result<Deferred<'_, usize>, StoreError> {
-        let changed = self.prepare_cached(sql)?.execute(params_from_iter(values))?;
+        let changed = self.connection.prepare_cached(sql)?.execute(params_from_iter(values))?;
         Ok(Deferred::ready(changed))
     }
 
     fn ask(&self, sql: &str, values: &[Param<'_>]) -> Result<Deferred<'_, Vec<Row>>, StoreError> {
-        let mut statement = self.prepare_cached(sql)?;
+        let mut statement = self.connection.prepare_cached(sql)?;
         let columns = statement.column_count();
         let mut rows = statement.query(params_from_iter(values))?;
         let mut found = Vec::new();
@@ -204,7 +227,8 @@ impl Database for Connection {
     /// Checkpoints the write-ahead log into the database file, even if another process still has it
     /// open.
     fn finish(&self) {
-        let busy = self.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
+        let busy =
+            self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
         if busy != Ok(false) {
             log::warn!(?busy, "a write-ahead log stays beside the store: a copy needs both files");
         }

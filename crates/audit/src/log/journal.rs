@@ -11,6 +11,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_file_guard::FileGuard;
+
 use super::queue::Item;
 use crate::{Error, IndexedEntry, LogKey, Origin, disk, index, merkle};
 
@@ -39,6 +41,8 @@ pub(super) struct Journal {
     /// `None` while the state of the file's end is unknown. After a failed sync, the kernel may
     /// drop the data and report success next time, so the file is never reused.
     file: Option<File>,
+    /// The guard of the last file that was written.
+    guard: Option<FileGuard>,
     length: usize,
 }
 
@@ -68,6 +72,7 @@ impl Journal {
             key: Arc::clone(key),
             log: origin.id(),
             file: None,
+            guard: None,
             length: 0,
         }
     }
@@ -144,6 +149,11 @@ impl Journal {
         self.length > RESTART_LENGTH
     }
 
+    /// Checks that a restart would read the file that was written.
+    pub(super) fn check_path(&self) -> Result<(), Error> {
+        self.guard.as_ref().map_or(Ok(()), FileGuard::check).map_err(Error::lost)
+    }
+
     /// Adds entries durably, the first of which has the index `first`.
     pub(super) fn append(&mut self, first: u64, items: &[Item]) -> Result<(), Error> {
         let mut bytes = Vec::new();
@@ -151,6 +161,7 @@ impl Journal {
         let mut file = self.file.take().ok_or(Error::Closed)?;
         let written = file.write_all(&bytes).and_then(|()| file.sync_data());
         written.map_err(Error::io(&self.path))?;
+        self.check_path()?;
         self.file = Some(file);
         self.length = self.length.saturating_add(bytes.len());
         Ok(())
@@ -169,7 +180,10 @@ impl Journal {
         self.encode(first, items, &mut bytes);
 
         self.file = None;
-        self.file = Some(disk::replace(&self.path, &bytes)?);
+        let file = disk::replace(&self.path, &bytes)?;
+        self.guard = Some(disk::guard(&self.path, &file)?);
+        self.check_path()?;
+        self.file = Some(file);
         self.length = bytes.len();
         Ok(())
     }

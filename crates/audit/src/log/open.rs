@@ -74,6 +74,7 @@ pub(super) fn open(
     let max_interval = Duration::from_secs(24 * 60 * 60);
     let shared = Shared {
         dir: dir.to_owned(),
+        folder: lock.guard(dir)?,
         origin: reader.origin().clone(),
         key,
         options: Options {

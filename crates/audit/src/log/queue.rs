@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex};
 
+use quorate_file_guard::FileGuard;
 use tokio::sync::watch;
 
 use super::{Options, Statistics};
@@ -87,6 +88,7 @@ pub(super) struct Queue {
 
 pub(super) struct Shared {
     pub(super) dir: PathBuf,
+    pub(super) folder: FileGuard,
     pub(super) origin: Origin,
     pub(super) key: Arc<LogKey>,
     pub(super) options: Options,
@@ -190,6 +192,11 @@ impl Shared {
             self.wake.notify_one();
         }
         Ok(())
+    }
+
+    /// Checks that `dir` is still the locked folder. Nothing may be written into another one.
+    pub(super) fn check_folder(&self) -> Result<(), Error> {
+        self.folder.check().map_err(Error::lost)
     }
 
     pub(super) fn close(&self) {

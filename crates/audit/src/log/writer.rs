@@ -23,6 +23,7 @@ use super::journal::{Contents, Journal};
 use super::queue::{Item, Overflow, Shared, Stage};
 use crate::disk::Lock;
 use crate::index::{self, ROW, Row};
+use crate::reader::read_checkpoint;
 use crate::{AuditEntry, Checkpoint, Error, Kind, disk, lock};
 
 /// The longest pause after a failure.
@@ -188,7 +189,9 @@ impl Writer {
         let new = self.pending.get(self.journaled..).unwrap_or_default();
         let began = Instant::now();
 
-        let written = if !self.journal.is_open() {
+        let written = if let Err(lost) = self.journal.check_path() {
+            self.replace_lost_journal(lost)
+        } else if !self.journal.is_open() {
             self.restart_journal()
         } else if new.is_empty() {
             return Ok(());
@@ -217,7 +220,22 @@ impl Writer {
         if wanted > self.durable() { self.commit() } else { Ok(()) }
     }
 
+    /// Writes the journal again from memory if only it is lost, because no log opens without one.
+    /// Anywhere else, a journal would keep a restart from beginning a new log.
+    fn replace_lost_journal(&mut self, lost: Error) -> Result<(), Error> {
+        self.shared.check_folder()?;
+        if read_checkpoint(&self.shared.dir).is_err() {
+            return Err(lost);
+        }
+
+        self.restart_journal()?;
+        let path = self.journal.path.display();
+        tracing::warn!(%path, "the audit log's journal was lost and is written again; find out what removed or replaced it");
+        Ok(())
+    }
+
     fn restart_journal(&mut self) -> Result<(), Error> {
+        self.shared.check_folder()?;
         // The new journal requires the checkpoint's rename to be durable.
         if self.folders_unsynced {
             disk::sync_folder(&self.shared.dir)?;
@@ -270,7 +288,8 @@ impl Writer {
             // together.
             let mut written = Vec::new();
             for (path, bytes) in batch {
-                let (file, new_folder) = write_tile(path, bytes).map_err(publishing_failed)?;
+                let (file, new_folder) =
+                    write_tile(&shared.dir, path, bytes).map_err(publishing_failed)?;
                 let above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&shared.dir));
                 let sync_all_ancestors = new_folder || self.folders_unsynced;
                 folders.extend(above.take(if sync_all_ancestors { usize::MAX } else { 1 }));
@@ -333,11 +352,11 @@ impl Writer {
     }
 }
 
-/// Writes a tile. Also returns whether its folder had to be created.
-fn write_tile(path: &Path, bytes: &[u8]) -> Result<(File, bool), Error> {
+/// Writes a tile of the log in `root`. Also returns whether its folder had to be created.
+fn write_tile(root: &Path, path: &Path, bytes: &[u8]) -> Result<(File, bool), Error> {
     let written = match (disk::write(path, bytes), path.parent()) {
         (Err(error), Some(folder)) if error.kind() == io::ErrorKind::NotFound => {
-            disk::make_folder(folder)?;
+            disk::make_subfolder(root, folder)?;
             disk::write(path, bytes).map(|file| (file, true))
         }
         (written, _) => written.map(|file| (file, false)),

@@ -6,6 +6,7 @@ mod archiving;
 mod cosigning;
 mod crashes;
 mod interop;
+mod lost_files;
 mod reading;
 
 use std::fs;
