@@ -30,7 +30,7 @@ export function verifyTransaction(key: WalletKey, payload: SignedPayload): strin
       if (startsWith(raw, bitcoin.MESSAGE))
         return verify(bitcoin.planMessage(key, raw.subarray(bitcoin.MESSAGE.length)));
       const psbt = readPsbt(raw);
-      return psbt ? verify(bitcoin.planTransaction(key, psbt.tx, psbt.inputAt)) : "a version 2 PSBT";
+      return verify(bitcoin.planTransaction(key, psbt.tx, psbt.inputAt));
     }
     case "ethereum":
       return ethereum.isTypedData(raw) ? "typed data (EIP-712)" : verify(ethereum.planTransactionOrText(key, raw));

@@ -8897,14 +8897,14 @@ function readMessage(raw) {
   const reader = new Reader(raw);
   const isVersion1 = raw[0] === VERSION_1;
   if (isVersion1 || raw[0] === VERSION_0) reader.take(1);
-  const required = reader.number(1);
+  const required2 = reader.number(1);
   reader.take(2);
   if (isVersion1) reader.take(4);
   const afterHeader = reader.offset;
   if (isVersion1) reader.take(32 + 1);
   const count = reader.number(1);
-  ensure(required <= count && count < 128, "expected a serialised legacy, version 0 or version 1 message");
-  const signers = Array.from({ length: count }, () => reader.take(32)).slice(0, required);
+  ensure(required2 <= count && count < 128, "expected a serialised legacy, version 0 or version 1 message");
+  const signers = Array.from({ length: count }, () => reader.take(32)).slice(0, required2);
   const blockhashAt = isVersion1 ? afterHeader : reader.offset;
   const hasLateBlockhash = new Reader(raw.subarray(blockhashAt)).take(32).every((byte) => byte === 0);
   return { signers, signaturesLast: isVersion1, blockhashAt, hasLateBlockhash };
@@ -9753,11 +9753,24 @@ function checkRecipients(entries, payment2) {
 
 // receipt-page/psbt.ts
 var GLOBAL_UNSIGNED_TX = 0;
+var GLOBAL_TX_VERSION = 2;
+var GLOBAL_FALLBACK_LOCKTIME = 3;
+var GLOBAL_INPUT_COUNT = 4;
+var GLOBAL_OUTPUT_COUNT = 5;
 var IN_NON_WITNESS_UTXO = 0;
 var IN_WITNESS_UTXO = 1;
 var IN_SIGHASH_TYPE = 3;
 var IN_BIP32_DERIVATION = 6;
+var IN_PREVIOUS_TXID = 14;
+var IN_OUTPUT_INDEX = 15;
+var IN_SEQUENCE = 16;
+var IN_REQUIRED_TIME_LOCKTIME = 17;
+var IN_REQUIRED_HEIGHT_LOCKTIME = 18;
 var IN_TAP_BIP32_DERIVATION = 22;
+var OUT_AMOUNT = 3;
+var OUT_SCRIPT = 4;
+var FINAL_SEQUENCE = 4294967295;
+var TXID = createBytes(32, true);
 var MAP = array(NULL, struct({ key: VarBytes, value: VarBytes }));
 var PSBT2 = struct({
   magic: magicBytes(Uint8Array.of(...utf8ToBytes("psbt"), 255)),
@@ -9775,17 +9788,55 @@ var PREVIOUS_TX = struct({
 function valuesOf(map, type) {
   return map.filter(({ key }) => key[0] === type).map(({ value }) => value);
 }
+function optional(map, type, coder) {
+  const [value] = valuesOf(map, type);
+  return value && coder.decode(value);
+}
+function required(map, type, coder) {
+  const value = optional(map, type, coder);
+  ensure(value !== void 0, `the PSBT lacks a field of type ${type}`);
+  return value;
+}
 function readPsbt(raw) {
   const { global, maps } = PSBT2.decode(raw);
-  const [unsigned] = valuesOf(global, GLOBAL_UNSIGNED_TX);
-  if (!unsigned) return void 0;
-  const tx = RawTx.decode(unsigned);
+  const tx = optional(global, GLOBAL_UNSIGNED_TX, RawTx) ?? readVersion2(global, maps);
   const inputAt = (index) => {
     const [map, input] = [maps[index], tx.inputs[index]];
     ensure(map && input, `the PSBT has no fields for input ${index}`);
     return readInput(map, input.index);
   };
   return { tx, inputAt };
+}
+function readVersion2(global, maps) {
+  const inputCount = required(global, GLOBAL_INPUT_COUNT, CompactSizeLen);
+  const outputCount = required(global, GLOBAL_OUTPUT_COUNT, CompactSizeLen);
+  ensure(maps.length === inputCount + outputCount, "the PSBT does not have one map for each input and output");
+  const inputs = maps.slice(0, inputCount);
+  return {
+    version: required(global, GLOBAL_TX_VERSION, I32LE),
+    segwitFlag: false,
+    inputs: inputs.map((map) => ({
+      txid: required(map, IN_PREVIOUS_TXID, TXID),
+      index: required(map, IN_OUTPUT_INDEX, U32LE),
+      finalScriptSig: new Uint8Array(),
+      sequence: optional(map, IN_SEQUENCE, U32LE) ?? FINAL_SEQUENCE
+    })),
+    outputs: maps.slice(inputCount).map((map) => ({
+      amount: required(map, OUT_AMOUNT, U64LE),
+      script: required(map, OUT_SCRIPT, createBytes(null))
+    })),
+    witnesses: void 0,
+    lockTime: requiredLockTime(inputs) ?? optional(global, GLOBAL_FALLBACK_LOCKTIME, U32LE) ?? 0
+  };
+}
+function requiredLockTime(inputs) {
+  const types = [IN_REQUIRED_HEIGHT_LOCKTIME, IN_REQUIRED_TIME_LOCKTIME];
+  const has = (map, type) => valuesOf(map, type).length > 0;
+  const constrained = inputs.filter((map) => types.some((type) => has(map, type)));
+  if (constrained.length === 0) return void 0;
+  const common = types.find((type) => constrained.every((map) => has(map, type)));
+  ensure(common !== void 0, "one input asks for a lock time by height, another by time");
+  return constrained.reduce((latest, map) => Math.max(latest, required(map, common, U32LE)), 0);
 }
 function readInput(map, outputIndex) {
   const [previousTx] = valuesOf(map, IN_NON_WITNESS_UTXO);
@@ -9812,7 +9863,7 @@ function verifyTransaction(key, payload2) {
       if (startsWith(raw, MESSAGE))
         return verify(planMessage(key, raw.subarray(MESSAGE.length)));
       const psbt = readPsbt(raw);
-      return psbt ? verify(planTransaction(key, psbt.tx, psbt.inputAt)) : "a version 2 PSBT";
+      return verify(planTransaction(key, psbt.tx, psbt.inputAt));
     }
     case "ethereum":
       return isTypedData(raw) ? "typed data (EIP-712)" : verify(planTransactionOrText(key, raw));
@@ -9887,8 +9938,8 @@ async function verifyRoundEnd(policy, transfer, round, end) {
   const results = await Promise.allSettled(end.observations.map((it) => verifyObservation(policy, it)));
   const valid = results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []);
   const observations = [...new Map(valid.map((it) => [it.observer, it])).values()];
-  const required = relayerOf(policy, transfer.intent.wallet)?.observers;
-  ensure(required && observations.length >= required, `too few observers have ended round ${round}`);
+  const required2 = relayerOf(policy, transfer.intent.wallet)?.observers;
+  ensure(required2 && observations.length >= required2, `too few observers have ended round ${round}`);
   return { kind: "observed", observations };
 }
 async function verifyPayload(policy, request) {
