@@ -83,6 +83,7 @@ def follow(quorate: str, cluster: Path, url: str, sizes: list[int], watchers: li
     before, sender = [watcher.seconds() for watcher in watchers], call(url, "eth_accounts")[0]
     for block in range(BLOCKS):
         for number in range(TRANSACTIONS):
+            # 21,000 gas pays a new account only on a chain without EIP-8037, such as this anvil.
             call(url, "eth_sendTransaction", {"from": sender, "to": f"0xaa{block:019x}{number:019x}", "value": "0x1", "gas": "0x5208"})
         call(url, "evm_mine")
     for watcher in watchers:

@@ -27,6 +27,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         chain_id: 31_337,
         // A real backend gets the nonce from its Ethereum node.
         nonce: u64::from(u32::from_be_bytes(*demo::fresh()?.first_chunk().ok_or("bytes")?)),
+        // This suits only an existing account (EIP-8037). A real backend calls `eth_estimateGas`.
         gas_limit: 21_000,
         max_fee_per_gas: 20_000_000_000,
         max_priority_fee_per_gas: 1_000_000_000,

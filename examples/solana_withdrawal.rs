@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     blockhash[..8].copy_from_slice(&demo::fresh()?);
     let from = Address::from_bytes(signer.pubkey().to_bytes());
     let to = Address::parse(demo.get("solana_to")?)?;
-    // A new account needs at least 890,880 lamports, or the chain rejects the payment.
+    // A new account needs up to 890,880 lamports, or the chain rejects the payment.
     let message = build::transfer(from, to, 1_000_000, blockhash, Version::V0)?;
 
     // Before: `let signature = signer.try_sign_message(&message)?;`

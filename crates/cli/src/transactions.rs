@@ -20,7 +20,7 @@ use crate::fail::Fail;
 const GWEI: u128 = 1_000_000_000;
 /// Default maximum gas price, in gwei.
 const PRICE: u64 = 20;
-/// Gas used by a plain transfer.
+/// Gas used by a plain transfer to an existing account. Under EIP-8037, a new one needs more.
 pub const TRANSFER_GAS: u64 = 21_000;
 /// Gas limit for a token transfer.
 pub const TOKEN_GAS: u64 = 90_000;

@@ -17,7 +17,7 @@ fn payment(nonce: u64, wei: u128) -> Result<(TxEip1559, Item)> {
     let cold: Address = env::var("COLD")?.parse()?;
     let mut tx = TxEip1559 { chain_id: 31337, nonce, to: cold.into(), ..TxEip1559::default() };
     tx.value = wei.try_into()?;
-    tx.gas_limit = 21_000;
+    tx.gas_limit = 21_000; // Enough only if the recipient exists (EIP-8037).
     tx.max_fee_per_gas = 50_000_000_000;
     let item = Item::new(Scheme::EcdsaKeccak256, PATH.parse()?, tx.encoded_for_signing());
     Ok((tx, item))
