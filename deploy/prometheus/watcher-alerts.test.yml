@@ -79,6 +79,12 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateWatcherEndpointsDisagree",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_watcher_unreadable_time_seconds{job="quorate",instance="w",chain="ethereum:1"}', values: 0+0x29 1800+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateUnreadableTransaction"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateUnreadableTransaction",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_watcher_unwatched_wallets{job="quorate",instance="w"}', values: 0+0x29 1+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateWalletsUnwatched"})', exp_samples: []}

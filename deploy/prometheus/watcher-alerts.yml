@@ -71,6 +71,12 @@ groups:
         annotations:
           summary: "The endpoints of {{ $labels.chain }} disagree about a block"
           runbook: docs/runbooks/unsigned-outflow.md#alerts
+      - alert: QuorateUnreadableTransaction
+        expr: time() - (quorate_watcher_unreadable_time_seconds > 0) < 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "The watcher could not read a transaction on {{ $labels.chain }}, which may hide an outflow"
+          runbook: docs/runbooks/unsigned-outflow.md#alerts
       # Bitcoin's six confirmations can take hours. The time is 0 until the first final block.
       - alert: QuorateWatcherBooksBehind
         expr: |-

@@ -31,3 +31,4 @@ pub(crate) mod solana;
 pub(crate) mod tokens;
 pub(crate) mod tracker;
 pub(crate) mod tron;
+pub(crate) mod unreadable;

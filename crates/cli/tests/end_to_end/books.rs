@@ -9,6 +9,7 @@ mod generator;
 mod mirrored_coin;
 mod policy_additions;
 mod tron;
+mod unreadable;
 
 use quorate_client::books::RowKind;
 use serde_json::{Value, json};

@@ -7,9 +7,10 @@ use std::{
 
 use alloy_sol_types::{SolCall as _, sol};
 use quorate_policy::chain::Address;
+use serde_json::value::RawValue;
 use tokio::sync::Mutex;
 
-use crate::chains::{changes::Mention, directory::Directory, rpc::RpcError};
+use crate::chains::{changes::Mention, directory::Directory, rpc::RpcError, unreadable::words};
 
 /// With two bits set for each address, at most one offset in 250 needs a lookup.
 const BITS_PER_ADDRESS: usize = 32;
@@ -106,6 +107,15 @@ impl MentionScanner<'_> {
     pub(crate) fn find(&self, bytes: &[u8]) -> impl Iterator<Item = Address> {
         let candidates = bytes.array_windows().filter(|it| self.filter.may_contain(it));
         candidates.copied().filter_map(self.codec.decode).filter(|it| self.directory.has(*it))
+    }
+
+    /// Returns the watched addresses in the hexadecimal strings of JSON of any shape.
+    pub(crate) fn find_in_json(&self, json: &RawValue) -> BTreeSet<Address> {
+        let mut found = BTreeSet::new();
+        for bytes in words(json).filter_map(|word| alloy_primitives::hex::decode(word).ok()) {
+            found.extend(self.find(&bytes));
+        }
+        found
     }
 }
 

@@ -10,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 use crate::chains::{
     changes::{BalanceChange, InnerTransfer, Mention},
     driver::Digest,
+    unreadable::UnreadableTransaction,
 };
 
 /// The newest block of an endpoint.
@@ -62,6 +63,7 @@ pub(crate) struct Block {
     /// The withdrawals of validators to watched addresses. They are no changes, because some chains
     /// pay them in a token.
     pub(crate) payouts: Vec<InnerTransfer>,
+    pub(crate) unreadable: Vec<UnreadableTransaction>,
 }
 
 /// The way in which an address gained or lost funds, or its control.
@@ -120,6 +122,13 @@ impl Movement {
             exact: None,
             partial: None,
         }
+    }
+
+    /// Describes a transaction of a watched address whose amount and recipients are unknown. With
+    /// `exact`, it can still be compared with the requests.
+    pub(crate) fn unreadable(address: Address, transaction: &str, exact: Option<Digest>) -> Self {
+        let kind = if exact.is_some() { MovementKind::Transaction } else { MovementKind::Opaque };
+        Self { exact, ..Self::new(kind, address, transaction, (Asset::Native, Amount::ZERO), []) }
     }
 
     /// Returns its id. Endpoints that differ in any detail report different movements.

@@ -52,7 +52,7 @@ pub(crate) const FACTORY: DriverFactory = DriverFactory {
     create: |account| Ok(Box::new(SolanaDriver::new(account)?)),
 };
 
-/// An account without data must keep this balance, or none.
+/// An account without data may have to keep this balance, or none. Clusters may require less.
 const MIN_BALANCE: u64 = MARKER_LAMPORTS;
 
 /// The values that all accounts of a cluster share.

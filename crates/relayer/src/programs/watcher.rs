@@ -7,6 +7,7 @@
 //! | `directory` | the watched addresses and tokens |
 //! | `books` | the rows of all balances, their reconciliation and their pages |
 //! | `follower`, `source`, `coin_tracker` | reads one endpoint's blocks, and handles reorgs |
+//! | `unreadable` | bounds the delay and the alerts that unreadable transactions cause |
 //! | `stalls` | reports endpoints that fail or lag |
 //! | `requests`, `verification` | finds an outflow's request, and checks the nodes' logs |
 //! | `response` | freezes and opens an incident |
@@ -26,6 +27,7 @@ pub(crate) mod settings;
 mod source;
 mod stalls;
 mod store;
+mod unreadable;
 mod verification;
 
 use std::{convert::Infallible, path::Path, sync::Arc, time::Duration};

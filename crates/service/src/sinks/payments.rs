@@ -38,7 +38,7 @@ const fn event_type(
 
 const SUBMIT: &str = "submit";
 
-static EVENT_TYPES: [EventType; 24] = [
+static EVENT_TYPES: [EventType; 25] = [
     event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
     event_type(
         "transfer.needs_approval",
@@ -78,6 +78,12 @@ static EVENT_TYPES: [EventType; 24] = [
     event_type("watcher.silent", "watcher-silent", "Watcher sends no pages of the books", true),
     event_type("account.delegated", "account-delegated", "Wallet runs delegated code", true),
     event_type("endpoints.disagree", "endpoints-disagree", "RPC endpoints disagree", true),
+    event_type(
+        "transaction.unreadable",
+        "transaction-unreadable",
+        "Watcher cannot read a transaction",
+        true,
+    ),
 ];
 
 /// The members of an event's `data`, each with the detail of the audit entry that it comes from.

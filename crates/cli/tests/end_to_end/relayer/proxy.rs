@@ -74,6 +74,8 @@ pub(crate) enum Profile {
     UnderstatedFees,
     /// It has no method that returns traces.
     NoTraces,
+    /// Its blocks lack the sender of each transaction with coins.
+    OmittingSenders,
     /// It removes all logs, also from receipts and bloom filters.
     HidingLogs,
     /// It has no block receipts, and its first answer to each log query is empty.

@@ -5,8 +5,10 @@ mod fee;
 mod receipts;
 #[cfg(test)]
 mod tests;
+mod unreadable;
 
 use std::{
+    collections::BTreeSet,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
@@ -26,7 +28,10 @@ use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 
 pub(super) use self::receipts::block_receipts;
-use self::receipts::{Execution, ReceiptReader};
+use self::{
+    receipts::{Execution, ReceiptReader},
+    unreadable::add_unreadable,
+};
 use super::{
     chain::header,
     fields,
@@ -42,6 +47,7 @@ use crate::chains::{
     },
     rpc::{Endpoint, ErrorClass, RpcError},
     settings::ChainSettings,
+    unreadable::{UnreadableTransaction, field, unless_wholly_unreadable},
 };
 
 /// The most polls between two reads of the final block, and the longest time that they may take.
@@ -114,6 +120,7 @@ struct Transaction<'a> {
     value: Option<U256>,
     #[serde(rename = "type")]
     kind: Option<U64>,
+    #[serde(default, deserialize_with = "fields::quantity")]
     r: Option<U256>,
     authorization_list: Option<Vec<Box<RawValue>>>,
     #[serde(borrow)]
@@ -134,6 +141,12 @@ impl Transaction<'_> {
     fn concerns(&self, directory: &Directory) -> bool {
         directory.has(account(self.from))
             || (!self.coins().is_zero() && self.to.is_some_and(|to| directory.has(account(to))))
+    }
+
+    /// Returns whether it lacks the value that a watched address may have sent or received.
+    fn lacks_value(&self, directory: &Directory) -> bool {
+        let mut parties = self.to.into_iter().chain([self.from]);
+        self.value.is_none() && parties.any(|party| directory.has(account(party)))
     }
 
     fn add_coin_changes(&self, execution: Execution, log: &mut ChangeLog<'_>) {
@@ -284,12 +297,13 @@ impl EvmBlocks {
         let block = block.filter(|block| block.number == U64::from(height));
         let block =
             block.ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))?;
-        let transactions: Result<Vec<Transaction<'_>>, _> =
-            block.transactions.iter().map(|json| serde_json::from_str(json.get())).collect();
-        let transactions = transactions.map_err(|_| {
-            self.endpoint.invalid(format_args!("malformed transaction in block {height}"))
-        })?;
-        let hashes: Vec<B256> = transactions.iter().map(|tx| tx.hash).collect();
+        let transactions: Vec<Option<Transaction<'_>>> =
+            block.transactions.iter().map(|json| serde_json::from_str(json.get()).ok()).collect();
+        let listed = block.transactions.iter().zip(&transactions);
+        let hashes: Vec<B256> = listed
+            .clone()
+            .filter_map(|(json, tx)| tx.as_ref().map(|tx| tx.hash).or_else(|| field(json, "/hash")))
+            .collect();
         let scanner = &self.filter.scanner(directory).await?;
         let mut results = self.receipts.read(&block, &hashes, scanner).await?;
         // The order is part of an outflow's id, so it must not depend on the source.
@@ -303,29 +317,52 @@ impl EvmBlocks {
             ..Block::default()
         };
         let mut mentions = MentionSet::default();
-        for (json, tx) in block.transactions.iter().zip(&transactions) {
-            let log =
-                &mut ChangeLog { directory, transaction: tx.hash.to_string(), block: &mut found };
-            let mut tokens = results.transfers.remove(&tx.hash).unwrap_or_default();
-            tokens.retain(|it| !tx.is_repeated_by(it, directory));
+        for (position, (json, tx)) in listed.enumerate() {
+            let Some(tx) = tx else {
+                add_unreadable(position, (json, None), &mut results, scanner, &mut found);
+                continue;
+            };
+            if tx.to.is_none() {
+                results.check_creation(tx.hash);
+            }
+            let execution = if tx.concerns(directory) {
+                self.receipts.execution(&mut results, &block, tx.hash, scanner).await?
+            } else {
+                None
+            };
+
+            let is_readable = !tx.lacks_value(directory) && results.is_readable(tx.hash);
+            if is_readable {
+                let tokens = results.transfers.remove(&tx.hash).unwrap_or_default();
+                let transaction = tx.hash.to_string();
+                let log = &mut ChangeLog { directory, transaction, block: &mut found };
+                add_transaction((json, tx), tokens, execution, log);
+            } else {
+                add_unreadable(position, (json, Some(tx)), &mut results, scanner, &mut found);
+            }
+
+            if !self.add_delegations(tx, directory, &mut found).await? && is_readable {
+                let id = Some(tx.hash.to_string());
+                let addresses = scanner.find_in_json(json);
+                found.unreadable.push(UnreadableTransaction { position, id, addresses });
+            }
             let is_own = directory.has(account(tx.from));
-            if is_own {
-                log.add_movement(own_transaction(directory.chain, json, tx, &tokens));
-            }
-            tokens.iter().for_each(|it| add_token_transfer(Some(tx), it, log));
-            if tx.concerns(directory) {
-                let execution =
-                    self.receipts.execution(&mut results, (block.hash, tx.hash), scanner);
-                tx.add_coin_changes(execution.await?, log);
-            }
-            for authorization in tx.authorization_list.iter().flatten() {
-                found
-                    .movements
-                    .extend(self.delegation(authorization, tx, height, directory).await?);
-            }
             mentions.add(tx.mentions(scanner), is_own.then(|| tx.hash.to_string()).as_deref());
         }
+
         // A system transaction, such as a bridge's, may have logs without being listed in the block.
+        // They cannot be told from those of a listed transaction whose hash is unreadable.
+        let mut unlisted = BTreeSet::from_iter(results.unreadable.keys().copied());
+        if hashes.len() < transactions.len() {
+            unlisted.extend(results.transfers.keys());
+        }
+        for hash in unlisted {
+            found.unreadable.push(UnreadableTransaction {
+                position: transactions.len(),
+                id: (!hash.is_zero()).then(|| hash.to_string()),
+                addresses: results.discard(hash, directory),
+            });
+        }
         for (hash, tokens) in results.transfers {
             let log =
                 &mut ChangeLog { directory, transaction: hash.to_string(), block: &mut found };
@@ -336,25 +373,42 @@ impl EvmBlocks {
         let payouts = block.withdrawals.iter().flatten().filter_map(Withdrawal::payout);
         found.payouts.extend(payouts.filter(|it| directory.has(it.to)));
         mentions.add(found.payouts.iter().map(|it| it.to), None);
-        Ok(Block { mentions: mentions.into_sorted(), ..found })
+        found.mentions = mentions.into_sorted();
+        unless_wholly_unreadable(found, transactions.len(), &self.endpoint)
+    }
+
+    /// Adds a transaction's delegations. Returns whether all its authorisations are readable.
+    async fn add_delegations(
+        &self,
+        tx: &Transaction<'_>,
+        directory: &Directory,
+        block: &mut Block,
+    ) -> Result<bool, RpcError> {
+        let mut are_readable = true;
+        for json in tx.authorization_list.iter().flatten() {
+            let Ok(signed) = serde_json::from_str::<SignedAuthorization>(json.get()) else {
+                are_readable = false;
+                continue;
+            };
+            let delegation = self.delegation(&signed, tx, block.height, directory).await?;
+            block.movements.extend(delegation);
+        }
+        Ok(are_readable)
     }
 
     /// Returns an authorisation of a watched address that took effect. Anybody can include an
     /// outdated one, which the chain skips.
     async fn delegation(
         &self,
-        json: &RawValue,
+        signed: &SignedAuthorization,
         tx: &Transaction<'_>,
         height: u64,
         directory: &Directory,
     ) -> Result<Option<Movement>, RpcError> {
-        let Ok(signed) = serde_json::from_str::<SignedAuthorization>(json.get()) else {
-            return Ok(None);
-        };
         let is_for_chain = signed.chain_id.is_zero()
             || u64::try_from(signed.chain_id)
                 .is_ok_and(|id| Chain::Ethereum(id) == directory.chain);
-        let signer = authority(&signed).filter(|it| is_for_chain && directory.has(account(*it)));
+        let signer = authority(signed).filter(|it| is_for_chain && directory.has(account(*it)));
         let Some(signer) = signer else { return Ok(None) };
 
         let nonce_at = |height: u64| {
@@ -379,6 +433,24 @@ impl EvmBlocks {
         Ok(took_effect.then(|| {
             Movement::new(MovementKind::Delegation, account(signer), &hash, nothing, code)
         }))
+    }
+}
+
+/// Adds a transaction's outflow, its token transfers and the changes of coins in its `execution`.
+fn add_transaction(
+    (json, tx): (&RawValue, &Transaction<'_>),
+    mut tokens: Vec<TokenTransfer>,
+    execution: Option<Execution>,
+    log: &mut ChangeLog<'_>,
+) {
+    let directory = log.directory;
+    tokens.retain(|it| !tx.is_repeated_by(it, directory));
+    if directory.has(account(tx.from)) {
+        log.add_movement(own_transaction(directory.chain, json, tx, &tokens));
+    }
+    tokens.iter().for_each(|it| add_token_transfer(Some(tx), it, log));
+    if let Some(execution) = execution {
+        tx.add_coin_changes(execution, log);
     }
 }
 

@@ -7,7 +7,7 @@ use alloy_rpc_types_eth::{BlockNumberOrTag, TransactionInput, TransactionRequest
 use alloy_sol_types::SolCall as _;
 use quorate_policy::chain::Asset;
 use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::json;
+use serde_json::{json, value::RawValue};
 
 use super::{
     fees::Market,
@@ -35,7 +35,7 @@ pub(super) struct Header {
 
 #[derive(Deserialize)]
 struct Block {
-    transactions: Vec<MinedTransaction>,
+    transactions: Vec<Box<RawValue>>,
 }
 
 /// A transaction. A field is `None` if it is missing, null or malformed.
@@ -399,13 +399,14 @@ pub(super) async fn header(
     found.ok_or_else(|| RpcError::Unavailable(format!("{}: no block {block}", endpoint.name())))
 }
 
+/// Returns the readable transactions of a block. A third party's must not hide the account's own.
 pub(super) async fn transactions(
     endpoint: &Endpoint,
     height: u64,
 ) -> Result<Vec<MinedTransaction>, RpcError> {
     let params = json!([BlockNumberOrTag::Number(height), true]);
     let block: Block = endpoint.call("eth_getBlockByNumber", params).await?;
-    Ok(block.transactions)
+    Ok(block.transactions.iter().filter_map(|json| serde_json::from_str(json.get()).ok()).collect())
 }
 
 /// Calls a function that returns one number. Returns `None` if it returns anything else.

@@ -35,6 +35,14 @@ pub(super) struct Log {
     log_index: U64,
 }
 
+impl Log {
+    /// Returns whether it is an ERC-20 transfer whose amount is not one word.
+    pub(super) fn has_malformed_amount(&self) -> bool {
+        matches!(*self.topics.as_slice(), [Transfer::SIGNATURE_HASH, _, _])
+            && self.data.len() != B256::len_bytes()
+    }
+}
+
 /// A transfer that a token reports.
 pub(super) struct TokenTransfer {
     pub(super) from: ChainAddress,

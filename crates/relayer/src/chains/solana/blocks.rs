@@ -14,19 +14,24 @@ use quorate_policy::{
     solana::{OPEN, with_blockhash},
 };
 use serde::{Deserialize, de::IgnoredAny};
-use serde_json::json;
+use serde_json::{Value, json, value::RawValue};
 
 use self::changes::WatchedTransaction;
-use super::node::{CONFIRMED, FINALIZED, TOKEN_PROGRAMS};
+use super::node::{ANY_VERSION, CONFIRMED, FINALIZED, TOKEN_PROGRAMS};
 use crate::chains::{
     changes::ChangeLog,
     directory::Directory,
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
-    rpc::{Endpoint, RpcError},
+    rpc::{Endpoint, ErrorClass, RpcError},
+    unreadable::{UnreadableTransaction, field, unless_wholly_unreadable, words},
 };
 
 /// The most slots that one `getBlocksWithLimit` may be asked for here.
 const MAX_SLOTS: u64 = 256;
+/// The latest transaction version that nodes can sign.
+const LATEST_SIGNED_VERSION: u64 = 1;
+/// The error of a node that does not serve a transaction's version.
+const UNSUPPORTED_VERSION_CODE: i64 = -32015;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,13 +40,16 @@ struct AccountsBlock {
     previous_blockhash: String,
     parent_slot: u64,
     block_time: Option<u64>,
-    transactions: Vec<Entry>,
+    transactions: Vec<Box<RawValue>>,
 }
 
 #[derive(Deserialize)]
 struct Entry {
     transaction: Accounts,
     meta: Balances,
+    /// A number, or `legacy`.
+    #[serde(default)]
+    version: Value,
 }
 
 #[derive(Deserialize)]
@@ -86,15 +94,34 @@ struct EncodedTransaction {
     transaction: (String, IgnoredAny),
 }
 
+impl Accounts {
+    /// Returns the first signature, which identifies the transaction.
+    fn id(&self) -> Option<&String> {
+        self.signatures.first().filter(|text| is_signature(text))
+    }
+
+    fn signers(&self) -> impl Iterator<Item = Address> {
+        self.account_keys.iter().filter(|key| key.signer).filter_map(|key| address(&key.pubkey))
+    }
+}
+
 impl Entry {
-    /// Returns whether it has all balances. Without them, a movement would go unnoticed.
-    fn is_complete(&self) -> bool {
+    /// Returns whether it has all balances. Without one, a movement would go unnoticed, or a whole
+    /// balance would pass for a deposit.
+    fn is_complete(&self, directory: &Directory) -> bool {
         let (keys, meta) = (&self.transaction.account_keys, &self.meta);
         let is_token_program =
             |key: &AccountKey| TOKEN_PROGRAMS.iter().any(|it| it.0 == key.pubkey);
-        let has_tokens = meta.pre_token_balances.is_some() && meta.post_token_balances.is_some();
-        [meta.pre_balances.len(), meta.post_balances.len()] == [keys.len(); 2]
-            && (has_tokens || !keys.iter().any(is_token_program))
+        let has_tokens = match (&meta.pre_token_balances, &meta.post_token_balances) {
+            (Some(before), Some(after)) => {
+                before.iter().chain(after).all(|balance| balance.is_complete(keys, directory))
+            }
+            (None, None) => !keys.iter().any(is_token_program),
+            _ => false,
+        };
+        has_tokens
+            && !keys.is_empty()
+            && [meta.pre_balances.len(), meta.post_balances.len()] == [keys.len(); 2]
     }
 
     /// Returns each balance of a known token with its asset and owner, and its amount, which is
@@ -114,6 +141,14 @@ impl Entry {
 }
 
 impl TokenBalance {
+    fn is_complete(&self, keys: &[AccountKey], directory: &Directory) -> bool {
+        let Some(Address::Solana(mint)) = address(&self.mint) else { return false };
+        !directory.tokens.contains(&Asset::SplMint(mint))
+            || (self.account_index < keys.len()
+                && self.amount().is_some()
+                && self.owner.as_deref().and_then(address).is_some())
+    }
+
     fn amount(&self) -> Option<i128> {
         self.ui_token_amount.amount.parse::<u64>().ok().map(i128::from)
     }
@@ -122,6 +157,15 @@ impl TokenBalance {
 fn address(text: &str) -> Option<Address> {
     let mut bytes = [0; 32];
     (bs58::decode(text).onto(&mut bytes).ok()? == bytes.len()).then_some(Address::Solana(bytes))
+}
+
+fn is_signature(text: &str) -> bool {
+    bs58::decode(text).onto(&mut [0; 64]) == Ok(64)
+}
+
+/// Returns whether nodes cannot sign a transaction of this version, so that no request explains it.
+fn is_unsignable(version: &Value) -> bool {
+    version.as_u64().is_some_and(|number| number > LATEST_SIGNED_VERSION)
 }
 
 /// The difference in each owner's coins and known tokens across one transaction. It is zero for
@@ -164,6 +208,23 @@ fn amount(change: i128) -> Amount {
     u64::try_from(change.unsigned_abs()).unwrap_or(u64::MAX).into()
 }
 
+/// Completes a watched signer's outflow with the fingerprints of its message.
+fn with_fingerprints(
+    outflow: Movement,
+    message: Option<&[u8]>,
+    version: &Value,
+    directory: &Directory,
+) -> Movement {
+    let is_comparable = message.is_some() || is_unsignable(version);
+    let open = message.and_then(|message| with_blockhash(message, &OPEN).ok());
+    Movement {
+        kind: if is_comparable { MovementKind::Transaction } else { MovementKind::Opaque },
+        exact: message.map(|message| fingerprint(directory.chain, message)),
+        partial: open.map(|open| fingerprint(directory.chain, &open)),
+        ..outflow
+    }
+}
+
 /// The blocks of a Solana cluster at one endpoint. A block's height is its slot.
 pub(crate) struct SolanaBlocks(Endpoint);
 
@@ -195,13 +256,10 @@ impl SolanaBlocks {
             "encoding": "json",
             "transactionDetails": "accounts",
             "rewards": false,
-            "maxSupportedTransactionVersion": 1,
+            "maxSupportedTransactionVersion": ANY_VERSION,
         });
         let block: AccountsBlock = self.0.call("getBlock", json!([slot, config])).await?;
 
-        if !block.transactions.iter().all(Entry::is_complete) {
-            return Err(self.0.invalid(format_args!("block {slot} lacks balances")));
-        }
         // Hashes go into events, so they must be well-formed.
         let [Some(hash), Some(parent)] =
             [&block.blockhash, &block.previous_blockhash].map(|it| address(it))
@@ -217,10 +275,18 @@ impl SolanaBlocks {
             time_ms: self.seconds(slot, block.block_time).await?.saturating_mul(1_000),
             ..Block::default()
         };
-        for entry in &block.transactions {
-            self.add_transaction(entry, directory, &mut found).await?;
+        for (position, json) in block.transactions.iter().enumerate() {
+            if !self.add_transaction(json, directory, &mut found).await? {
+                let id = field::<String>(json, "/transaction/signatures/0");
+                let addresses = words(json).filter_map(address);
+                found.unreadable.push(UnreadableTransaction {
+                    position,
+                    id: id.filter(|text| is_signature(text)),
+                    addresses: addresses.filter(|named| directory.has(*named)).collect(),
+                });
+            }
         }
-        Ok(found)
+        unless_wholly_unreadable(found, block.transactions.len(), &self.0)
     }
 
     /// Returns the time of a block. An estimate would differ from that of other endpoints.
@@ -235,14 +301,49 @@ impl SolanaBlocks {
         })
     }
 
+    /// Adds as much of a transaction as can be read. Returns whether that is all of it.
     async fn add_transaction(
+        &self,
+        json: &RawValue,
+        directory: &Directory,
+        block: &mut Block,
+    ) -> Result<bool, RpcError> {
+        if let Ok(entry) = serde_json::from_str::<Entry>(json.get())
+            && entry.is_complete(directory)
+        {
+            return self.add_entry(&entry, directory, block).await;
+        }
+
+        // An outflow can be compared with the requests without its balances.
+        let Some(accounts) = field::<Accounts>(json, "/transaction") else { return Ok(false) };
+        let own_signers = Vec::from_iter(accounts.signers().filter(|key| directory.has(*key)));
+        if let Some(signature) = accounts.id().filter(|_| !own_signers.is_empty()) {
+            let message = self.message(signature).await?;
+            let version = field(json, "/version").unwrap_or_default();
+            for signer in own_signers {
+                let outflow = Movement::unreadable(signer, signature, None);
+                block.movements.push(with_fingerprints(
+                    outflow,
+                    message.as_deref(),
+                    &version,
+                    directory,
+                ));
+            }
+        }
+        Ok(false)
+    }
+
+    async fn add_entry(
         &self,
         entry: &Entry,
         directory: &Directory,
         block: &mut Block,
-    ) -> Result<(), RpcError> {
+    ) -> Result<bool, RpcError> {
         let listed = &entry.transaction.account_keys;
         let keys: Vec<Option<Address>> = listed.iter().map(|key| address(&key.pubkey)).collect();
+        if keys.contains(&None) {
+            return Ok(false);
+        }
         let signers: Vec<Address> = listed
             .iter()
             .zip(&keys)
@@ -254,14 +355,12 @@ impl SolanaBlocks {
 
         let changes = Differences::of(entry, &keys, directory);
         if own_signers.is_empty() && !changes.0.keys().any(|(_, owner)| directory.has(*owner)) {
-            return Ok(());
+            return Ok(true);
         }
 
-        let is_signature = |text: &&String| bs58::decode(text).onto(&mut [0; 64]) == Ok(64);
-        let signature = entry.transaction.signatures.first().filter(is_signature);
-        let signature = signature.ok_or_else(|| self.0.invalid("malformed signature"))?;
-        let message =
-            if own_signers.is_empty() { Vec::new() } else { self.message(signature).await? };
+        let Some(signature) = entry.transaction.id() else { return Ok(false) };
+        let message = if own_signers.is_empty() { None } else { self.message(signature).await? };
+        let is_read = own_signers.is_empty() || message.is_some() || is_unsignable(&entry.version);
 
         let log = &mut ChangeLog { directory, transaction: signature.clone(), block };
         for signer in &own_signers {
@@ -273,13 +372,14 @@ impl SolanaBlocks {
                 changes.0.iter().rfind(lost).map(|((asset, _), change)| (*asset, amount(*change)));
             let value = value.unwrap_or((Asset::Native, Amount::ZERO));
             let recipients = changes.owners(value.0, true);
-            log.add_movement(Movement {
-                exact: Some(fingerprint(directory.chain, &message)),
-                partial: with_blockhash(&message, &OPEN)
-                    .ok()
-                    .map(|open| fingerprint(directory.chain, &open)),
-                ..Movement::new(MovementKind::Transaction, *signer, signature, value, recipients)
-            });
+            let outflow =
+                Movement::new(MovementKind::Transaction, *signer, signature, value, recipients);
+            log.add_movement(with_fingerprints(
+                outflow,
+                message.as_deref(),
+                &entry.version,
+                directory,
+            ));
         }
 
         let mut deposits = BTreeMap::new();
@@ -300,23 +400,32 @@ impl SolanaBlocks {
             }
         }
 
-        WatchedTransaction { entry, keys: &keys, signers: &signers, message: &message, deposits }
+        let message = message.as_deref().unwrap_or_default();
+        WatchedTransaction { entry, keys: &keys, signers: &signers, message, deposits }
             .add_changes(changes, log);
-        Ok(())
+        Ok(is_read)
     }
 
     /// Returns a signed transaction. It is empty if it is unknown or malformed.
     pub(super) async fn transaction(&self, signature: &str) -> Result<Vec<u8>, RpcError> {
-        let config = json!({"commitment": CONFIRMED, "encoding": "base64", "maxSupportedTransactionVersion": 1});
+        let config = json!({"commitment": CONFIRMED, "encoding": "base64", "maxSupportedTransactionVersion": ANY_VERSION});
         let found: Option<EncodedTransaction> =
             self.0.call("getTransaction", json!([signature, config])).await?;
         Ok(found.and_then(|found| BASE64.decode(found.transaction.0).ok()).unwrap_or_default())
     }
 
-    /// Returns the message that a transaction's signers have signed.
-    async fn message(&self, signature: &str) -> Result<Vec<u8>, RpcError> {
-        let bytes = self.transaction(signature).await?;
-        let message = split_solana_transaction(&bytes).map(|(message, _)| message.to_vec());
-        message.ok_or_else(|| self.0.invalid("a transaction is missing or malformed"))
+    /// Returns the message that a transaction's signers have signed, or `None` if the endpoint
+    /// works but does not give this one in a known layout.
+    async fn message(&self, signature: &str) -> Result<Option<Vec<u8>>, RpcError> {
+        let bytes = match self.transaction(signature).await {
+            Err(RpcError::Invalid(_)) => return Ok(None),
+            Err(RpcError::Rejected { class, code, .. })
+                if class != ErrorClass::Unsupported || code == UNSUPPORTED_VERSION_CODE =>
+            {
+                return Ok(None);
+            }
+            answer => answer?,
+        };
+        Ok(split_solana_transaction(&bytes).map(|(message, _)| message.to_vec()))
     }
 }

@@ -47,7 +47,7 @@ pub(crate) async fn run(check: &mut EndpointCheck<'_>) -> Result<(), RpcError> {
             check.required("balances", &[Watcher], effect).record(balances);
 
             let transaction = blocks.transaction(&signature).await;
-            let effect = "the watcher stops at a wallet's first outflow; allow getTransaction";
+            let effect = "the watcher cannot verify outflows; allow getTransaction";
             check.required("transactions", &[Watcher], effect).record(transaction);
         }
     }

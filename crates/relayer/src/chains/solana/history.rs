@@ -5,7 +5,7 @@ use quorate_policy::chain::Address;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
-use super::node::FINALIZED;
+use super::node::{ANY_VERSION, FINALIZED};
 use crate::chains::{
     driver::{AttemptRecord, Job},
     rpc::{Endpoint, RpcError},
@@ -86,7 +86,7 @@ impl<'a> MarkerHistory<'a> {
         let config = json!({
             "commitment": FINALIZED,
             "encoding": "jsonParsed",
-            "maxSupportedTransactionVersion": 1,
+            "maxSupportedTransactionVersion": ANY_VERSION,
         });
         let found: Value =
             self.endpoint.call("getTransaction", json!([entry.signature, config])).await?;

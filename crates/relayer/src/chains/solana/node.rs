@@ -13,6 +13,9 @@ use crate::chains::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
 
 pub(super) const CONFIRMED: &str = "confirmed";
 pub(super) const FINALIZED: &str = "finalized";
+/// The highest `maxSupportedTransactionVersion`. With a lower one, a node refuses every block that
+/// has a later transaction, although accounts and balances look the same in all versions.
+pub(super) const ANY_VERSION: u8 = u8::MAX;
 
 const MAINNET_GENESIS: &str = "5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d";
 const DEVNET_GENESIS: &str = "EtWTRABZaYq6iMfeYKouRu166VU2xqa1wcaWoxPkrZBG";

@@ -237,7 +237,7 @@ impl SolanaDriver {
             Simulation::Succeeded { units } => units,
             Simulation::Failed(error) => {
                 let detail = format!(
-                    "the simulation failed; check for a frozen token account, a transfer hook, or a new recipient that gets less than {MIN_BALANCE} lamports: {error}"
+                    "the simulation failed; check for a frozen token account, a transfer hook, or a new recipient that gets less than the rent-exempt minimum of at most {MIN_BALANCE} lamports: {error}"
                 );
                 return Err(Obstacle::new(Problem::WouldRevert, detail));
             }

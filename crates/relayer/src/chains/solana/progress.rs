@@ -90,7 +90,7 @@ pub(super) async fn view(
             None if account.is_some() || may_be_reclaimed(job) => {
                 match progress_from_history(endpoint, job, sender, marker).await {
                     // A third party's transaction must not stop the account's other transfers.
-                    Err(RpcError::Rejected { .. }) => Progress::Used,
+                    Err(RpcError::Rejected { .. } | RpcError::Invalid(_)) => Progress::Used,
                     other => other?,
                 }
             }

@@ -34,6 +34,7 @@ struct Node {
     /// The marker's history, newest first.
     history: Vec<(String, Event)>,
     rejects_transactions: bool,
+    has_malformed_history: bool,
     /// The entry that replaces the fee payer in every transaction.
     garbled_payer: Option<Value>,
     calls: Arc<AtomicUsize>,
@@ -97,6 +98,7 @@ impl Node {
             "getLatestBlockhash" => at_slot(json!({"blockhash": latest})),
             "isBlockhashValid" => at_slot(json!(params[0] == latest)),
             "getRecentPrioritizationFees" => json!([]),
+            "getSignaturesForAddress" if self.has_malformed_history => json!([{"slot": null}]),
             "getSignaturesForAddress" => self
                 .history
                 .iter()
@@ -152,6 +154,8 @@ async fn only_funding_by_a_third_party_proves_a_marked_round_unpaid() {
     let progress = node.clone().progress(&job).await;
     assert!(matches!(&progress, Progress::Unpaid(_, it) if it.hash == "tx300"), "{progress:?}");
     assert!(node.calls.load(Ordering::Relaxed) < 15);
+    let malformed = Node { has_malformed_history: true, ..node.clone() };
+    assert_eq!(malformed.progress(&job).await, Progress::Used);
     assert_eq!(Node { rejects_transactions: true, ..node }.progress(&job).await, Progress::Used);
 }
 
@@ -238,7 +242,7 @@ async fn an_included_transfer_is_read_again_only_when_its_slot_is_finalized() {
 }
 
 #[tokio::test]
-async fn a_block_without_all_balances_is_refused() {
+async fn a_transaction_without_all_balances_is_unreadable() {
     for (field, value, is_read) in [
         ("postTokenBalances", json!([]), true),
         ("postTokenBalances", Value::Null, false),
@@ -257,7 +261,8 @@ async fn a_block_without_all_balances_is_refused() {
         });
         let account = account("solana:localnet", (PAYEE, &[]), move |_, _| block.clone()).await;
         let blocks = SolanaBlocks::new(account.endpoints.iter().next().unwrap().clone());
-        assert_eq!(blocks.block(2, &directory(&account, &[])).await.is_ok(), is_read, "{field}");
+        let block = blocks.block(2, &directory(&account, &[])).await.unwrap();
+        assert_eq!(block.unreadable.is_empty(), is_read, "{field}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads the movements of watched addresses from one endpoint's blocks.
 //!
-//! A block counts only if the endpoint has a receipt from that very block for each transaction,
-//! because token transfers appear nowhere else. The JSON is that of java-tron's
+//! A block counts only if the endpoint has a receipt from that very block for all transactions
+//! but one, because token transfers appear nowhere else. The JSON is that of java-tron's
 //! `services/http/Util.java` and `GetTransactionInfoByBlockNumServlet.java`.
 
 use std::{
@@ -15,7 +15,7 @@ use quorate_policy::{
     chain::{Address, Asset},
 };
 use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::{Value, json};
+use serde_json::{Value, json, value::RawValue};
 
 use super::{
     node::{self, LATEST, SOLID, post},
@@ -25,15 +25,18 @@ use super::{
 use crate::chains::{
     changes::{ChangeLog, InnerTransfer},
     directory::Directory,
+    driver::Digest,
     mentions::{AddressCodec, FilterCache, MentionScanner, MentionSet, is_token_transfer},
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
     rpc::{Endpoint, ErrorClass, RpcError},
+    unreadable::{MAX_MISSING_RECEIPTS, UnreadableTransaction, field, unless_wholly_unreadable},
 };
 
 /// The number of new blocks after which the solidified height is read again.
 const FINALITY_INTERVAL: u64 = 8;
 /// The most movements, changes or inner transfers in one block. It bounds memory across calls.
 const MAX_ENTRIES: usize = 500_000;
+const SHIELDED_TRANSFER_CONTRACT: &str = "ShieldedTransferContract";
 
 const CODEC: AddressCodec = AddressCodec {
     encode: |address| Some(TronAddress::of(address)?.0.into_array()),
@@ -46,7 +49,7 @@ struct FullBlock {
     id: B256,
     block_header: SignedHeader,
     #[serde(default)]
-    transactions: Vec<Transaction>,
+    transactions: Vec<Box<RawValue>>,
 }
 
 #[derive(Deserialize)]
@@ -100,6 +103,21 @@ struct Arguments {
     #[serde(alias = "call_value")]
     amount: i64,
     data: String,
+}
+
+/// A transaction of a block with its receipt, as the endpoint gave them.
+struct Entry<'a> {
+    position: usize,
+    json: &'a RawValue,
+    receipt_json: Option<&'a RawValue>,
+    /// `None` if either is missing or malformed.
+    parsed: Option<(Transaction, Receipt)>,
+}
+
+/// The field by which a receipt names its transaction.
+#[derive(Deserialize)]
+struct ReceiptId {
+    id: String,
 }
 
 /// The results of earlier polls.
@@ -167,17 +185,23 @@ impl TronBlocks {
         };
 
         let mut mentions = MentionSet::default();
-        let add = |transaction: &Transaction, receipt: &Receipt| {
-            let log =
-                &mut ChangeLog { directory, transaction: receipt.id.clone(), block: &mut found };
-            let is_own = transaction.add_changes(receipt, log)?;
-            mentions
-                .add(transaction.mentions(&tokens, scanner), is_own.then_some(receipt.id.as_str()));
-            mentions.add(receipt.mentions(&tokens, scanner), None);
-            (found.movements.len().max(found.changes.len()) <= MAX_ENTRIES).then_some(())
+        let add = |entry: Entry<'_>| {
+            let added = entry.parsed.as_ref().and_then(|(transaction, receipt)| {
+                let id = receipt.id.as_str();
+                let log = &mut ChangeLog { directory, transaction: id.into(), block: &mut found };
+                let is_own = transaction.add_changes(receipt, log)?;
+                mentions.add(transaction.mentions(&tokens, scanner), is_own.then_some(id));
+                mentions.add(receipt.mentions(&tokens, scanner), None);
+                Some(())
+            });
+            if added.is_none() {
+                entry.add_unreadable(scanner, &mut found);
+            }
+            found.movements.len().max(found.changes.len()) <= MAX_ENTRIES
         };
-        self.for_each_receipt(&block, add).await?;
-        Ok(Block { mentions: mentions.into_sorted(), ..found })
+        self.for_each_entry(&block, add).await?;
+        found.mentions = mentions.into_sorted();
+        unless_wholly_unreadable(found, block.transactions.len(), &self.endpoint)
     }
 
     /// Returns `None` for a block without internal transactions, since a node that does not save
@@ -193,17 +217,19 @@ impl TronBlocks {
             return Err(self.endpoint.invalid(format_args!("block {height} is of another branch")));
         }
         let (mut all, mut is_saved) = (Vec::new(), false);
-        let add = |transaction: &Transaction, receipt: &Receipt| {
+        let add = |entry: Entry<'_>| {
+            let Some((transaction, receipt)) = entry.parsed else { return true };
+            let Some(origin) = transaction.sender() else { return true };
             is_saved |= receipt.has_internal_transactions();
             for (from, to, amount) in receipt.inner_payments() {
                 if directory.has(from) || directory.has(to) {
-                    let (origin, transaction) = (transaction.sender()?, receipt.id.clone());
+                    let transaction = receipt.id.clone();
                     all.push(InnerTransfer { transaction, origin, from, to, amount });
                 }
             }
-            (all.len() <= MAX_ENTRIES).then_some(())
+            all.len() <= MAX_ENTRIES
         };
-        self.for_each_receipt(&block, add).await?;
+        self.for_each_entry(&block, add).await?;
         Ok(is_saved.then_some(all))
     }
 
@@ -221,25 +247,61 @@ impl TronBlocks {
         Ok(block)
     }
 
-    /// Visits each transaction with its receipt. A result of `None` means that they are malformed.
-    async fn for_each_receipt(
+    /// Visits each transaction with its receipt. A result of `false` means that the block has more
+    /// entries than a valid one.
+    async fn for_each_entry(
         &self,
         block: &FullBlock,
-        mut visit: impl FnMut(&Transaction, &Receipt) -> Option<()>,
+        mut visit: impl FnMut(Entry<'_>) -> bool,
     ) -> Result<(), RpcError> {
-        let mut receipts = match self.receipts(block).await {
-            // Anybody can fill a block with more events and return data than one reply may hold.
-            Err(error) if error.class() == ErrorClass::TooLarge => Vec::new().into_iter(),
-            all => all?.into_iter(),
-        };
-        for transaction in &block.transactions {
-            let receipt = match receipts.next() {
-                Some(receipt) => receipt,
-                None => self.receipt(block.header(), transaction.id).await?,
+        let header = block.header();
+        let mut receipts = self.receipts(block).await?;
+        let (mut missing, mut without_id) = (0_usize, 0_usize);
+
+        for (position, json) in block.transactions.iter().enumerate() {
+            let transaction = serde_json::from_str::<Transaction>(json.get()).ok();
+            let id = transaction.as_ref().map(|tx| tx.id).or_else(|| field(json, "/txID"));
+            let id = id.map(hex::encode);
+            let receipt_json = match (&id, &mut receipts) {
+                (Some(id), Some(all)) => all.remove(id),
+                (Some(id), None) => self.receipt(id).await?,
+                (None, _) => None,
             };
-            visit(transaction, &receipt).ok_or_else(|| self.malformed(block.header().number))?;
+
+            let parsed = receipt_json.as_ref().map(|json| serde_json::from_str(json.get()));
+            let receipt = match parsed {
+                Some(Ok(receipt)) if header.matches(&receipt) => Some(receipt),
+                Some(Err(_)) => None,
+                _ if id.is_none() => {
+                    without_id = without_id.saturating_add(1);
+                    None
+                }
+                _ => {
+                    missing = missing.saturating_add(1);
+                    None
+                }
+            };
+            if missing > MAX_MISSING_RECEIPTS {
+                return Err(self.mismatch(header.number));
+            }
+
+            let parsed = transaction.zip(receipt);
+            if !visit(Entry { position, json, receipt_json: receipt_json.as_deref(), parsed }) {
+                return Err(self.malformed(header.number));
+            }
+        }
+
+        // Any further receipt is of a transaction that the block omits.
+        if receipts.is_some_and(|rest| rest.len() > missing.saturating_add(without_id)) {
+            return Err(self.mismatch(header.number));
         }
         Ok(())
+    }
+
+    fn mismatch(&self, height: u64) -> RpcError {
+        self.endpoint.invalid(format_args!(
+            "the receipts of block {height} do not match its transactions; if this persists, check storage.transHistory.switch"
+        ))
     }
 
     fn malformed(&self, height: u64) -> RpcError {
@@ -258,35 +320,64 @@ impl TronBlocks {
         post(&self.endpoint, (LATEST, "gettransactioninfobyblocknum"), json!({"num": height})).await
     }
 
-    /// Returns the receipt of each transaction, in order.
-    async fn receipts(&self, block: &FullBlock) -> Result<Vec<Receipt>, RpcError> {
+    /// Returns a block's receipts by their transactions' ids, or `None` if they must be read singly.
+    async fn receipts(
+        &self,
+        block: &FullBlock,
+    ) -> Result<Option<HashMap<String, Box<RawValue>>>, RpcError> {
         if block.transactions.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Some(HashMap::new()));
         }
-        let number = block.header().number;
-        let all: Vec<Receipt> = self.receipts_at(number).await?;
-        let mut by_id: HashMap<_, _> = all.into_iter().map(|it| (it.id.clone(), it)).collect();
-        let is_of_block = |it: &Receipt| block.header().matches(it);
-        let receipt = |it: &Transaction| by_id.remove(&hex::encode(it.id)).filter(is_of_block);
-        let ordered: Option<_> = block.transactions.iter().map(receipt).collect();
-        ordered.filter(|_| by_id.is_empty()).ok_or_else(|| {
-            self.endpoint.invalid(format_args!(
-                "the receipts of block {number} do not match its transactions; if this persists, check storage.transHistory.switch"
-            ))
-        })
+        match self.receipts_at::<Vec<Box<RawValue>>>(block.header().number).await {
+            // Anybody can fill a block with more events and return data than one reply may hold.
+            Err(error) if error.class() == ErrorClass::TooLarge => Ok(None),
+            all => Ok(Some(all?.into_iter().filter_map(with_id).collect())),
+        }
     }
 
-    async fn receipt(&self, header: &Header, transaction: B256) -> Result<Receipt, RpcError> {
-        let (path, id) = ((LATEST, "gettransactioninfobyid"), hex::encode(transaction));
-        let receipt: Receipt = post(&self.endpoint, path, json!({"value": id})).await?;
-        if receipt.id == id && header.matches(&receipt) {
-            return Ok(receipt);
+    async fn receipt(&self, id: &str) -> Result<Option<Box<RawValue>>, RpcError> {
+        match post(&self.endpoint, (LATEST, "gettransactioninfobyid"), json!({"value": id})).await {
+            Err(error) if error.class() == ErrorClass::TooLarge => Ok(None),
+            json => Ok(with_id(json?).filter(|(named, _)| named == id).map(|(_, json)| json)),
         }
-        Err(self.endpoint.invalid(format_args!("block {} lacks a receipt", header.number)))
     }
 
     fn cache(&self) -> MutexGuard<'_, HeadCache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn with_id(receipt: Box<RawValue>) -> Option<(String, Box<RawValue>)> {
+    let ReceiptId { id } = serde_json::from_str(receipt.get()).ok()?;
+    Some((id, receipt))
+}
+
+/// Returns the fingerprint of a transaction's signed bytes, if they match its id.
+fn fingerprint_of(raw_data_hex: &str, id: B256, directory: &Directory) -> Option<Digest> {
+    let raw = hex::decode(raw_data_hex).ok().filter(|raw| id_of(raw) == id.0)?;
+    Some(fingerprint(directory.chain, &raw))
+}
+
+impl Entry<'_> {
+    /// Lists it as unreadable, and adds its outflow if a watched address has sent it.
+    fn add_unreadable(&self, scanner: &MentionScanner<'_>, block: &mut Block) {
+        let directory = scanner.directory;
+        let id = field::<B256>(self.json, "/txID");
+        let owner =
+            field::<String>(self.json, "/raw_data/contract/0/parameter/value/owner_address");
+        let sender = owner.and_then(|text| TronAddress::from_hex(&text)?.to_address());
+        if let Some((id, sender)) = id.zip(sender.filter(|sender| directory.has(*sender))) {
+            let raw = field::<String>(self.json, "/raw_data_hex");
+            let exact = raw.and_then(|raw| fingerprint_of(&raw, id, directory));
+            block.movements.push(Movement::unreadable(sender, &hex::encode(id), exact));
+        }
+
+        let parts = self.receipt_json.into_iter().chain([self.json]);
+        block.unreadable.push(UnreadableTransaction {
+            position: self.position,
+            id: id.map(hex::encode),
+            addresses: parts.flat_map(|json| scanner.find_in_json(json)).collect(),
+        });
     }
 }
 
@@ -320,24 +411,33 @@ impl Transaction {
         [TRANSFER_CONTRACT.1, TRIGGER_SMART_CONTRACT.1].contains(&contract.kind.as_str())
     }
 
-    /// Adds its movements and changes. Returns whether a watched address has sent it, or
-    /// `None` if no valid block can hold this transaction and receipt.
+    /// Adds its movements and changes. Returns whether a watched address has sent it. Adds nothing
+    /// and returns `None` if no valid block can hold this transaction and receipt.
     fn add_changes(&self, receipt: &Receipt, log: &mut ChangeLog<'_>) -> Option<bool> {
         let (arguments, directory) = (self.arguments(), log.directory);
-        let Some(sender) = self.sender() else { return (!self.has_coins()).then_some(false) };
+        let Some(sender) = self.sender() else {
+            // Shielded transfers have no owner.
+            let [contract] = &self.raw_data.contract;
+            return (contract.kind == SHIELDED_TRANSFER_CONTRACT).then_some(false);
+        };
         let destination =
             TronAddress::from_hex(&arguments.to_address).and_then(TronAddress::to_address);
-        let sun = if self.has_coins() { u64::try_from(arguments.amount).unwrap_or(0) } else { 0 };
+        let sun = if self.has_coins() { u64::try_from(arguments.amount).ok()? } else { 0 };
+        let [contract] = &self.raw_data.contract;
+        let lacks_amount = sun == 0 && contract.kind == TRANSFER_CONTRACT.1;
+        if lacks_amount || (sun > 0 && destination.is_none()) || !receipt.has_known_result() {
+            return None;
+        }
         let coins = (Asset::Native, Amount::from_u64(sun));
         let tokens = receipt.token_transfers(&directory.tokens)?;
 
         if directory.has(sender) {
-            let raw = hex::decode(&self.raw_data_hex).ok().filter(|it| id_of(it) == self.id.0)?;
+            let exact = Some(fingerprint_of(&self.raw_data_hex, self.id, directory)?);
             let sent = || tokens.iter().filter(|it| it.from == sender);
             let value = sent().next().map_or(coins, |it| it.value);
             let recipients = sent().map(|it| it.to).chain(destination);
             log.add_movement(Movement {
-                exact: Some(fingerprint(directory.chain, &raw)),
+                exact,
                 ..Movement::new(MovementKind::Transaction, sender, &receipt.id, value, recipients)
             });
         }
@@ -356,7 +456,7 @@ impl Transaction {
         }
 
         if sun > 0 && !receipt.has_failed() {
-            log.add_transfer((sender, Some(destination?)), coins);
+            log.add_transfer((sender, destination), coins);
         }
         log.add_fee(sender, receipt.fee.into());
         Some(directory.has(sender))

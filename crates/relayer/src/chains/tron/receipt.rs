@@ -95,6 +95,11 @@ impl Log {
 }
 
 impl Receipt {
+    /// Returns whether its result is one that java-tron has. `SUCESS` is that program's spelling.
+    pub(super) fn has_known_result(&self) -> bool {
+        ["", "SUCESS", "FAILED"].contains(&self.result.as_str())
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         self.result == "FAILED"
     }

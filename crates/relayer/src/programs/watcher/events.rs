@@ -15,12 +15,14 @@ use super::{
 use crate::chains::{
     directory::Directory,
     driver::Digest,
-    movement::{Movement, MovementKind},
+    movement::{Block, Movement, MovementKind},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::events";
 
 const RUNBOOK: &str = "follow the runbook for an unsigned outflow";
+/// The most unreadable transactions that one alert lists.
+const MAX_LISTED: usize = 8;
 
 /// The circumstances of a deposit.
 pub(super) struct DepositFacts<'a> {
@@ -188,6 +190,42 @@ pub(super) fn disagreement(
         .with(
             "next_step",
             "compare the block with an independent source, and replace the wrong endpoint",
+        )
+}
+
+/// Describes a block's unreadable transactions. Those that name a watched address come first.
+pub(super) fn unreadable(
+    directory: &Directory,
+    endpoint: &str,
+    block: &Block,
+    now_ms: u64,
+) -> Entry {
+    let mut all = Vec::from_iter(&block.unreadable);
+    all.sort_by_key(|tx| tx.addresses.is_empty());
+    let listed = all.iter().take(MAX_LISTED).map(|tx| match &tx.id {
+        Some(id) => format!("position {} ({id})", tx.position),
+        None => format!("position {}", tx.position),
+    });
+    let reason = format!(
+        "failed to read {} of the transactions in block {} at {endpoint}: {}",
+        all.len(),
+        block.height,
+        Vec::from_iter(listed).join(", ")
+    );
+
+    let address = all.first().and_then(|tx| tx.addresses.first()).map(ToString::to_string);
+    alert("transaction-unreadable", now_ms)
+        .with("chain", directory.chain.to_string())
+        .with("endpoints", vec![endpoint.to_owned()])
+        .with("block", block.height)
+        .with("block_hash", block.hash.as_str())
+        .with("transaction_hash", all.first().and_then(|tx| tx.id.as_deref()))
+        .with("wallet", address.as_deref().and_then(|address| directory.account(address)))
+        .with("address", address)
+        .with("reason", reason)
+        .with(
+            "next_step",
+            "look them up at an independent source, as they may hide an outflow; credit only the books' deposits",
         )
 }
 

@@ -9,14 +9,16 @@ use tokio::{sync::watch, time::Instant};
 use super::{
     StepError, Task, Wait, Watcher,
     coin_tracker::{CoinScanner, CoinTracker},
+    events,
     metrics::WatcherMetrics,
     source::Source,
     stalls::{FollowerProgress, MonitoredFollower},
     store::{
         Tx, agreement,
         blocks::{self, View},
-        ledger,
+        ledger, queue,
     },
+    unreadable::{BlockHandling, UnreadableBlocks},
 };
 use crate::{
     chains::{
@@ -87,6 +89,7 @@ pub(super) struct Follower {
     /// The failed steps since the last progress.
     failures: u32,
     last_head: Option<Head>,
+    unreadable: UnreadableBlocks,
 }
 
 /// Creates a follower for each endpoint.
@@ -124,6 +127,7 @@ pub(super) async fn for_endpoints(
             progress: watch::Sender::default(),
             failures: 0,
             last_head: None,
+            unreadable: UnreadableBlocks::default(),
         }
     };
 
@@ -279,9 +283,26 @@ impl Follower {
             }
 
             let (read, head) = (block.height, head.clone());
+            let alert = match self.unreadable.handle(&block) {
+                BlockHandling::Reread => {
+                    let cause = format_args!("block {read} has an unreadable transaction");
+                    return Err(self.endpoint.invalid(cause).into());
+                }
+                BlockHandling::Apply => None,
+                BlockHandling::ApplyAndAlert => {
+                    Some(events::unreadable(&directory, self.endpoint.name(), &block, now_ms()))
+                }
+            };
+            if !block.unreadable.is_empty() {
+                watcher.metrics.note_unreadable(chain);
+            }
+
             (cursor.next, cursor.tip) = (read.saturating_add(1), Some(block.hash.clone()));
-            self.change(watcher, &directory, move |tx, it| blocks::apply(tx, it, &block, &head))
-                .await?;
+            let apply = self.change(watcher, &directory, move |tx, view| {
+                blocks::apply(tx, view, &block, &head)?;
+                alert.map_or(Ok(()), |alert| queue(tx, &alert))
+            });
+            apply.await?;
 
             watcher.metrics.advance(chain, self.endpoint.name(), read, !is_behind);
             self.failures = 0;

@@ -46,6 +46,10 @@ const DISAGREED: Figure = Figure::gauge(
     "watcher_disagreement_time_seconds",
     "Time of the last reported disagreement between a chain's endpoints",
 );
+const UNREADABLE: Figure = Figure::gauge(
+    "watcher_unreadable_time_seconds",
+    "Time at which an endpoint of a chain last gave an unreadable transaction",
+);
 const ADDRESSES: Figure = Figure::gauge("watcher_addresses", "Watched addresses");
 const UNWATCHED: Figure =
     Figure::gauge("watcher_unwatched_wallets", "Wallets whose chain or key is not watched");
@@ -73,6 +77,8 @@ struct State {
     addresses: BTreeMap<String, usize>,
     outflows: BTreeMap<String, OutflowCounts>,
     disagreements: Vec<(String, u64)>,
+    /// The time of the last unreadable transaction on each chain.
+    unreadable: BTreeMap<String, u64>,
     unwatched: Vec<String>,
     delegated: BTreeMap<Chain, usize>,
     is_freeze_pending: bool,
@@ -90,6 +96,10 @@ impl WatcherMetrics {
         let mut state = self.state();
         let known = state.followers.entry((chain.to_string(), endpoint.to_owned())).or_default();
         *known = (height, if is_newest { now_ms() } else { known.1 });
+    }
+
+    pub(super) fn note_unreadable(&self, chain: Chain) {
+        self.state().unreadable.insert(chain.to_string(), now_ms());
     }
 
     pub(super) fn set_addresses(&self, chain: Chain, count: usize) {
@@ -136,6 +146,8 @@ impl WatcherMetrics {
             let labels = [("chain", chain.as_str())];
             let counts = state.outflows.get(chain).copied().unwrap_or_default();
             scrape.put(&DISAGREED, &labels, Milliseconds(*disagreed_ms));
+            let unreadable_ms = state.unreadable.get(chain).copied().unwrap_or(0);
+            scrape.put(&UNREADABLE, &labels, Milliseconds(unreadable_ms));
             scrape.put(&ADDRESSES, &labels, state.addresses.get(chain).copied().unwrap_or(0));
             scrape.put(&UNSIGNED, &labels, u64::from(counts.unsigned));
             scrape.put(&UNVERIFIED, &labels, u64::from(counts.unverified));

@@ -75,6 +75,15 @@ pub(super) async fn altered_answer(
         (Profile::UnderstatedFees, "eth_getBlockReceipts" | "eth_getTransactionReceipt") => {
             result(understate_fee(proxy.call(method, params).await?))
         }
+        (Profile::OmittingSenders, "eth_getBlockByNumber") if params[1] == true => {
+            let mut block = proxy.call(method, params).await?;
+            for transaction in block["transactions"].as_array_mut()? {
+                if transaction["value"] != "0x0" {
+                    transaction.as_object_mut()?.remove("from");
+                }
+            }
+            result(block)
+        }
         (Profile::HidingLogs, "eth_getLogs") => result(json!([])),
         (Profile::HidingLogs, _) => {
             let answer = replace(proxy.call(method, params).await?, "logs", &json!([]));

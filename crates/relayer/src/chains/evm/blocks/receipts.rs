@@ -1,5 +1,6 @@
 //! Reads the results of a block's transactions. An answer that the block shows to be incomplete is
-//! never used, because a block is read only once.
+//! never used, because a block is read only once. The exception is a malformed receipt, or a single
+//! missing one, which makes only its transaction unreadable.
 //!
 //! Each source is used if the endpoint refuses the ones above it. A rate limit is no refusal.
 //!
@@ -20,7 +21,7 @@ use alloy_primitives::{Address, B256, Bloom, BloomInput, U64, U256};
 use quorate_policy::chain::{Address as ChainAddress, Asset};
 use quorate_proto::books::SignedAmount;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json, value::RawValue};
 
 use super::{FullBlock, fee::FeeFields};
 use crate::chains::{
@@ -31,6 +32,7 @@ use crate::chains::{
     },
     mentions::{MAX_MENTIONS, MentionScanner},
     rpc::{Endpoint, ErrorClass, RpcError},
+    unreadable::{MAX_MISSING_RECEIPTS, field},
 };
 
 /// The pause before an endpoint that lacks `eth_getBlockReceipts` is asked again.
@@ -42,10 +44,12 @@ const MAX_TRANSFERS: usize = 500_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Receipt {
+struct Receipt {
     transaction_hash: B256,
     block_hash: B256,
     from: Option<Address>,
+    #[serde(default, deserialize_with = "fields::address")]
+    to: Option<Address>,
     #[serde(default, deserialize_with = "fields::quantity")]
     status: Option<U256>,
     logs: Vec<Log>,
@@ -81,15 +85,68 @@ pub(super) struct BlockResults {
     pub(super) mentions: BTreeSet<ChainAddress>,
     /// The result in each receipt that was read; `None` if it has no status.
     statuses: HashMap<B256, Option<Execution>>,
+    /// The watched senders in those receipts.
+    senders: HashMap<B256, Address>,
+    /// The watched recipients in those receipts.
+    recipients: HashMap<B256, ChainAddress>,
+    /// The transactions whose receipt is missing or malformed, with the watched addresses in it.
+    /// The zero hash stands for the receipts that name no transaction.
+    pub(super) unreadable: BTreeMap<B256, BTreeSet<ChainAddress>>,
+    missing_receipts: usize,
     /// The bloom filter of all logs that were read.
     bloom: Bloom,
 }
 
 impl BlockResults {
+    pub(super) fn is_readable(&self, transaction: B256) -> bool {
+        !self.unreadable.contains_key(&transaction)
+    }
+
+    pub(super) fn watched_sender(&self, transaction: B256) -> Option<Address> {
+        self.senders.get(&transaction).copied()
+    }
+
+    /// Lists a transaction without a recipient as unreadable if its receipt names a watched one.
+    pub(super) fn check_creation(&mut self, transaction: B256) {
+        if let Some(recipient) = self.recipients.get(&transaction) {
+            self.unreadable.entry(transaction).or_default().insert(*recipient);
+        }
+    }
+
+    /// Removes the results of an unreadable transaction, and returns the watched addresses in them.
+    pub(super) fn discard(
+        &mut self,
+        transaction: B256,
+        directory: &Directory,
+    ) -> BTreeSet<ChainAddress> {
+        let transfers = self.transfers.remove(&transaction).unwrap_or_default();
+        let parties = transfers.iter().flat_map(|transfer| [transfer.from, transfer.to]);
+        let mut addresses = self.unreadable.remove(&transaction).unwrap_or_default();
+        addresses.extend(parties.filter(|party| directory.has(*party)));
+        addresses
+    }
+
+    /// Parses a receipt, or lists its transaction as unreadable.
+    fn parse(&mut self, json: &RawValue, scanner: &MentionScanner<'_>) -> Option<Receipt> {
+        let receipt = serde_json::from_str(json.get()).ok();
+        if receipt.is_none() {
+            let transaction = field(json, "/transactionHash").unwrap_or_default();
+            self.unreadable.entry(transaction).or_default().extend(scanner.find_in_json(json));
+        }
+        receipt
+    }
+
     fn add_logs(&mut self, logs: Vec<Log>, scanner: &MentionScanner<'_>) {
         for log in logs {
             self.bloom.accrue_raw_log(log.address, &log.topics);
             self.add_mentions(&log, scanner);
+            let token = Asset::Erc20(log.address.into_array());
+            if log.has_malformed_amount() && scanner.directory.tokens.contains(&token) {
+                for party in log.topics.iter().flat_map(|topic| scanner.find(topic.as_slice())) {
+                    self.unreadable.entry(log.transaction_hash).or_default().insert(party);
+                }
+                continue;
+            }
             let transfer = TokenTransfer::read(&log).filter(|it| it.concerns(scanner.directory));
             if let Some(transfer) = transfer {
                 self.transfers.entry(log.transaction_hash).or_default().push(transfer);
@@ -116,6 +173,13 @@ impl BlockResults {
         // A repeated receipt would be a second deposit.
         if let Entry::Vacant(entry) = self.statuses.entry(receipt.transaction_hash) {
             entry.insert(receipt.execution(scanner.directory));
+            if let Some(sender) = receipt.from.filter(|from| scanner.directory.has(account(*from)))
+            {
+                self.senders.insert(receipt.transaction_hash, sender);
+            }
+            if let Some(to) = receipt.to.map(account).filter(|to| scanner.directory.has(*to)) {
+                self.recipients.insert(receipt.transaction_hash, to);
+            }
             self.add_logs(receipt.logs, scanner);
         }
     }
@@ -145,7 +209,7 @@ fn are_distinct_in(logs: &[Log], block: B256) -> bool {
 pub(crate) async fn block_receipts(
     endpoint: &Endpoint,
     height: U64,
-) -> Result<Option<Vec<Receipt>>, RpcError> {
+) -> Result<Option<Vec<Box<RawValue>>>, RpcError> {
     endpoint.call("eth_getBlockReceipts", json!([height])).await
 }
 
@@ -200,7 +264,7 @@ impl ReceiptReader {
         Self { endpoint, uses_block_receipts, state: Mutex::new(MethodState::Working) }
     }
 
-    /// Reads the results of a block that lists these transactions.
+    /// Reads the results of a block. `transactions` are the readable hashes that it lists.
     pub(super) async fn read(
         &self,
         block: &FullBlock,
@@ -215,17 +279,24 @@ impl ReceiptReader {
         let tokens: Vec<Address> = directory.tokens.iter().filter_map(contract).collect();
 
         let mut results = BlockResults::default();
+        let has_all_hashes = transactions.len() == block.transactions.len();
         if let Some(receipts) = self.block_receipts(block).await? {
-            let listed: HashSet<&B256> = transactions.iter().collect();
-            for receipt in receipts.into_iter().filter(|it| it.block_hash == block.hash) {
-                // Without its transaction, a signed token payment would pass for a theft.
-                if receipt.from.is_some_and(|it| directory.has(account(it)))
-                    && !listed.contains(&receipt.transaction_hash)
-                {
-                    let cause = format_args!("block {} lacks a transaction", block.number);
-                    return Err(self.endpoint.invalid(cause));
+            for json in receipts {
+                let receipt = results.parse(&json, scanner);
+                if let Some(receipt) = receipt.filter(|receipt| receipt.block_hash == block.hash) {
+                    results.add_receipt(receipt, scanner);
                 }
-                results.add_receipt(receipt, scanner);
+            }
+            // Without its transaction, a signed token payment would pass for a theft.
+            let listed: HashSet<&B256> = transactions.iter().collect();
+            if has_all_hashes && !results.senders.keys().all(|hash| listed.contains(hash)) {
+                let cause = format_args!("block {} lacks a transaction", block.number);
+                return Err(self.endpoint.invalid(cause));
+            }
+            for hash in transactions {
+                if !results.statuses.contains_key(hash) {
+                    self.note_missing(&mut results, block, *hash)?;
+                }
             }
         } else if let Some(results) = self.token_logs(block, &tokens, scanner).await? {
             return Ok(results);
@@ -234,38 +305,69 @@ impl ReceiptReader {
         } else {
             // Anybody can fill a block with more events of one token than a provider returns.
             for hash in transactions {
-                results.add_receipt(self.receipt(block.hash, *hash).await?, scanner);
+                if let Some(receipt) = self.receipt(&mut results, block, *hash, scanner).await? {
+                    results.add_receipt(receipt, scanner);
+                }
                 self.check_count(results.transfer_count)?;
             }
         }
 
-        let has_all = transactions.iter().all(|hash| results.statuses.contains_key(hash));
-        if has_all && results.covers(&block.bloom(), &tokens) {
-            return Ok(results);
+        // The header's filter also has the logs that could not be read.
+        let has_all_logs = has_all_hashes && results.unreadable.is_empty();
+        if has_all_logs && !results.covers(&block.bloom(), &tokens) {
+            return Err(self.incomplete(block));
         }
-        let height = block.number;
-        Err(self.endpoint.invalid(format_args!("the receipts of block {height} are incomplete")))
+        Ok(results)
     }
 
     /// Returns the result of a transaction of a block, with a call if its receipt was not read.
+    /// Without a result, the transaction is unreadable.
     pub(super) async fn execution(
         &self,
         results: &mut BlockResults,
-        (block, transaction): (B256, B256),
+        block: &FullBlock,
+        transaction: B256,
         scanner: &MentionScanner<'_>,
-    ) -> Result<Execution, RpcError> {
+    ) -> Result<Option<Execution>, RpcError> {
         let execution = match results.statuses.get(&transaction) {
             Some(known) => *known,
-            None => {
-                let receipt = self.receipt(block, transaction).await?;
+            None if !results.is_readable(transaction) => None,
+            None => self.receipt(results, block, transaction, scanner).await?.and_then(|receipt| {
                 receipt.logs.iter().for_each(|log| results.add_mentions(log, scanner));
                 receipt.execution(scanner.directory)
-            }
+            }),
         };
-        execution.ok_or_else(|| self.endpoint.invalid("a receipt has no status"))
+        if execution.is_none() {
+            results.unreadable.entry(transaction).or_default();
+        }
+        Ok(execution)
     }
 
-    async fn block_receipts(&self, block: &FullBlock) -> Result<Option<Vec<Receipt>>, RpcError> {
+    /// Lists a transaction without a usable receipt as unreadable, unless too many have none at all.
+    fn note_missing(
+        &self,
+        results: &mut BlockResults,
+        block: &FullBlock,
+        transaction: B256,
+    ) -> Result<(), RpcError> {
+        if results.is_readable(transaction) {
+            results.unreadable.insert(transaction, BTreeSet::new());
+            results.missing_receipts = results.missing_receipts.saturating_add(1);
+        }
+        if results.missing_receipts > MAX_MISSING_RECEIPTS {
+            return Err(self.incomplete(block));
+        }
+        Ok(())
+    }
+
+    fn incomplete(&self, block: &FullBlock) -> RpcError {
+        self.endpoint.invalid(format_args!("the receipts of block {} are incomplete", block.number))
+    }
+
+    async fn block_receipts(
+        &self,
+        block: &FullBlock,
+    ) -> Result<Option<Vec<Box<RawValue>>>, RpcError> {
         let lock = || self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if lock().is_paused() || !self.uses_block_receipts {
             return Ok(None);
@@ -273,7 +375,20 @@ impl ReceiptReader {
         let answer = block_receipts(&self.endpoint, block.number).await;
         let mut state = lock();
         *state = state.after(block.number, answer.as_ref().err());
-        unless_refused(answer.map(Option::unwrap_or_default))
+        match unless_refused(answer)? {
+            // The node does not have the block yet.
+            Some(None) if !block.transactions.is_empty() => Err(self.incomplete(block)),
+            receipts => Ok(receipts.map(Option::unwrap_or_default)),
+        }
+    }
+
+    /// Returns `None` if the query is refused or a log is malformed. The receipts then show which
+    /// transaction has that log.
+    async fn logs(&self, filter: Value) -> Result<Option<Vec<Log>>, RpcError> {
+        match self.endpoint.call("eth_getLogs", filter).await {
+            Err(RpcError::Invalid(_)) => Ok(None),
+            answer => unless_refused(answer),
+        }
     }
 
     /// Reads the known tokens' logs. Returns `None` if they are refused or may be missing.
@@ -288,7 +403,7 @@ impl ReceiptReader {
         while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
             let filter =
                 json!([{"blockHash": block.hash, "address": part, "topics": [TRANSFER_EVENTS]}]);
-            match unless_refused(self.endpoint.call::<Vec<Log>>("eth_getLogs", filter).await)? {
+            match self.logs(filter).await? {
                 Some(logs) if !are_distinct_in(&logs, block.hash) => return Ok(None),
                 Some(logs) if !logs.is_empty() || !may_have_transfers(&block.bloom(), part) => {
                     results.add_logs(logs, scanner);
@@ -310,19 +425,33 @@ impl ReceiptReader {
         tokens: &[Address],
         scanner: &MentionScanner<'_>,
     ) -> Result<Option<BlockResults>, RpcError> {
-        let answer = self.endpoint.call("eth_getLogs", json!([{"blockHash": block.hash}])).await;
+        let logs = self.logs(json!([{"blockHash": block.hash}])).await?;
         let mut results = BlockResults::default();
-        let logs = unless_refused::<Vec<Log>>(answer)?.filter(|it| are_distinct_in(it, block.hash));
+        let logs = logs.filter(|it| are_distinct_in(it, block.hash));
         results.add_logs(logs.unwrap_or_default(), scanner);
         Ok(Some(results).filter(|it| !it.bloom.is_zero() && it.covers(&block.bloom(), tokens)))
     }
 
-    async fn receipt(&self, block: B256, transaction: B256) -> Result<Receipt, RpcError> {
-        let receipt: Option<Receipt> =
-            self.endpoint.call("eth_getTransactionReceipt", json!([transaction])).await?;
-        receipt
-            .filter(|it| (it.block_hash, it.transaction_hash) == (block, transaction))
-            .ok_or_else(|| self.endpoint.invalid("a transaction has no receipt"))
+    /// Returns `None` if the transaction is unreadable.
+    async fn receipt(
+        &self,
+        results: &mut BlockResults,
+        block: &FullBlock,
+        transaction: B256,
+        scanner: &MentionScanner<'_>,
+    ) -> Result<Option<Receipt>, RpcError> {
+        let answer = self.endpoint.call("eth_getTransactionReceipt", json!([transaction])).await;
+        let json: Option<Box<RawValue>> = match answer {
+            Err(error) if error.class() == ErrorClass::Unsupported => return Err(error),
+            answer => unless_refused(answer)?.flatten(),
+        };
+        let receipt = json
+            .and_then(|json| results.parse(&json, scanner))
+            .filter(|it| (it.block_hash, it.transaction_hash) == (block.hash, transaction));
+        if receipt.is_none() {
+            self.note_missing(results, block, transaction)?;
+        }
+        Ok(receipt)
     }
 
     fn check_count(&self, transfers: usize) -> Result<(), RpcError> {

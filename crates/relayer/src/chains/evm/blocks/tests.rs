@@ -1,4 +1,5 @@
 mod changes;
+mod unreadable;
 
 use std::sync::Arc;
 
@@ -101,7 +102,7 @@ async fn a_deposit_is_found_once_even_if_it_is_unlisted_or_repeated() {
 
 #[tokio::test]
 async fn incomplete_receipts_are_never_used() {
-    let faults: [Fault; 4] = [
+    let faults: [Fault; 2] = [
         |method, _, it| {
             if method == RECEIPTS {
                 *it = Value::Null;
@@ -112,21 +113,23 @@ async fn incomplete_receipts_are_never_used() {
                 it[0]["logs"] = json!([]);
             }
         },
-        |method, _, it| {
-            if method == RECEIPTS {
-                it[0]["blockHash"] = json!(B256::ZERO);
-            }
-        },
-        |method, _, it| {
-            if method == RECEIPTS {
-                it[0]["transactionHash"] = json!(B256::ZERO);
-            }
-        },
     ];
     for fault in faults {
         let error = Fixture::new(true, fault).await.movements().await.unwrap_err();
         assert!(error.to_string().contains("block 9 are incomplete"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_receipt_of_another_block_is_never_used() {
+    let fixture = Fixture::new(true, |method, _, answer| {
+        if method == RECEIPTS {
+            answer[0]["blockHash"] = json!(B256::ZERO);
+        }
+    });
+    let Fixture { blocks, directory, .. } = fixture.await;
+    let block = blocks.block(9, &directory).await.unwrap();
+    assert_eq!((block.movements.len(), block.unreadable.len()), (0, 1));
 }
 
 #[tokio::test]

@@ -22,6 +22,8 @@ use crate::chains::{
 const WRAPPED_SOL: &str = "So11111111111111111111111111111111111111112";
 /// Every instruction on a nonce account names this sysvar.
 const RECENT_BLOCKHASHES: &str = "SysvarRecentB1ockHashes11111111111111111111";
+/// The instructions that open and close a nonce account name this one too. Using a nonce does not.
+const RENT: &str = "SysvarRent111111111111111111111111111111111";
 /// The length of a marker's seed, which is the longest that the system program allows.
 const SEED_LENGTH: usize = 32;
 
@@ -122,7 +124,7 @@ impl WatchedTransaction<'_> {
 
     /// Finds the markers, token accounts and nonce accounts that a watched signer opens or closes.
     fn rent_payments(&self, log: &ChangeLog<'_>) -> Vec<RentPayment> {
-        let Entry { transaction, meta } = self.entry;
+        let Entry { transaction, meta, .. } = self.entry;
         let own = Vec::from_iter(self.signers.iter().copied().filter(|it| log.directory.has(*it)));
         let seeds = self.message.windows(SEED_LENGTH).filter_map(Marker::from_seed);
         let of_signers = |marker: Marker| {
@@ -130,7 +132,10 @@ impl WatchedTransaction<'_> {
         };
         let markers: BTreeMap<Address, Address> = seeds.flat_map(of_signers).collect();
 
-        let uses_nonce = transaction.account_keys.iter().any(|it| it.pubkey == RECENT_BLOCKHASHES);
+        let names = |sysvar: &str| transaction.account_keys.iter().any(|it| it.pubkey == sysvar);
+        let uses_nonce = names(RECENT_BLOCKHASHES);
+        // Clusters may require less rent, but a small payment with a durable nonce is no rent.
+        let lowest_rent = if names(RENT) { 1 } else { NONCE_ACCOUNT_LAMPORTS };
         let sole_signer = own.first().copied().filter(|_| self.signers.len() == 1);
         let (tokens_before, tokens_after) =
             (by_account(&meta.pre_token_balances), by_account(&meta.post_token_balances));
@@ -141,7 +146,7 @@ impl WatchedTransaction<'_> {
                 let change = i128::from(*after).saturating_sub((*before).into());
                 let is_nonce_account = uses_nonce
                     && before.min(after) == &0
-                    && before.max(after) == &NONCE_ACCOUNT_LAMPORTS;
+                    && (lowest_rent..=NONCE_ACCOUNT_LAMPORTS).contains(before.max(after));
                 let (signer, locked) = match (tokens_before.get(&index), tokens_after.get(&index)) {
                     (None, Some(opened)) => (sole_signer?, change.saturating_sub(wrapped(opened))),
                     (Some(closed), None) => {

@@ -54,6 +54,13 @@ async fn read(
     tokens: &[Tokens],
     times: [Option<u64>; 2],
 ) -> Result<Block, RpcError> {
+    // Only the marker's seed matters in the message.
+    let options = SolanaOptions { blockhash: [7; 32], unit_limit: 1_000, unit_price: 0 };
+    let wire = assemble(&solana_reclaim(OWN, &[marker().0], options).unwrap(), &[9; 64]);
+    read_entries(&[entry(lamports, tokens)], wire, times).await
+}
+
+fn entry(lamports: &[Lamports], tokens: &[Tokens]) -> Value {
     let key =
         |(index, it): (usize, &Lamports)| json!({"pubkey": it.0.to_string(), "signer": index == 0});
     let token_balances = |amount: fn(&Tokens) -> Option<u64>| -> Value {
@@ -76,15 +83,24 @@ async fn read(
     let keys = Vec::from_iter(lamports.iter().enumerate().map(key));
     let transaction =
         json!({"signatures": [bs58::encode([9; 64]).into_string()], "accountKeys": keys});
+    json!({"transaction": transaction, "meta": meta, "version": "legacy"})
+}
+
+/// Reads a block at an endpoint that gives these bytes for every transaction.
+async fn read_entries(
+    entries: &[Value],
+    wire: Vec<u8>,
+    times: [Option<u64>; 2],
+) -> Result<Block, RpcError> {
     let block = json!({
         "blockhash": MINT.to_string(), "previousBlockhash": MINT.to_string(), "parentSlot": 8,
-        "blockTime": times[0], "transactions": [{"transaction": transaction, "meta": meta}],
+        "blockTime": times[0], "transactions": entries,
     });
-    // Only the marker's seed matters in the message.
-    let options = SolanaOptions { blockhash: [7; 32], unit_limit: 1_000, unit_price: 0 };
-    let wire = assemble(&solana_reclaim(OWN, &[marker().0], options).unwrap(), &[9; 64]);
-    let (endpoint, _) = endpoint(move |method, _| match method {
-        "getBlock" => block.clone(),
+    let (endpoint, _) = endpoint(move |method, params| match method {
+        "getBlock" => {
+            assert_eq!(params[1]["maxSupportedTransactionVersion"], 255);
+            block.clone()
+        }
         "getBlockTime" => json!(times[1]),
         _ => json!({"transaction": [BASE64.encode(&wire), "base64"]}),
     });
@@ -123,6 +139,9 @@ async fn lamports_are_divided_into_fee_rent_and_transfers() {
     const START: u64 = 9_000_000;
     let sysvar = (address("SysvarRecentB1ockHashes11111111111111111111").unwrap(), 1, 1);
     let (locked, nonce) = ((marker().1, 0, MARKER_LAMPORTS), (SPARE, 0, NONCE_ACCOUNT_LAMPORTS));
+    let rent = (address("SysvarRent111111111111111111111111111111111").unwrap(), 1, 1);
+    // The rent of 80 bytes at the 5,080 lamports a byte of SIMD-0437.
+    let cheaper = (SPARE, 0, 1_056_640);
     let own = |spent: u64| (OWN, START, START.checked_sub(spent).unwrap());
     for (lamports, expected) in [
         (vec![own(5)], ""),
@@ -134,6 +153,12 @@ async fn lamports_are_divided_into_fee_rent_and_transfers() {
         (vec![(OWN, 5, 890_880), (marker().1, MARKER_LAMPORTS, 0)], ", own 890880 Rent marker"),
         (vec![own(1_447_685), nonce, sysvar], ", own -1447680 Rent spare"),
         (vec![own(1_447_685), nonce], ", own -1447680 Transfer spare"),
+        (vec![own(1_056_645), cheaper, sysvar, rent], ", own -1056640 Rent spare"),
+        (vec![own(1_056_645), cheaper, sysvar], ", own -1056640 Transfer spare"),
+        (
+            vec![own(1_447_686), (SPARE, 0, 1_447_681), sysvar, rent],
+            ", own -1447681 Transfer spare",
+        ),
         (vec![own(15), (OTHER, 9, 0), (SPARE, 0, 12), (MINT, 0, 7)], ", own -10 Transfer"),
     ] {
         assert_eq!(changes(&lamports, &[]).await, format!("own -5 Fee{expected}"));
@@ -170,6 +195,61 @@ async fn tokens_outside_the_associated_account_are_unspendable() {
             Vec::from_iter(accounts.map(|((index, owner), it)| (index, owner, Some(10), Some(it))));
         assert_eq!(changes(&lamports, &tokens).await, expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_malformed_transaction_is_not_credited_and_costs_no_other() {
+    let lamports = [(OTHER, 100, 25), (OWN, 0, 70), (associated(OWN), 1, 1)];
+    let sound = entry(&[(OTHER, 100, 92), (CHILD, 0, 3)], &[]);
+    for path in [
+        "/transaction/signatures/0",
+        "/transaction/accountKeys/0/pubkey",
+        "/transaction/accountKeys/0/signer",
+        "/meta",
+        "/meta/fee",
+        "/meta/preBalances/1",
+        "/meta/preTokenBalances",
+        "/meta/preTokenBalances/0/mint",
+        "/meta/preTokenBalances/0/owner",
+        "/meta/preTokenBalances/0/uiTokenAmount/amount",
+    ] {
+        for value in [Value::Null, json!(1e30), json!("9".repeat(100))] {
+            let mut odd = entry(&lamports, &[(2, OWN, Some(900), Some(901))]);
+            *odd.pointer_mut(path).unwrap() = value;
+            let block = read_entries(&[odd, sound.clone()], vec![], [Some(1); 2]).await.unwrap();
+            assert_eq!(describe(&block, &[(CHILD, "child")]), ["child 3 Transfer ? #0"], "{path}");
+            let [unreadable] = &block.unreadable[..] else { panic!("{path}: {block:?}") };
+            assert_eq!((unreadable.position, &unreadable.addresses), (0, &[OWN].into()));
+            assert_eq!(unreadable.id.is_some(), !path.contains("signatures"));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outflow_is_reported_whatever_is_unreadable() {
+    use MovementKind::{Opaque, Transaction};
+    let (known, unknown) = ([&[1][..], &[9; 100]].concat(), vec![0x82; 100]);
+    for (path, value, wire, expected) in [
+        ("/version", json!(2), &unknown, (Transaction, false, 0)),
+        ("/version", json!(0), &unknown, (Opaque, false, 1)),
+        ("/meta", Value::Null, &known, (Transaction, true, 1)),
+        ("/meta", Value::Null, &unknown, (Opaque, false, 1)),
+    ] {
+        let mut theft = entry(&[(OWN, 100, 25), (OTHER, 0, 70)], &[]);
+        *theft.pointer_mut(path).unwrap() = value;
+        let block = read_entries(&[theft], wire.clone(), [Some(1); 2]).await.unwrap();
+        let [outflow] = &block.movements[..] else { panic!("{path}: {block:?}") };
+        assert_eq!((outflow.kind, outflow.exact.is_some(), block.unreadable.len()), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_block_without_any_readable_transaction_is_refused() {
+    let mut entries = vec![Value::Null; 100];
+    let error = read_entries(&entries, vec![], [Some(1); 2]).await.unwrap_err();
+    assert!(error.to_string().contains("no transaction of block 9 is readable"), "{error}");
+    entries.push(entry(&[(OTHER, 100, 95)], &[]));
+    assert_eq!(read_entries(&entries, vec![], [Some(1); 2]).await.unwrap().unreadable.len(), 100);
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,7 +12,11 @@ use serde_json::{Value, json};
 use crate::chains::{
     driver::{AmountReader, Driver as _, Job, Quote},
     rpc::{Endpoint, RpcError},
-    solana::{MIN_BALANCE, SolanaDriver, message::fee, node::FINALIZED},
+    solana::{
+        MIN_BALANCE, SolanaDriver,
+        message::fee,
+        node::{ANY_VERSION, FINALIZED},
+    },
 };
 
 /// Returns the rise of an owner's balance of a mint in a transaction; `None` if the answer does not
@@ -56,7 +60,7 @@ impl AmountReader for SolanaDriver {
                 return Ok(None);
             }
             let read = |it: Endpoint| async move {
-                let config = json!({"commitment": FINALIZED, "encoding": "json", "maxSupportedTransactionVersion": 1});
+                let config = json!({"commitment": FINALIZED, "encoding": "json", "maxSupportedTransactionVersion": ANY_VERSION});
                 let found: Value = it.call("getTransaction", json!([signature, config])).await?;
                 Ok(token_gain(&found, mint, job.payment.recipient))
             };

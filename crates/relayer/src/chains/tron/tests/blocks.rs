@@ -94,18 +94,67 @@ async fn an_incomplete_block_is_refused() {
         ("/block", json!({})),
         ("/block/block_header/raw_data/number", json!(8)),
         ("/block/transactions", json!([])),
-        ("/block/transactions/0/raw_data_hex", json!("00")),
-        ("/block/transactions/0/raw_data/contract/0/parameter", json!({})),
-        ("/receipts", json!([])),
         ("/receipts", json!([complete["receipts"][0], {"id": "of an omitted transaction"}])),
-        ("/receipts/0/blockTimeStamp", json!(30)),
-        ("/receipts/0/log/0/data", json!("")),
-        ("/receipts/0/log/0/address", json!("")),
     ] {
         let mut answers = complete.clone();
         *answers.pointer_mut(path).unwrap() = value;
         assert!(movements(answers).await.is_none_or(|it| it.is_err()), "{path}");
     }
+}
+
+#[tokio::test]
+async fn a_malformed_transaction_is_not_credited_and_costs_no_other() {
+    use MovementKind::{Deposit, Opaque, Transaction};
+    let Some(own) = party(OWN) else { return };
+    let value = "/block/transactions/0/raw_data/contract/0/parameter/value";
+    let (owner, amount) = (format!("{value}/owner_address"), format!("{value}/amount"));
+    let (deposit, outflow) =
+        (answers("TransferContract", OTHER, OWN, &[]), call(OWN, event(USDT, OWN, OTHER, 5)));
+    let mut with_result = deposit.clone();
+    with_result["receipts"][0]["result"] = json!("");
+
+    for (answers, path, value, expected) in [
+        (&deposit, "/block/transactions/0", Value::Null, None),
+        (&deposit, "/block/transactions/0/txID", json!(7), None),
+        (&deposit, owner.as_str(), json!(""), None),
+        (&deposit, amount.as_str(), json!(-7), None),
+        (&deposit, amount.as_str(), json!(u64::MAX), None),
+        (&deposit, "/receipts/0", Value::Null, None),
+        (&deposit, "/receipts/0/blockTimeStamp", json!(30), None),
+        (&with_result, "/receipts/0/result", json!("POSTPONED"), None),
+        (&outflow, "/block/transactions/0/raw_data/contract", json!([]), None),
+        (&outflow, "/block/transactions/0/raw_data_hex", json!("00"), Some(Opaque)),
+        (&outflow, "/receipts/0/log", Value::Null, Some(Transaction)),
+        (&outflow, "/receipts/0/log/0/data", json!(""), Some(Transaction)),
+        (&outflow, "/receipts/0/log/0/address", json!(""), Some(Transaction)),
+    ] {
+        let mut answers = answers.clone();
+        *answers.pointer_mut(path).unwrap() = value;
+        let mut next = deposit.clone();
+        next["block"]["transactions"][0]["txID"] = json!("ab".repeat(32));
+        next["receipts"][0]["id"] = json!("ab".repeat(32));
+        for list in ["/block/transactions", "/receipts"] {
+            let sound = next.pointer(list).unwrap()[0].clone();
+            answers.pointer_mut(list).unwrap().as_array_mut().unwrap().push(sound);
+        }
+
+        let (blocks, directory) = reader(move || answers.clone()).await.unwrap();
+        let block = blocks.block(9, &directory).await.unwrap();
+        let kinds = Vec::from_iter(block.movements.iter().map(|movement| movement.kind));
+        assert_eq!(kinds, Vec::from_iter(expected.into_iter().chain([Deposit])), "{path}");
+        let [unreadable] = &block.unreadable[..] else { panic!("{path}: {block:?}") };
+        assert_eq!((unreadable.position, block.changes.len()), (0, 1), "{path}");
+        assert_eq!(unreadable.addresses.contains(&own), path != "/block/transactions/0", "{path}");
+    }
+}
+
+#[tokio::test]
+async fn two_missing_receipts_are_a_fault_of_the_endpoint() {
+    let mut answers = answers("TransferContract", OTHER, OWN, &[]);
+    let transaction = answers["block"]["transactions"][0].clone();
+    answers["block"]["transactions"] = json!([transaction, transaction]);
+    answers["receipts"] = json!([]);
+    assert!(movements(answers).await.is_none_or(|found| found.is_err()));
 }
 
 #[tokio::test]
@@ -136,7 +185,7 @@ async fn following_costs_at_most_65_000_calls_a_day() {
 #[tokio::test]
 async fn receipts_that_are_too_large_together_are_read_singly() {
     let Some(own) = TronAddress(OWN.parse().unwrap()).to_address() else { return };
-    for (timestamp, expected) in [(27, Some(1)), (30, None)] {
+    for (timestamp, expected) in [(27, Some(1)), (30, Some(0))] {
         let mut answers = answers("TransferContract", OTHER, OWN, &[]);
         answers["receipts"][0]["blockTimeStamp"] = json!(timestamp);
         let script = move |path: &str, _: &Value| match path.rsplit('/').next() {

@@ -280,6 +280,7 @@ impl<'a> Search<'a> {
         let Some(read) = read else { return Ok(Vec::new()) };
         if of.holding.asset != Asset::Native
             || is_replaced
+            || !read.is_complete
             || may_return_in(before, rest)
             || self.has_mirrored_gain(of, &read).await?
         {
@@ -402,7 +403,7 @@ impl<'a> Search<'a> {
                 break;
             }
             let Some(read) = self.reread(rest, height).await? else { continue };
-            if self.has_mirrored_gain(rest, &read).await? {
+            if !read.is_complete || self.has_mirrored_gain(rest, &read).await? {
                 continue;
             }
             let found = self.traced(rest, &read).await?;

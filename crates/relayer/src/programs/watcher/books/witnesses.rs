@@ -77,6 +77,9 @@ pub(super) struct RereadBlock {
     pub(super) own_payees: Vec<(Address, String)>,
     /// The withdrawals of validators, which no trace shows.
     pub(super) payouts: Vec<InnerTransfer>,
+    /// Whether all its transactions are readable. Otherwise a gain without a posting may be the
+    /// wallet's own money, so neither a trace nor a balance makes it a deposit.
+    pub(super) is_complete: bool,
 }
 
 /// The endpoints of one chain.
@@ -297,9 +300,10 @@ impl Witnesses {
                 let own = block.mentions.into_iter();
                 let own_payees =
                     own.filter_map(|it| Some((it.address, it.own_transaction?))).collect();
+                let is_complete = block.unreadable.is_empty();
                 let payouts = block.payouts;
                 let block = LedgerBlock { height, hash: block.hash, time_ms: block.time_ms };
-                Ok(RereadBlock { block, postings, own_payees, payouts })
+                Ok(RereadBlock { block, postings, own_payees, payouts, is_complete })
             })
         });
         self.agreed(reads.collect()).await

@@ -27,6 +27,8 @@ const MAX_STEPS: usize = 256;
 const RETAINED_BLOCKS: u64 = 100_000;
 /// The span of final blocks after which a vote that honest endpoints may have split is closed.
 const MISSING_VOTE_MS: u64 = 600_000;
+/// The most addresses that one block's unreadable transactions have read ahead of the rotation.
+const MAX_UNREAD_ADDRESSES: usize = 1_000;
 const OF_CHAIN: &str = "follower JOIN reported_block ON follower = id WHERE chain = ?1";
 
 /// The part of a reported block that endpoints can differ about.
@@ -34,6 +36,9 @@ const OF_CHAIN: &str = "follower JOIN reported_block ON follower = id WHERE chai
 struct Content {
     postings: Vec<Posting>,
     mentions: Vec<String>,
+    /// The watched addresses that its unreadable transactions name.
+    #[serde(default)]
+    unread: Vec<String>,
     /// The scope of the directory with which it was read.
     scope: String,
 }
@@ -50,8 +55,10 @@ pub(super) fn report(
         return Ok(());
     }
     let mentions = block.mentions.iter().map(|it| it.address.to_string()).collect();
-    let content = serde_json::to_string(&Content { postings, mentions, scope: directory.scope() })
-        .map_err(storage)?;
+    let unread = BTreeSet::from_iter(block.unreadable.iter().flat_map(|it| &it.addresses));
+    let unread = unread.into_iter().take(MAX_UNREAD_ADDRESSES).map(ToString::to_string).collect();
+    let content = Content { postings, mentions, unread, scope: directory.scope() };
+    let content = serde_json::to_string(&content).map_err(storage)?;
     let [height, parent_height, time_ms] =
         [block.height, block.parent_height, block.time_ms.min(ledger::MAX_TIME_MS)].map(integer);
     let values =
@@ -238,6 +245,13 @@ fn book_next(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<bool> {
     let mentions: BTreeSet<&String> = contents.iter().flat_map(|it| &it.mentions).collect();
     for address in mentions.into_iter().filter_map(|text| Address::parse(text).ok()) {
         checks::add(tx, chain, Holding { address, asset: Asset::Native }, block.height, true)?;
+    }
+    // An unreadable transaction may have moved any asset.
+    let unread: BTreeSet<&String> = contents.iter().flat_map(|it| &it.unread).collect();
+    for address in unread.into_iter().filter_map(|text| Address::parse(text).ok()) {
+        for asset in directory.tokens.iter().copied().chain([Asset::Native]) {
+            checks::add(tx, chain, Holding { address, asset }, block.height, true)?;
+        }
     }
     Ok(true)
 }

@@ -6,7 +6,10 @@ use rusqlite::Connection;
 
 use super::*;
 use crate::{
-    chains::changes::{BalanceChange, Cause},
+    chains::{
+        changes::{BalanceChange, Cause},
+        unreadable::UnreadableTransaction,
+    },
     programs::watcher::store::ledger::Holding,
 };
 
@@ -105,6 +108,30 @@ fn block(height: u64, deposits: &[(&Movement, Cause)]) -> Block {
         changes: deposits.iter().enumerate().map(change).collect(),
         ..Block::default()
     }
+}
+
+#[test]
+fn an_unreadable_transaction_has_every_asset_of_its_addresses_reconciled() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let mut books = Books::open(&mut connection, CHAIN);
+    let token = Asset::Erc20([5; 20]);
+    books.directory.tokens.insert(token);
+    let unreadable = UnreadableTransaction { position: 0, id: None, addresses: [CHILD].into() };
+    books.report(&ALL, &Block { unreadable: vec![unreadable], ..block(10, &[]) });
+
+    let (due, _) = checks::due(&books.tx, CHAIN, (10, NOW_MS), 10).unwrap();
+    assert_eq!(due, [token, Asset::Native].map(|asset| Holding { address: CHILD, asset }));
+}
+
+#[test]
+fn one_endpoint_cannot_hide_a_deposit_as_unreadable() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    let unreadable = UnreadableTransaction { position: 0, id: None, addresses: [CHILD].into() };
+    books.report(&[1], &Block { unreadable: vec![unreadable], ..block(10, &[]) });
+    books.report(&[2, 3], &paid(10, &deposit("real", CUSTOMER)));
+    books.mine(&ALL, 11..=12);
+    assert_eq!(books.balance(), "5");
 }
 
 fn paid(height: u64, movement: &Movement) -> Block {
