@@ -176,12 +176,8 @@ impl Client {
             nodes: nodes.to_vec(),
             import: None,
         };
-        let mut stream = self
-            .operator()
-            .create_key(request)
-            .await
-            .map_err(|s| self.status_error(&s))?
-            .into_inner();
+        let mut stream =
+            self.call_operator(|mut api| async move { api.create_key(request).await }).await?;
 
         let mut last = None;
         while let Some(progress) = stream.message().await.map_err(|s| self.status_error(&s))? {
@@ -254,11 +250,8 @@ impl Client {
         mut on_update: impl FnMut(&v1::OrderStatus),
     ) -> Result<v1::OrderStatus, Error> {
         let mut stream = self
-            .operator()
-            .watch_order(query(request))
-            .await
-            .map_err(|s| self.status_error(&s))?
-            .into_inner();
+            .call_operator(|mut api| async move { api.watch_order(query(request)).await })
+            .await?;
         let mut last = None;
         while let Some(status) = stream.message().await.map_err(|s| self.status_error(&s))? {
             on_update(&status);

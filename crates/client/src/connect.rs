@@ -401,7 +401,7 @@ fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use std::io::ErrorKind;
+    use std::{io::ErrorKind, net::TcpListener};
 
     use super::*;
 
@@ -419,5 +419,34 @@ mod tests {
         let none = DialError::Transport("no coordinator answers".to_owned());
         let lost = dial_error(&options, "127.0.0.1:1,127.0.0.1:2", &none);
         assert!(matches!(lost, Error::Retry(Retry::Unreachable { .. })));
+    }
+
+    #[tokio::test]
+    async fn opening_a_stream_has_the_timeout_of_a_call() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = silent.local_addr().unwrap().to_string();
+        let cluster = read_cluster("../../vectors/receipts/cluster.toml".as_ref()).unwrap();
+        let client = Client {
+            channel: Channel::from_shared(format!("http://{address}")).unwrap().connect_lazy(),
+            address: address.clone(),
+            cluster: Arc::new(cluster),
+            timeout: Duration::from_millis(50),
+            wallets: Arc::default(),
+            child_ranges: Arc::default(),
+            node_pins: None,
+            saved: None,
+        };
+
+        let calls = async {
+            [
+                client.create_key_on(&[], "hot", "ecdsa", 2, |_| ()).await.map(drop),
+                client.begin_import(v1::CreateKeyRequest::default()).await.map(drop),
+                client.watch_order([1; 32], |_| ()).await.map(drop),
+            ]
+        };
+        for result in tokio::time::timeout(Duration::from_secs(60), calls).await.unwrap() {
+            let message = result.unwrap_err().to_string();
+            assert!(message.contains(&address) && message.contains("within 50 ms"), "{message}");
+        }
     }
 }

@@ -24,12 +24,8 @@ impl Client {
     /// # Errors
     /// As [`Client::create_key_on`].
     pub async fn begin_import(&self, request: v1::CreateKeyRequest) -> Result<Import, Error> {
-        let mut stream = self
-            .operator()
-            .create_key(request)
-            .await
-            .map_err(|status| self.status_error(&status))?
-            .into_inner();
+        let mut stream =
+            self.call_operator(|mut api| async move { api.create_key(request).await }).await?;
         let first = stream.message().await.map_err(|status| self.status_error(&status))?;
         let first = first.ok_or_else(|| Error::wrong_answer("the import reported no progress"))?;
         if let Some(failure) = &first.failure {
@@ -75,8 +71,9 @@ impl Import {
             attempt: 0,
             envelope: envelope.into(),
         };
-        let passed = self.client.operator().import_message(message).await;
-        passed.map_err(|status| self.client.status_error(&status))?;
+        self.client
+            .call_operator(|mut api| async move { api.import_message(message).await })
+            .await?;
         Ok(())
     }
 }

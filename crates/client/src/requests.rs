@@ -202,10 +202,7 @@ impl Client {
     }
 
     fn open_status_stream(&self, id: RequestId) -> BoxedCall<'_, Streaming<v1::RequestStatus>> {
-        Box::pin(async move {
-            let response = self.api().watch_request(query(id)).await;
-            Ok(response.map_err(|s| self.status_error(&s))?.into_inner())
-        })
+        Box::pin(self.call(move |mut api| async move { api.watch_request(query(id)).await }))
     }
 
     /// Reads and checks the next status of a request. Returns `None` at the end of the stream.

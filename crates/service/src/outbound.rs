@@ -127,6 +127,10 @@ impl Caller {
         self.post_to(&self.0.target, headers, body).await
     }
 
+    pub(crate) fn target(&self) -> &Target {
+        &self.0.target
+    }
+
     async fn post_to(
         &self,
         target: &Target,

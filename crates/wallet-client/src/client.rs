@@ -10,7 +10,6 @@ use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use quorate_core::party::remote::HttpPost;
 use rustls::ClientConfig;
-use tokio::time::timeout;
 
 use crate::ConfigError;
 use crate::endpoint::Endpoint;
@@ -88,6 +87,6 @@ impl HttpPost for HttpClient {
             let socket = self.endpoint.socket().await?;
             self.endpoint.post(socket, path, self.headers.clone(), body.to_vec().into()).await
         };
-        timeout(Duration::from_millis(timeout_ms), response).await?
+        self.endpoint.within(Duration::from_millis(timeout_ms), response).await
     }
 }

@@ -38,6 +38,8 @@ impl Message {
 
 pub(crate) struct Webhook {
     caller: Caller,
+    /// The origin of the receiver's URL, for the log.
+    host: String,
     keys: [Key; 1],
     endpoint_id: Option<String>,
     timeout: Duration,
@@ -49,6 +51,7 @@ impl Webhook {
         let caller = Caller::new(settings.target.clone(), settings.timeout);
         Ok(Self {
             caller: caller.map_err(|error| Failure::Invalid(error.to_string()))?,
+            host: settings.target.to_string(),
             keys: [keys.webhook_key()?],
             endpoint_id: settings.endpoint_id.clone(),
             timeout: settings.timeout,
@@ -75,8 +78,8 @@ impl Webhook {
         match timeout(self.timeout, call).await {
             Ok(Ok(answer)) if (200..300).contains(&answer.status) => Ok(answer),
             Ok(Ok(answer)) => Err(format!("the receiver answers with status {}", answer.status)),
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!("no answer within {:?}", self.timeout)),
+            Ok(Err(error)) => Err(format!("{}: {error}", self.host)),
+            Err(_) => Err(format!("{}: no answer within {:?}", self.host, self.timeout)),
         }
     }
 }

@@ -28,6 +28,17 @@ async fn every_request_is_dropped_repeated_altered_and_misrouted(cluster: Cluste
     new.assert_remaining(&cluster, 70).await;
 }
 
+#[tokio::test]
+async fn a_server_that_never_answers_times_out_and_is_named() {
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = silent.local_addr().unwrap().to_string();
+    let mut client = HttpClient::new(&format!("http://{address}")).unwrap();
+
+    let error = client.post("/alice", &[], 50).await.unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
+    assert!(error.to_string().contains(&address), "{error}");
+}
+
 /// Changes a request and signs it as the specification says.
 fn resigned(device: &Device, body: &[u8], change: impl Fn(&mut Vec<u8>)) -> Vec<u8> {
     let mut content = body[..body.len() - 64].to_vec();

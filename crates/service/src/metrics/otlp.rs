@@ -55,7 +55,7 @@ async fn push_once(caller: &Caller, source: &Arc<Source>) -> Result<(), String> 
     let taken = source.take().await.ok_or("failed to collect metrics")?;
     let body = request(&source.identity, &taken.scrape, since_1970()).to_string();
     let answer = caller.post(&[], body.into_bytes()).await;
-    let answer = answer.map_err(|error| error.to_string())?;
+    let answer = answer.map_err(|error| format!("{}: {error}", caller.target()))?;
     check_response(answer.status, &answer.body)
 }
 

@@ -52,6 +52,10 @@ impl Dialer {
         Ok(Self { host, tls })
     }
 
+    pub(crate) fn host(&self) -> &str {
+        self.host.authority()
+    }
+
     /// Connects to the host. The caller must apply a timeout.
     pub(crate) async fn dial(&self) -> Result<Stream, CallError> {
         let stream = self.connect().await.map_err(CallError::Connect)?;

@@ -56,11 +56,12 @@ impl Syslog {
         let frame = |record| self.frame(origin, record);
         let frames: String = records.iter().map(frame).collect();
         let sent = tokio::time::timeout(self.timeout, async {
-            let stream = self.dialer.dial().await.map_err(Failure::new)?;
-            deliver(stream, &frames).await.map_err(Failure::new)
+            let stream = self.dialer.dial().await.map_err(|error| error.to_string())?;
+            deliver(stream, &frames).await.map_err(|error| error.to_string())
         });
-        let late = |_| Failure::new(CallError::TimedOut(self.timeout));
-        sent.await.map_err(late)?
+        let sent =
+            sent.await.unwrap_or_else(|_| Err(CallError::TimedOut(self.timeout).to_string()));
+        sent.map_err(|why| Failure::new(format!("{}: {why}", self.dialer.host())))
     }
 
     /// Formats one message after its length. The header has the priority, version 1, the time, the

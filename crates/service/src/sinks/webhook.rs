@@ -151,7 +151,8 @@ impl Webhook {
         let headers: &[_] = if self.keys.is_empty() { &[] } else { &headers };
 
         let answer = self.caller.post(headers, body.into_bytes()).await;
-        let answer = answer.map_err(Failure::new)?;
+        let answer =
+            answer.map_err(|error| Failure::new(format!("{}: {error}", self.caller.target())))?;
         let why = match answer.status {
             200..300 => return Ok(()),
             status @ 300..400 => {

@@ -59,6 +59,20 @@ fn read(folder: &Path, keys: &str) -> Result<Target, String> {
 }
 
 #[tokio::test]
+async fn a_proxy_that_never_answers_ends_in_a_timeout() {
+    let folder = tempfile::tempdir().unwrap();
+    certify(folder.path(), "server");
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = silent.local_addr().unwrap();
+    let keys =
+        format!("url = 'https://localhost/in'\nca = 'server.pem'\nproxy = 'http://{proxy}/'");
+
+    let caller = Caller::new(read(folder.path(), &keys).unwrap(), Duration::from_millis(200));
+    let error = caller.unwrap().post(&[], Vec::new()).await.unwrap_err();
+    assert!(matches!(error, CallError::TimedOut(_)), "{error}");
+}
+
+#[tokio::test]
 async fn a_call_goes_through_the_proxy_or_not_at_all() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

@@ -243,6 +243,24 @@ async fn a_receiver_that_hangs_holds_up_no_entry_and_shows_as_lag() {
 }
 
 #[tokio::test]
+async fn a_receiver_that_stalls_in_the_handshake_times_out_and_is_named() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap();
+    for destination in [
+        format!("kind = 'syslog'\naddress = '{address}'"),
+        format!("kind = 'webhook'\nurl = 'https://{address}/secret'\nkey = 'hook.key'"),
+    ] {
+        let host = Host::new();
+        certify(&host.path(""), "server");
+        let sinks = host.start(&format!("{destination}\nca = 'server.pem'\ntimeout = '200ms'"));
+        host.append(0..1).await;
+        eventually("failed", || health(&sinks).failures > 0).await;
+        let failure = host.files().position().unwrap().unwrap().failure.unwrap();
+        assert!(failure.contains(&format!("{address}: no answer within")), "{failure}");
+    }
+}
+
+#[tokio::test]
 async fn a_sink_gives_up_and_is_resumed_from_any_entry() {
     let (host, server) = (Host::new(), Server::start([status(410, "")], None).await);
     host.append(0..3).await;

@@ -44,6 +44,8 @@ const ANSWERS: Figure = Figure::counter("gate_answers", "Queries to the risk gat
 #[derive(Debug)]
 pub(super) struct RiskGateClient {
     caller: Option<Caller>,
+    /// The origin of the gate's URL, for the log.
+    host: Option<String>,
     slots: Semaphore,
     /// Each request with its gate deadline, in Unix milliseconds.
     asked: Mutex<BTreeSet<(u64, RequestId)>>,
@@ -62,6 +64,7 @@ impl RiskGateClient {
         let caller = config.gate.clone().map(|to| Caller::new(to, timeout));
         let caller = caller.transpose();
         Ok(Self {
+            host: config.gate.as_ref().map(ToString::to_string),
             caller: caller.map_err(|error| RunError::Tls(format!("gate: {error}")))?,
             slots: Semaphore::new(MAX_CONCURRENT),
             asked: Mutex::default(),
@@ -140,7 +143,8 @@ impl Requests {
         };
         self.gate.answers.count(None);
         let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
-        log::warn!(request = %record.id, gate = id, why, counts_as, "no answer from the risk gate");
+        let host = self.gate.host.as_deref();
+        log::warn!(request = %record.id, gate = id, host, why, counts_as, "no answer from the risk gate");
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
         let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
         if let Err(error) = noted.await {
