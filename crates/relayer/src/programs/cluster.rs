@@ -65,6 +65,8 @@ pub(crate) enum RefusalKind {
     Denied,
     /// Signing failed, and an equal attempt may succeed.
     Failed,
+    /// The cluster was unavailable until the attempt expired.
+    Unavailable,
 }
 
 impl From<&Error> for AttemptRefusal {
@@ -76,6 +78,7 @@ impl From<&Error> for AttemptRefusal {
                 RefusalKind::Conflict
             }
             Error::Fix(Fix::Denied { .. }) => RefusalKind::Denied,
+            Error::Retry(_) | Error::Ask(_) => RefusalKind::Unavailable,
             _ => RefusalKind::Failed,
         };
         let is_limit = matches!(error, Error::Fix(Fix::Denied { reasons })

@@ -127,12 +127,17 @@ impl Round {
     /// once.
     pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
         self.refusals = self.refusals.saturating_add(1);
-        self.resume_ms = now_ms.saturating_add(pause_ms(self.refusals));
+        // An attempt that was repeated for its whole lifetime has waited long enough. A longer pause
+        // would outlast the outage.
+        let exponent = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
+        self.resume_ms = now_ms.saturating_add(pause_ms(exponent));
         self.is_refused_again = self.commitments == CommitmentRequest::Refused;
         if let CommitmentRequest::From(from_ms) = &mut self.commitments {
             match kind {
-                RefusalKind::Failed if self.refusals > 1 => {}
-                RefusalKind::Failed => *from_ms = now_ms.saturating_add(REPEAT_MS),
+                RefusalKind::Failed | RefusalKind::Unavailable if self.refusals > 1 => {}
+                RefusalKind::Failed | RefusalKind::Unavailable => {
+                    *from_ms = now_ms.saturating_add(REPEAT_MS)
+                }
                 RefusalKind::Conflict | RefusalKind::Denied => *from_ms = now_ms,
             }
         }

@@ -184,6 +184,16 @@ fn a_failed_signature_is_repeated_before_its_round_is_waived() {
 }
 
 #[test]
+fn the_pause_does_not_grow_during_an_outage() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    let round = state.round_mut(transfer().digest(), 0).expect("a round");
+    for _ in 0..20 {
+        round.on_refusal(RefusalKind::Unavailable, NOW_MS);
+    }
+    assert_eq!(round.resume_ms, NOW_MS + 1_000);
+}
+
+#[test]
 fn after_a_denial_rounds_start_one_at_a_time() {
     let mut throttle = Throttle::default();
     assert!(throttle.free_slots(64, 0) > 1_024);
