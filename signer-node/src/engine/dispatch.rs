@@ -163,8 +163,13 @@ impl Components {
                 node_reply::Kind::Ballot(self.governance.ballot(&query).await?)
             }
             node_query::Kind::Capacity(_) => {
+                let status = self.status.status();
+                let status_digest = wire::status_digest(&status);
                 let state = self.state.lock();
                 node_reply::Kind::Capacity(wire::SigningCapacity {
+                    status_digest,
+                    clock_ms: status.clock_ms,
+                    free_bytes: status.free_bytes,
                     snapshot_check_timed_out: state.clones.has_check_timed_out(),
                     ..state.capacity(now)
                 })

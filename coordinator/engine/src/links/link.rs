@@ -19,8 +19,8 @@ use quorate_proto::{
     internal::{
         cause::Cause,
         link::{
-            Answer, Call, Close, CoordinatorFrame, SigningCapacity, node_query, node_reply,
-            transfer_call,
+            Answer, Call, CapacityQuery, Close, CoordinatorFrame, SigningCapacity, node_query,
+            node_reply, status_digest, transfer_call,
         },
         non_signing::NonSigningSubject,
     },
@@ -254,8 +254,23 @@ impl Link {
         *self.capacity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn note_capacity(&self, capacity: SigningCapacity) {
+    /// Queries and stores the node's capacity.
+    pub(crate) async fn ask_capacity(
+        &self,
+        deadline: Duration,
+    ) -> Result<SigningCapacity, CallError> {
+        let query = node_query::Kind::Capacity(CapacityQuery {});
+        let node_reply::Kind::Capacity(capacity) = self.query(query, deadline).await? else {
+            return Err(CallError::WrongKind);
+        };
         *self.capacity.lock().unwrap_or_else(PoisonError::into_inner) = Some(capacity);
+        Ok(capacity)
+    }
+
+    /// Returns whether the node reports a digest of its status with its capacity. Heartbeats then
+    /// query the capacity.
+    pub(crate) fn reports_status_digest(&self) -> bool {
+        self.capacity().is_some_and(|capacity| capacity.status_digest != 0)
     }
 
     /// Applies `look` to a key's state in the latest status.
@@ -549,13 +564,45 @@ impl Link {
         *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(status));
     }
 
-    /// Queries the status and measures the round-trip time.
+    /// Returns the node's current status if its digest shows that the stored one still holds.
+    async fn unchanged_status(
+        &self,
+        deadline: Duration,
+    ) -> Result<Option<v1::NodeStatus>, CallError> {
+        if !self.reports_status_digest() {
+            return Ok(None);
+        }
+        let capacity = match self.ask_capacity(deadline).await {
+            // A node that distrusts its clock refuses, and only its status says why.
+            Err(CallError::Refused(..)) => return Ok(None),
+            other => other?,
+        };
+
+        let stored = self.status().filter(|status| status_digest(status) == capacity.status_digest);
+        Ok(stored.map(|status| v1::NodeStatus {
+            clock_ms: capacity.clock_ms,
+            free_bytes: capacity.free_bytes,
+            ..Arc::unwrap_or_clone(status)
+        }))
+    }
+
+    /// Updates the status and measures the round-trip time.
     pub(crate) async fn heartbeat(&self, deadline: Duration) -> Result<(), CallError> {
-        let (start, start_ms) = (Instant::now(), clock::now_ms());
-        let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
+        let mut start = Instant::now();
+        let mut start_ms = clock::now_ms();
         self.silence().on_heartbeat_sent(start);
-        let node_frame::Body::Status(status) = self.call(query, deadline).await? else {
-            return Err(CallError::WrongKind);
+
+        let status = if let Some(status) = self.unchanged_status(deadline).await? {
+            status
+        } else {
+            // Only the call that returns the node's time is measured.
+            start = Instant::now();
+            start_ms = clock::now_ms();
+            let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
+            let node_frame::Body::Status(status) = self.call(query, deadline).await? else {
+                return Err(CallError::WrongKind);
+            };
+            status
         };
         self.silence().on_heartbeat_answered(Instant::now());
 

@@ -12,7 +12,7 @@ use quorate_policy::{
     id::WalletId,
     internal::transfers::{acknowledgement_quorum, is_strict_rule, relayer_of},
 };
-use quorate_proto::internal::link::{CapacityQuery, SigningCapacity, node_query, node_reply};
+use quorate_proto::internal::link::SigningCapacity;
 
 use super::Supervisor;
 use crate::{clock, links::Link, tasks::join_all};
@@ -91,13 +91,12 @@ impl HolderCapacity<'_> {
 }
 
 impl Supervisor {
-    /// Asks the nodes for their capacity at intervals, until the service stops.
+    /// Asks the nodes for their capacity at intervals until the service stops, unless their
+    /// heartbeats do.
     pub(super) async fn follow_capacities(self: Arc<Self>) {
         let ask = async |link: Arc<Link>| {
-            let query = node_query::Kind::Capacity(CapacityQuery {});
-            let reply = link.query(query, self.config.links.heartbeat_timeout).await;
-            if let Ok(node_reply::Kind::Capacity(capacity)) = reply {
-                link.note_capacity(capacity);
+            if !link.reports_status_digest() {
+                let _asked_again = link.ask_capacity(self.config.links.heartbeat_timeout).await;
             }
         };
         let queries = async {
