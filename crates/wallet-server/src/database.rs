@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use zeroize::Zeroizing;
 
 use self::group::WriteQueue;
+use self::sqlite::SqliteFile;
 use crate::error::{Result, ServerError};
 use crate::lock;
 
@@ -72,12 +73,13 @@ impl Database {
         Self { tls: Some(tls), ..self }
     }
 
-    /// Creates a missing SQLite file, or loads the connector that all connections share.
+    /// Opens the SQLite file, or loads the connector, that all connections share. This blocks.
     fn prepare(self) -> Result<Arc<Connect>> {
         let connector = match self.location {
             Location::Sqlite(path) => {
-                sqlite::create(&path)?;
-                return Ok(Arc::new(move || Ok(Box::new(sqlite::connect(&path)?))));
+                // With one guard, no connection opens a file that has replaced this one.
+                let file = SqliteFile::open(&path)?;
+                return Ok(Arc::new(move || Ok(Box::new(file.connect()?))));
             }
             Location::Postgres(url) => postgres::connector(&url, self.tls)?,
             Location::Connector(connector) => *connector,
@@ -208,7 +210,8 @@ impl fmt::Debug for Pool {
 impl Pool {
     pub(crate) async fn open(database: Database, schema: &'static str) -> Result<Self> {
         let connections = database.connections;
-        let connect = database.prepare()?;
+        let preparing = tokio::task::spawn_blocking(move || database.prepare());
+        let connect = preparing.await.map_err(failure)??;
 
         let (sender, jobs) = mpsc::channel(QUEUE_LENGTH);
         let jobs = Arc::new(Mutex::new(jobs));

@@ -112,3 +112,30 @@ async fn a_reconnect_does_not_create_a_deleted_sqlite_file() {
     assert_fails!(storage.wallets(None, 1).await, ServerError::Database(_));
     assert!(!path.exists());
 }
+
+#[tokio::test]
+async fn no_connection_works_while_a_sqlite_file_is_not_at_its_path() {
+    for name in ["wallets.db", "wallets.db-wal", "vault.db", "vault.db-wal"] {
+        let folder = tempfile::tempdir().unwrap();
+        let [database, vault] =
+            ["wallets.db", "vault.db"].map(|file| Database::sqlite(folder.path().join(file)));
+        let secret = ServerSecret::from_bytes(SECRET.into());
+        let storage = Storage::open(database, vault, secret).await.unwrap();
+        let write = async |value: &[u8]| -> Result<(), ServerError> {
+            Ok(storage.store("alice").await?.put("check.once", value).await?)
+        };
+        write(b"first").await.unwrap();
+
+        let (file, moved) = (folder.path().join(name), folder.path().join("moved"));
+        std::fs::rename(&file, &moved).unwrap();
+        std::fs::copy(&moved, &file).unwrap();
+        // The second write needs a new connection, which must not open the copy.
+        for _ in 0..2 {
+            let error = format!("{:?}", write(b"lost").await.unwrap_err());
+            assert!(error.contains(&format!("{name} was removed, moved or replaced")), "{error}");
+        }
+
+        std::fs::rename(&moved, &file).unwrap();
+        write(b"second").await.unwrap();
+    }
+}

@@ -10,6 +10,7 @@ mod tests;
 use std::path::Path;
 
 use prost::Message as _;
+use quorate_file_guard::LostFile;
 use quorate_policy::{intent::SignedIntent, internal::transfers::Attempt};
 use quorate_proto::v1;
 use rusqlite::{ErrorCode, OptionalExtension as _, Transaction, params};
@@ -53,6 +54,9 @@ pub enum JournalError {
     /// It cannot be read or written.
     #[error("journal failed: {0}; check the disk, or move the journal away to start a new one")]
     Storage(String),
+    /// It is no longer at its path.
+    #[error("{0}; put the journal back if it was moved, and start the program again")]
+    Lost(#[from] LostFile),
 }
 
 impl From<rusqlite::Error> for JournalError {

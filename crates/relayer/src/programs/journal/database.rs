@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_file_guard::SqliteGuard;
 use quorate_proto::settings::sync_folder_of;
 use rusqlite::{Connection, Transaction};
 
@@ -21,6 +22,7 @@ const IDENTITY: &str = "
 #[derive(Clone, Debug)]
 pub(crate) struct Database {
     connection: Arc<Mutex<Connection>>,
+    files: Arc<SqliteGuard>,
     instance: String,
 }
 
@@ -62,7 +64,8 @@ impl Database {
         }
 
         tx.commit()?;
-        Ok(Self { connection: Arc::new(Mutex::new(connection)), instance })
+        let files = Arc::new(SqliteGuard::at(path).map_err(storage)?);
+        Ok(Self { connection: Arc::new(Mutex::new(connection)), files, instance })
     }
 
     /// Returns a random id that survives restarts.
@@ -70,7 +73,7 @@ impl Database {
         &self.instance
     }
 
-    /// Runs `work` in a transaction, which is on disk when this returns.
+    /// Runs `work` in a transaction, which is on disk, at the journal's path, when this returns.
     pub(crate) async fn transact<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
@@ -94,9 +97,13 @@ impl Database {
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
         let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        self.files.check_and_rescue(&connection)?;
+
         let tx = connection.transaction()?;
         let result = work(&tx)?;
         tx.commit()?;
+
+        self.files.check_and_rescue(&connection)?;
         Ok(result)
     }
 }

@@ -56,3 +56,24 @@ async fn a_key_that_a_settled_round_has_used_is_never_claimed_again() {
         assert_eq!(accepts(&journal, next).await, is_free);
     }
 }
+
+#[tokio::test]
+async fn a_journal_that_lost_a_file_records_nothing_and_keeps_its_earlier_commits() {
+    for name in ["journal.db", "journal.db-wal"] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("journal.db");
+        let journal = Journal::open(&path, "relayer").expect("a journal");
+        assert!(accepts(&journal, attempt(Vec::new(), 1)).await);
+
+        let moved = dir.path().join("moved");
+        std::fs::rename(dir.path().join(name), &moved).expect("moved");
+        let recorded = journal.record("hot", vec![attempt(Vec::new(), 1)]).await;
+        assert!(matches!(recorded, Err(JournalError::Lost(_))), "{recorded:?}");
+
+        // The database file alone has everything, as it must after a crash.
+        let copy = dir.path().join("copy.db");
+        std::fs::copy(if path.exists() { &path } else { &moved }, &copy).expect("copied");
+        let restarted = Journal::open(&copy, "relayer").expect("the journal");
+        assert!(!accepts(&restarted, attempt(Vec::new(), 2)).await);
+    }
+}

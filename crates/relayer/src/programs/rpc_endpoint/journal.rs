@@ -139,6 +139,9 @@ fn describe(path: &Path, error: JournalError) -> String {
             format!("belongs to {owner}; put this wallet's journal back")
         }
         JournalError::Newer => "was written by a newer release; upgrade this program".to_owned(),
+        JournalError::Lost(file) => format!(
+            "cannot be used ({file}); put the file back: without it, a repeated call can pay twice"
+        ),
         JournalError::Storage(cause) => format!(
             "cannot be read or written ({cause}); check the disk and the permissions, and keep the file: without it, a repeated call can pay twice"
         ),
