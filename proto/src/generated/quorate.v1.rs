@@ -658,7 +658,8 @@ pub struct StartReshare {
     pub deadline_ms: u64,
 }
 /// Aborts a running attempt. Prepared shares are kept: only the certificate of a higher sharing
-/// erases a share.
+/// erases a share. With the request id of a key generation as key_id, it aborts that generation;
+/// older nodes refuse this.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopReshare {
     #[prost(bytes = "bytes", tag = "1")]

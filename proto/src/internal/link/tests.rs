@@ -185,12 +185,12 @@ fn a_frame_has_one_bounded_message() {
 fn a_status_digest_ignores_only_the_clock_the_free_space_and_the_order_of_keys() {
     let key = |id: u8| v1::KeyState { key_id: vec![id; 32].into(), ..v1::KeyState::default() };
     let status = v1::NodeStatus { keys: vec![key(1), key(2)], ..v1::NodeStatus::default() };
-    let digest = super::status_digest(&status);
+    let digest = status_digest(&status);
 
     let keys = vec![key(2), key(1)];
     let same = v1::NodeStatus { clock_ms: 1, free_bytes: 1, keys, ..status.clone() };
-    assert_eq!(super::status_digest(&same), digest);
+    assert_eq!(status_digest(&same), digest);
 
     let changed = v1::NodeStatus { ledger_entries: 1, ..status };
-    assert_ne!(super::status_digest(&changed), digest);
+    assert_ne!(status_digest(&changed), digest);
 }
