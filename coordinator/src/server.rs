@@ -1,4 +1,5 @@
-//! Runs the coordinator, and restarts it within the process whenever its database server changes.
+//! Runs the coordinator, and restarts it within the process whenever its database may differ from
+//! its memory.
 //!
 //! **A change of database server is a restart.** Only a start relearns from the nodes what a store
 //! has lost, so there is no other way to recover. The configuration, the cluster file, the clock
@@ -6,7 +7,7 @@
 
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use quorate_coordinator_engine::{clock, error::RunError, tasks::spawn_blocking};
+use quorate_coordinator_engine::{clock, error::RunError};
 use quorate_coordinator_store::store::{
     Postgres, Sqlite, StoreError, postgres::Address, transfers::TransferStore,
 };
@@ -121,10 +122,10 @@ async fn serve(
         let reopened = tokio::select! {
             () = &mut shutdown => break,
             () = service.serve() => return service.stop().await,
-            reopened = reopen_after_change(database.as_ref()) => reopened,
+            reopened = reopen_when_required(database.as_ref()) => reopened,
         };
 
-        tracing::warn!("restarting, to relearn from the nodes what the database may have lost");
+        tracing::warn!("restarting, to relearn from the nodes what the database may lack");
         service.stop().await?;
         let (address, store) = reopened?;
         let (address, restarted) = tokio::select! {
@@ -141,11 +142,11 @@ async fn serve(
     service.stop().await
 }
 
-async fn reopen_after_change(
+async fn reopen_when_required(
     database: Option<&Address>,
 ) -> Result<(Address, Postgres), StoreError> {
     let Some(address) = database else { return core::future::pending().await };
-    address.server_changed().await;
+    address.restart_required().await;
     reopen(address).await
 }
 
@@ -153,16 +154,24 @@ async fn reopen_after_change(
 async fn reopen(previous: &Address) -> Result<(Address, Postgres), StoreError> {
     loop {
         let address = previous.pinned();
-        let opening =
-            spawn_blocking(move || Postgres::open(&address).map(|store| (address, store)));
-        match opening.await.map_err(|error| StoreError::Unavailable(error.to_string()))? {
+        match open_in_background(address.clone()).await {
+            Ok(store) => return Ok((address, store)),
             Err(StoreError::Unavailable(error)) => {
                 tracing::warn!(error, "failed to open the store again; will retry");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
-            opened => return opened,
+            Err(error) => return Err(error),
         }
     }
+}
+
+/// Opens a store on its own thread. On one of the runtime's, it would delay the process's exit.
+async fn open_in_background(address: Address) -> Result<Postgres, StoreError> {
+    let (sender, opened) = oneshot::channel();
+    let thread =
+        std::thread::Builder::new().spawn(move || drop(sender.send(Postgres::open(&address))));
+    thread.map_err(|error| StoreError::Unavailable(error.to_string()))?;
+    opened.await.map_err(|error| StoreError::Unavailable(error.to_string()))?
 }
 
 /// Starts the service again. Nobody watches this start, so it outwaits every fault that can pass.

@@ -23,6 +23,10 @@ const SETTINGS: &str = "SET default_transaction_isolation = 'read committed';
     SET enable_seqscan = off; SET jit = off;
     SELECT set_config('synchronous_commit', 'on', false)
         WHERE current_setting('synchronous_commit') <> 'remote_apply'";
+/// Finds a commit that an earlier connection has given up, and that still waits for a standby.
+const STUCK_COMMIT: &str = "SELECT CAST(pid AS BIGINT) FROM pg_stat_activity
+    WHERE datname = current_database() AND wait_event = 'SyncRep'
+        AND query_start < clock_timestamp() - interval '10 s'";
 const SCHEMA_LOCK: i64 = i64::from_be_bytes(*b"qwallets");
 
 pub(super) struct PostgresConnection {
@@ -52,6 +56,12 @@ pub(super) fn connect(mut connector: Connector) -> Result<PostgresConnection> {
 
     let mut connection = PostgresConnection { statements: HashMap::new(), connection };
     connection.batch(SETTINGS)?;
+
+    // Each further commit would occupy another of the server's connections, until none is left.
+    if !connection.query(STUCK_COMMIT, &[])?.is_empty() {
+        let server = connection.connection.server();
+        return Err(failure(format!("{server}: commits wait for a synchronous standby")));
+    }
     Ok(connection)
 }
 

@@ -29,6 +29,8 @@ pub struct Address {
     /// Counts how often the server was lost or demoted. Shared by all connections of a store.
     generation: Arc<AtomicU64>,
     pin: Option<Arc<ServerPin>>,
+    /// Whether this process has had the store open before, so that its tables must exist.
+    pub(super) is_reopened: bool,
 }
 
 /// An open connection.
@@ -47,36 +49,42 @@ impl Address {
         let reader = PemReader { certificates, private_key };
         let mut connector = Connector::load(text, TlsRules::Coordinator, authority, base, reader)?;
         connector.config.connect_timeout(CONNECT).tcp_user_timeout(Duration::from_secs(20));
-        Ok(Self { connector, generation: Arc::default(), pin: None })
+        Ok(Self { connector, generation: Arc::default(), pin: None, is_reopened: false })
     }
 
-    /// Returns the address for one store that fails every step once its server has changed.
+    /// Returns the address for one store that fails every step once a restart is required. Pinning
+    /// it again gives the address for the next store.
     #[doc(hidden)]
     #[must_use]
     pub fn pinned(&self) -> Self {
         let connector = self.connector.clone();
         let pin = Arc::new(ServerPin::new(connector.clone()));
-        Self { connector, generation: Arc::default(), pin: Some(pin) }
+        Self {
+            connector,
+            generation: Arc::default(),
+            pin: Some(pin),
+            is_reopened: self.pin.is_some(),
+        }
     }
 
-    /// Waits until the server of a [pinned](Self::pinned) store has changed.
+    /// Waits until a [pinned](Self::pinned) store may differ from what its coordinator remembers.
     #[doc(hidden)]
-    pub async fn server_changed(&self) {
+    pub async fn restart_required(&self) {
         match &self.pin {
-            Some(pin) => pin.changed().await,
+            Some(pin) => pin.restart_required().await,
             None => core::future::pending().await,
         }
     }
 
-    /// Fails if this address is pinned, and its server has changed.
+    /// Fails if this address is pinned, and a restart is required.
     pub(super) fn check_pin(&self) -> Result<(), StoreError> {
         self.pin.as_deref().map_or(Ok(()), ServerPin::check)
     }
 
-    /// Records that the server of a connection lacks earlier commits.
-    pub(super) fn note_lost_commits(&self, connection: &Connection) {
+    /// Ends the use of a pinned store, for a cause that concerns this connection's server.
+    pub(super) fn require_restart(&self, connection: &Connection, cause: &str) {
         if let Some(pin) = &self.pin {
-            pin.note_change(&connection.server());
+            pin.require_restart(&connection.server(), cause);
         }
     }
 
@@ -89,8 +97,9 @@ impl Address {
     ) -> Result<(), CallError> {
         let query = format!("{commands}; {SERVER_IDENTITY}");
         let reply = connection.call(async |client| client.simple_query(&query).await)?;
-        if let Some(pin) = &self.pin {
-            pin.compare(last_value(&reply).unwrap_or_default(), || connection.server());
+        let identity = last_value(&reply).unwrap_or_default();
+        if self.pin.as_ref().is_some_and(|pin| !pin.matches(identity)) {
+            self.require_restart(connection, "the server has changed, restarted or been restored");
         }
         Ok(())
     }

@@ -39,6 +39,14 @@ pub(super) fn prepare(address: &Address) -> Result<i64, StoreError> {
         return Err(StoreError::Newer { found: done, known: MIGRATIONS.len() });
     }
 
+    // New tables would make an operator's `pg_restore` fail.
+    if done == 0 && address.is_reopened {
+        return Err(StoreError::Unavailable(format!(
+            "postgres: {}: the database is empty; restore it, or restart the coordinator to use it as it is",
+            connection.server()
+        )));
+    }
+
     let number = migrate(&mut connection, done).map_err(|error| failed(&error))?;
     // The number is valid only on this server.
     address.run_and_identify(&connection, "COMMIT").map_err(|error| failed(&error))?;
@@ -76,7 +84,9 @@ fn migrate(connection: &mut Connection, done: usize) -> Result<i64, CallError> {
         }
     }
 
-    let register = "INSERT INTO coordinator (alive_until) VALUES (clock_timestamp() + interval '10 s') RETURNING number";
+    // `ON CONFLICT` fails without the primary key, which `pg_restore` creates after all rows.
+    let register = "INSERT INTO coordinator (alive_until) VALUES (clock_timestamp() + interval '10 s') \
+         ON CONFLICT (number) DO NOTHING RETURNING number";
     connection.call(async |client| client.query_typed_one(register, &[]).await?.try_get(0))
 }
 

@@ -136,7 +136,7 @@ impl Watcher {
 
         // A server that resumes from a VM snapshot keeps its identity.
         if last < self.seen {
-            self.address.note_lost_commits(&session.connection);
+            self.address.require_restart(&session.connection, "the server has lost commits");
         }
         if first || last < self.seen {
             self.seen = last;

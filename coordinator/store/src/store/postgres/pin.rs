@@ -1,9 +1,9 @@
 //! Pins a store to the database server that it first meets.
 //!
-//! **A coordinator's memory is valid only for the server from which it was loaded.** A promoted
+//! **A coordinator's memory is valid only while it knows every commit of its own.** A promoted
 //! standby or a restored copy may lack commits, and counting rows cannot show that, because new
-//! commits hide the loss. So a pinned store takes no step on another server, and the coordinator
-//! restarts.
+//! commits hide the loss. A commit without an answer may take effect at any later time. After
+//! either, a pinned store takes no further step, and the coordinator restarts.
 
 use std::sync::OnceLock;
 
@@ -21,51 +21,46 @@ pub(super) const SERVER_IDENTITY: &str = "SELECT concat(extract(epoch FROM pg_po
 pub(super) struct ServerPin {
     identity: OnceLock<String>,
     connector: Connector,
-    has_changed: watch::Sender<bool>,
+    is_broken: watch::Sender<bool>,
 }
 
 impl ServerPin {
     pub(super) fn new(connector: Connector) -> Self {
-        Self { identity: OnceLock::new(), connector, has_changed: watch::Sender::new(false) }
+        Self { identity: OnceLock::new(), connector, is_broken: watch::Sender::new(false) }
     }
 
-    /// Compares the result of [`SERVER_IDENTITY`] with the first one.
-    pub(super) fn compare(&self, identity: &str, server: impl FnOnce() -> String) {
-        if self.identity.get_or_init(|| identity.to_owned()) != identity {
-            self.note_change(&server());
-        }
+    /// Returns whether a result of [`SERVER_IDENTITY`] equals the first one.
+    pub(super) fn matches(&self, identity: &str) -> bool {
+        self.identity.get_or_init(|| identity.to_owned()) == identity
     }
 
-    /// Ends the store's use for good, because `server` may lack its commits.
-    pub(super) fn note_change(&self, server: &str) {
-        self.has_changed.send_if_modified(|has_changed| {
+    /// Ends the store's use for good.
+    pub(super) fn require_restart(&self, server: &str, cause: &str) {
+        self.is_broken.send_if_modified(|is_broken| {
             // The next store shares the connector, so it is interrupted only before that opens.
-            if *has_changed {
+            if *is_broken {
                 return false;
             }
-            log::warn!(
-                server,
-                "the database server has changed or restarted, and may lack commits"
-            );
+            log::warn!(server, cause, "the coordinator restarts once the database accepts writes");
             self.connector.interrupt();
-            *has_changed = true;
+            *is_broken = true;
             true
         });
     }
 
-    /// Fails once the server has changed.
+    /// Fails once a restart is required.
     pub(super) fn check(&self) -> Result<(), StoreError> {
-        if *self.has_changed.borrow() {
-            let message = "postgres: the server has changed; wait for the coordinator's restart";
+        if *self.is_broken.borrow() {
+            let message = "postgres: the coordinator is waiting for the database, to restart";
             return Err(StoreError::Unavailable(message.to_owned()));
         }
         Ok(())
     }
 
-    /// Waits until the server has changed.
-    pub(super) async fn changed(&self) {
+    /// Waits until a restart is required.
+    pub(super) async fn restart_required(&self) {
+        let mut changes = self.is_broken.subscribe();
         // The sender is a field, so the wait cannot fail.
-        let _has_changed =
-            self.has_changed.subscribe().wait_for(|has_changed| *has_changed).await.is_ok();
+        let _is_broken = changes.wait_for(|is_broken| *is_broken).await.is_ok();
     }
 }

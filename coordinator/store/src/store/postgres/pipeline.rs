@@ -103,8 +103,14 @@ impl Pipeline {
     pub(super) fn commit(&mut self) -> Result<RefusedJobs, StoreError> {
         self.flush()?;
         let refused = core::mem::take(&mut self.state.refused);
-        self.end("COMMIT")?;
-        Ok(refused)
+        let committed = self.end("COMMIT");
+
+        // Unless the server has refused the commit, it may take effect although its steps fail. The
+        // next store waits for its outcome, because it begins with the write lock.
+        if committed.is_err() && self.is_stale() {
+            self.address.require_restart(&self.driver.connection, "a commit got no answer");
+        }
+        committed.map(|()| refused)
     }
 
     pub(super) fn begin_job(&mut self, index: usize) {

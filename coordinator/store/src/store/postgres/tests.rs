@@ -4,6 +4,7 @@
 mod faults;
 mod proxy;
 mod refund;
+mod restarts;
 
 use std::{sync::mpsc, thread::sleep, time::Duration};
 
