@@ -63,7 +63,7 @@ fn only_the_server_and_the_api_hold_the_engine() {
         let module = file.module.as_str();
         let implements = file.has("impl Engine") || file.has("for Engine");
         assert!(!implements, "{module}: Engine is implemented in engine.rs only");
-        let may_hold = matches!(module, "api" | "server");
+        let may_hold = module == "api" || file.is_in("server");
         assert!(may_hold || !file.has("Engine"), "{module} must not use Engine");
     }
 }
