@@ -359,6 +359,37 @@ async fn key_names_are_unique_on_a_node() {
 }
 
 #[tokio::test]
+async fn a_late_certificate_does_not_give_a_name_to_a_second_key() {
+    let mut cluster = Cluster::new().await;
+    let withheld = Cluster::order("hot", "ed25519");
+    for node in 0..3 {
+        cluster.forbid(node, "sharings", "1");
+        cluster.call(node, Call::StartDkg(withheld.clone())).await.unwrap();
+    }
+    let part = |node| Some(cluster.engine(node).status().keys.pop()?.certificate_part);
+    let parts = wait_for(|| (0..3).map(part).collect()).await.expect("every part");
+    for node in 0..3 {
+        cluster.stop(node).await;
+        cluster.allow(node);
+        cluster.start(node).await.unwrap();
+    }
+
+    let second = Cluster::order_of(NOW + 1, "hot", "ed25519");
+    for node in 0..3 {
+        cluster.call(node, Call::StartDkg(second.clone())).await.unwrap();
+    }
+    cluster.finish(&second).await;
+    let certificate = v1::DkgCertificate { request_id: withheld.request_id.clone(), parts };
+    let refused = cluster.call(0, Call::DkgCertificate(certificate)).await;
+    assert_eq!(code(refused), FailureCode::Conflict);
+
+    cluster.restart(0).await;
+    let keys = cluster.engine(0).status().keys;
+    let kept = keys.iter().find(|key| key.request_id == withheld.request_id).expect("kept");
+    assert_eq!((keys.len(), kept.state.as_str()), (2, "pending"));
+}
+
+#[tokio::test]
 async fn a_later_generation_replaces_a_stalled_one_of_its_name() {
     let mut cluster = Cluster::new().await;
     let order =

@@ -164,6 +164,18 @@ impl KeyGenerator {
         let DkgOutput { share, certificate, pairs } = output;
         let _one_at_a_time = self.sessions.lock_activation().await;
 
+        // A name identifies one key, but a pending share does not reserve its name.
+        let has_name = |known: &KnownKey| {
+            known.name == order.name && known.lineage.active().key_id() != share.public().key_id()
+        };
+        if self.state.lock().keyring.values().any(has_name) {
+            return Err(NodeRefusal::new(
+                FailureCode::Conflict,
+                "another key on this node has this name, so the share stays pending",
+                "create a key with another name",
+            ));
+        }
+
         let key_id = *share.public().key_id().as_bytes();
         let position = position_of(share.public());
         let vault = &self.vault;
