@@ -266,7 +266,7 @@ async fn an_import_ends_without_its_dealer_and_every_member_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_generation_that_every_host_has_lost_leaves_its_name_free() {
+async fn interrupted_generations_of_any_name_end_when_a_key_is_requested() {
     let (cluster, running) = start("");
     running.stop().await;
     let interrupted = KeyRow {
@@ -281,12 +281,18 @@ async fn a_generation_that_every_host_has_lost_leaves_its_name_free() {
         nodes: Vec::new(),
         imported: false,
     };
-    cluster.store().add_key(interrupted).await.expect("stored");
+    let other = KeyRow { request_id: [3; 32], name: "other".into(), ..interrupted.clone() };
+    for row in [interrupted, other] {
+        cluster.store().add_key(row).await.expect("stored");
+    }
 
     let running = start_again(&cluster);
     let _nodes = connect(&cluster, &running, &memories()).await;
     let end = last(create(&cluster, &running).await).await;
     assert_eq!(end.stage, "active", "{:?}", end.failure);
+    let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
+    let keys = operator.list_keys(v1::ListKeysQuery {}).await.expect("answers").into_inner().keys;
+    assert_eq!(keys.iter().find(|key| key.name == "other").expect("listed").state, "aborted");
 }
 
 /// The last certificate part reached the other nodes, but not the coordinator, before its sender

@@ -94,33 +94,39 @@ impl KeyLifecycle {
         }
     }
 
-    /// Aborts a generation of this name whose coordinator has restarted, and that has made no key.
-    /// If its nodes have restarted too, nothing else would end it. Should they finish it after all,
-    /// it is resumed. The caller holds the administration lock.
+    /// Aborts the abandoned generations, whose names and sessions would block a new one of this
+    /// name. Should the nodes finish one after all, it is resumed. The caller holds the
+    /// administration lock.
     pub(super) async fn abort_abandoned(&self, name: &str) {
-        let is_running = |row: &&KeyRow| row.name == name && row.stage == KeyStage::Running;
-        let Some(row) = self.ceremonies.rows().values().find(is_running).cloned() else {
-            return;
-        };
+        let is_running = |row: &&KeyRow| row.stage == KeyStage::Running;
+        let running: Vec<KeyRow> =
+            self.ceremonies.rows().values().filter(is_running).cloned().collect();
+        for row in running {
+            // One that this coordinator has not taken over belongs to another that still runs.
+            let is_due = row.name == name || self.ceremonies.has_listener(&row.request_id);
+            if is_due && self.is_abandoned(&row) {
+                self.ceremonies.close(&row.request_id);
+                self.abort_generation(&row, "it was interrupted, and a new key is requested").await;
+            }
+        }
+    }
+
+    /// Returns whether a running generation has lost its coordinator and has made no key.
+    fn is_abandoned(&self, row: &KeyRow) -> bool {
         let is_recent = clock::now_ms().abs_diff(row.created_ms) < ABANDONED_AFTER_MS;
         if is_recent || self.ceremonies.needs_no_recovery(&row.request_id) {
-            return;
+            return false;
         }
 
         // The key exists only if every member has stored a share, and a restored store may not
         // know that they have.
-        let members = self.committee(&row);
+        let members = self.committee(row);
         let has_status =
             |index: &u16| self.links.get(*index).and_then(|link| link.status()).is_some();
         let claims = self.claims(&Bytes::copy_from_slice(&row.request_id));
-        let is_unfinished = members.iter().all(has_status)
+        members.iter().all(has_status)
             && claims.len() < members.len()
-            && claims.iter().all(|(_, claim)| claim.is(ShareState::Pending));
-        if is_unfinished {
-            self.ceremonies.close(&row.request_id);
-            self.abort_generation(&row, "it was interrupted, and its name is requested again")
-                .await;
-        }
+            && claims.iter().all(|(_, claim)| claim.is(ShareState::Pending))
     }
 
     /// Calls [`Self::end_lost_sessions`] after the node has had time to reconnect.
