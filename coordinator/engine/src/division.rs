@@ -47,6 +47,8 @@ pub(crate) struct Nodes {
     pub(crate) mute: BTreeSet<u16>,
     /// Nodes that reported insufficient quota without saying how much remains.
     pub(crate) full: BTreeSet<u16>,
+    /// Whether the outstanding refunds count as made. Nothing may be reserved on this assumption.
+    pub(crate) assumes_refunds: bool,
     /// All members of the key.
     pub(crate) committee: BTreeSet<u16>,
     /// Candidate sets of signers, most preferred first. Each contains the previous one.
@@ -69,17 +71,14 @@ impl Nodes {
         }
     }
 
-    /// Returns a copy in which these nodes are reachable too; `None` if they already are.
-    pub(crate) fn with_reachable(&self, more: &BTreeSet<u16>) -> Option<Self> {
-        if more.is_subset(&self.up) {
-            return None;
-        }
+    /// Returns a copy in which these nodes are reachable too.
+    pub(crate) fn with_reachable(&self, more: &BTreeSet<u16>) -> Self {
         let mut nodes = self.clone();
         nodes.up.extend(more);
         let mut signers = self.signers.last().cloned().unwrap_or_default();
         signers.extend(more.intersection(&self.committee));
         nodes.signers.push(signers);
-        Some(nodes)
+        nodes
     }
 
     /// Names the offline and the silent nodes, if there are any.

@@ -35,6 +35,14 @@ impl CounterState<'_> {
         self.case.now_ms
     }
 
+    /// Returns the reservations that count as refunded, by node number.
+    fn refunded(&self, since_ms: u64) -> BTreeMap<u16, Part> {
+        if !self.nodes.assumes_refunds {
+            return BTreeMap::new();
+        }
+        self.case.books.refundable(&self.asked.meter, since_ms)
+    }
+
     /// Returns each node's remaining quota for a window that starts at `since_ms`. Nodes that are
     /// not quota holders are omitted.
     pub(super) fn remaining_quotas(
@@ -45,6 +53,7 @@ impl CounterState<'_> {
         let quota_holders = &self.nodes.quota_holders;
         let now_ms = self.case.now_ms;
         let limit = Part::of(self.asked.limit, quota_holders.most(since_ms, now_ms));
+        let refunded = self.refunded(since_ms);
         let remaining = |node: u16| {
             let kept_ms = quota_holders.since(node, now_ms)?;
             let full_before = self.booked.full_before.get(&node).copied();
@@ -53,7 +62,8 @@ impl CounterState<'_> {
             Some(if is_full {
                 Part::ZERO
             } else {
-                limit.saturating_sub(self.booked.since(node, since_ms))
+                let refund = refunded.get(&node).copied().unwrap_or(Part::ZERO);
+                limit.saturating_sub(self.booked.since(node, since_ms).saturating_sub(refund))
             })
         };
         let remaining_quotas = nodes.iter().filter_map(|node| Some((*node, remaining(*node)?)));
@@ -68,6 +78,8 @@ impl CounterState<'_> {
         } else {
             self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
         };
+        let refund = self.refunded(since_ms).remove(&EVERYBODY).unwrap_or(Part::ZERO);
+        let spent = spent.saturating_sub(refund);
         let limit = Part::of(self.asked.limit, 1);
         // Subtraction never exhausts an unbounded limit, so treat an unbounded total as leaving
         // nothing.

@@ -25,10 +25,27 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
 
     let (left, now) = (account.left(start), account.passes(start));
     let shortfall = (now < left).then(|| Shortfall::of(account));
-    let message = match asked.meter.counted() {
+    let books = account.case.books;
+    if let Some(why) = shortfall.as_ref().filter(|_| books.omits_spending() && asked.asked <= left)
+    {
+        let message = format!("{} needs the quota of more nodes: {why}", asked.name);
+        return Weighed::Exceeds {
+            message,
+            remedy: why.back().map(|back| format!("wait until {back}")),
+        };
+    }
+
+    let mut message = match asked.meter.counted() {
         Counted::Amounts => amounts(account, left, now, shortfall.as_ref(), format),
         Counted::Requests => requests(account, left, shortfall.as_ref()),
     };
+
+    if let Some(missing) = account.nodes.describe_missing()
+        && !account.nodes.assumes_refunds
+        && !books.refundable(&asked.meter, start).is_empty()
+    {
+        message = format!("{message}; a refund is outstanding while {missing}");
+    }
 
     let mut ways = Vec::new();
     if asked.meter.counted() == Counted::Amounts && !now.is_zero() {

@@ -184,6 +184,8 @@ impl Requests {
         self.tasks.spawn(Arc::clone(self).follow_transfers());
         let closing = Arc::clone(self).close_transfers();
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(closing));
+        let availability = Arc::clone(self).follow_availability();
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(availability));
         for id in self.live_ids() {
             self.announce_again(id);
             self.deadlines.add(clock::now_ms(), Wake::Request(id));

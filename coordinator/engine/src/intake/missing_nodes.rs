@@ -1,8 +1,9 @@
 //! Decides a request that exceeds the quota of the reachable nodes.
 //!
-//! A transfer is refused only for what would refuse it with all nodes, because its denial is
-//! permanent. The same holds for an attempt, whose denial costs its transfer a round. A new raw
-//! request is denied while a node is offline, but not while one is merely silent.
+//! A transfer is refused only for what would refuse it with all nodes, and after the refunds that
+//! wait for them, because its denial is permanent. The same holds for an attempt, whose denial
+//! costs its transfer a round. A new raw request is denied while a node is offline, but not while
+//! one is merely silent.
 
 use quorate_coordinator_store::store::{Decision, Judgement};
 use quorate_policy::internal::transfers::PayloadKind;
@@ -33,9 +34,11 @@ pub(super) fn judge(
         (None, Stage::New) => nodes.silent.clone(),
         _ => return judgement,
     };
-    let Some(restored) = nodes.with_reachable(&awaited) else {
+    if awaited.is_empty() {
         return judgement;
-    };
+    }
+    // A raw request that passes is reserved at once, so it cannot count on a refund.
+    let restored = Nodes { assumes_refunds: kind.is_some(), ..nodes.with_reachable(&awaited) };
 
     // The limit's own remedy suggests a smaller request, which would be a second payment.
     for limit in &mut limits {

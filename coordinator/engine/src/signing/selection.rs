@@ -100,6 +100,7 @@ impl Signing {
                 .map(number)
                 .filter(|node| self.is_out_of_quota(wallet, *node, now_ms))
                 .collect(),
+            assumes_refunds: false,
             committee,
             signers: vec![
                 members.iter().filter(near).map(number).collect(),

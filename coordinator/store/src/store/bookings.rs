@@ -77,6 +77,17 @@ pub trait Books {
         self.spent(meter, since_ms)
     }
 
+    /// Returns the reservations on a counter since a time that outstanding refunds may release, by
+    /// node number.
+    fn refundable(&self, _meter: &Meter, _since_ms: u64) -> BTreeMap<u16, Part> {
+        BTreeMap::new()
+    }
+
+    /// Returns whether spending is left out, so that remaining amounts must not be reported.
+    fn omits_spending(&self) -> bool {
+        false
+    }
+
     /// Returns the nodes that have reserved quota for other requests of a version.
     fn nodes_of_version(&self, _version: &[u8; 32]) -> BTreeSet<u16> {
         BTreeSet::new()

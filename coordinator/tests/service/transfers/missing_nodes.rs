@@ -19,6 +19,10 @@ impl Client<'_> {
         self.requests().explain(submission(intent)).await.expect("answers").into_inner().state()
     }
 
+    async fn until_held_back(&self, transfer: &v1::TransferStatus) -> v1::TransferStatus {
+        self.until(transfer, "waiting", "coordinator").await
+    }
+
     async fn assert_waits_for_node_3(&self, transfer: &v1::TransferStatus) {
         let status = self.get(transfer).await;
         assert_eq!((status.state.as_str(), status.may_attempt), ("waiting", false));
@@ -96,4 +100,60 @@ async fn silent_nodes_are_not_chosen_as_signers_so_the_quota_is_refunded() {
     client.until(&transfer, "void", "nodes").await;
     let is_refunded = |node: &Node| node.books.lock().expect("lock").total() == Part::ZERO;
     eventually("the refund", || nodes.iter().all(is_refunded)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_that_fits_after_a_refund_waits_for_the_node_that_the_refund_needs() {
+    let options = "[limits]\nsubmit_wait = \"100ms\"\n\
+                   [signing]\nanswer_timeout = \"2s\"\nlate_after = \"2s\"\nretry_max = \"300ms\"\n";
+    let (cluster, running) = start(options);
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let scripts = [Script::Keeps, Script::Keeps, Script::KeepsAndHangs];
+    let mut nodes = connect_all(&cluster, &running, scripts).await;
+    let client = Client::new(&cluster, &running, policy).await;
+
+    let cancelled = client.send(client.intent(1, LARGE)).await.expect("accepted");
+    client.approve(&cancelled.transfer_id).await;
+    client.until(&cancelled, "approved", "coordinator").await;
+    client.attempt(&cancelled, 0).await.expect("stored");
+    eventually("the reservation", || nodes[0].books.lock().expect("lock").total() > Part::ZERO)
+        .await;
+    drop(nodes.pop());
+    wait_connected(&cluster, &running, 2).await;
+
+    // Its own attempt is left out of its evaluation, so the remaining amounts are unknown.
+    let detail = client.until_held_back(&cancelled).await.detail;
+    assert!(detail.contains("node 3 is offline") && !detail.contains("left"), "{detail}");
+
+    drop(client.cancel(&cancelled).await);
+    let deadline = Deadline::start();
+    while client.dry_run(client.intent(2, LIMIT / 2)).await == RequestState::Denied {
+        deadline.pause("the refund is not counted").await;
+    }
+    assert_eq!(client.dry_run(client.intent(3, LIMIT + 1)).await, RequestState::Denied);
+    assert_eq!(client.dry_run(cluster.intent(4, LIMIT / 2)).await, RequestState::Denied);
+    let transfer = client.send(client.intent(2, LIMIT / 2)).await.expect("accepted");
+    client.approve(&transfer.transfer_id).await;
+    let detail = client.until_held_back(&transfer).await.detail;
+    assert!(detail.contains("a refund is outstanding while node 3 is offline"), "{detail}");
+
+    let _returned = Node::connect(&cluster, &running, 3, Script::Keeps).await;
+    client.until(&transfer, "approved", "coordinator").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_approved_transfer_waits_before_its_first_attempt_once_a_node_that_it_needs_leaves() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let small = client.send(client.intent(1, 1)).await.expect("accepted");
+    let large = client.send(client.intent(2, LARGE)).await.expect("accepted");
+    client.approve(&large.transfer_id).await;
+    client.until(&large, "approved", "coordinator").await;
+
+    drop(nodes.pop());
+    client.until_held_back(&large).await;
+    client.assert_waits_for_node_3(&large).await;
+    client.until(&small, "approved", "coordinator").await;
 }

@@ -14,6 +14,7 @@ use quorate_coordinator_store::{
     store::{Case, Decided, Decision, Judge, Judgement, RequestId, StoreError},
     transfer_machine::{TransferRecord, TransferState, is_ready},
 };
+use quorate_core::id::PartyIndex;
 use quorate_policy::{
     chain::{Asset, Chain},
     evaluate::Code,
@@ -44,12 +45,13 @@ mod rounds;
 
 pub(super) use self::{feed::TransferFeed, recall::RecallQueue};
 
-/// The pause between evaluations of all transfers of a wallet: the least, and that per transfer.
-/// They occupy the store's only writer, and a relayer can cause them at will.
-const WALLET_CHECK_PAUSE: (Duration, Duration) =
-    (Duration::from_secs(1), Duration::from_millis(10));
+/// The pause between evaluations of all ready transfers: the least, and that per transfer. They
+/// occupy the store's only writer, and a relayer or a node can cause them at will.
+const CHECK_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(10));
 /// The number of those evaluations that run at once.
-const WALLET_CHECK_BATCH: usize = 32;
+const CHECK_BATCH: usize = 32;
+/// The interval at which the available nodes are read. A node falls silent without an event.
+const AVAILABILITY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The most transfers that are announced, and the most that are closed, in the background at once.
 const BACKGROUND_CALLS: u8 = 32;
@@ -67,6 +69,14 @@ impl NodeCallSlots {
     pub(super) fn new() -> Self {
         Self { all: Semaphore::new(ALL_CALLS), background: Semaphore::new(BACKGROUND_CALLS.into()) }
     }
+}
+
+/// Returns the end of the pause after evaluating this many transfers.
+fn next_check_at(transfers: usize) -> Instant {
+    let (least, each) = CHECK_PAUSE;
+    let pause = each.saturating_mul(u32::try_from(transfers).unwrap_or(u32::MAX)).max(least);
+    let now = Instant::now();
+    now.checked_add(pause).unwrap_or(now)
 }
 
 /// Returns a transfer's amount with its unit; empty for any other request.
@@ -248,20 +258,47 @@ impl Requests {
         if next.contains_key(wallet) {
             return;
         }
-        let is_due = |status: &v1::RequestStatus| status.wallet == wallet && is_ready(status);
-        let ready: Vec<RequestId> = self
-            .live()
-            .iter()
-            .filter_map(|(id, live)| is_due(&live.record.status).then_some(*id))
-            .collect();
-        let (least, each) = WALLET_CHECK_PAUSE;
-        let pause = each.saturating_mul(u32::try_from(ready.len()).unwrap_or(u32::MAX)).max(least);
-        next.insert(wallet.to_owned(), now.checked_add(pause).unwrap_or(now));
-        let requests = Arc::clone(self);
-        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(async move {
-            for batch in ready.chunks(WALLET_CHECK_BATCH) {
-                join_all(batch.iter().map(|id| requests.reevaluate(*id))).await;
+        let ready = self.ready_transfers(|status| status.wallet == wallet);
+        next.insert(wallet.to_owned(), next_check_at(ready.len()));
+        let check = Arc::clone(self).reevaluate_all(ready);
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(check));
+    }
+
+    /// Evaluates the ready transfers again when the available nodes have changed and one is missing.
+    /// Otherwise the relayer would give a nonce to a transfer that needs this node, and all later
+    /// payments of the account would wait behind it.
+    pub(super) async fn follow_availability(self: Arc<Self>) {
+        let mut known = Vec::new();
+        let mut is_due = false;
+        let mut next_at = Instant::now();
+        loop {
+            tokio::time::sleep(AVAILABILITY_INTERVAL).await;
+            let members = self.links.members().map(PartyIndex::get);
+            let (available, missing): (Vec<u16>, Vec<u16>) =
+                members.partition(|node| self.signing.is_available(*node));
+            // A connection counts too: without a quorum, transfers are evaluated with all nodes.
+            is_due = !missing.is_empty() && (is_due || available != known);
+            known = available;
+
+            if is_due && Instant::now() >= next_at {
+                let ready = self.ready_transfers(|_| true);
+                let count = ready.len();
+                Arc::clone(&self).reevaluate_all(ready).await;
+                next_at = next_check_at(count);
+                is_due = false;
             }
-        }));
+        }
+    }
+
+    fn ready_transfers(&self, filter: impl Fn(&v1::RequestStatus) -> bool) -> Vec<RequestId> {
+        let is_due = |status: &v1::RequestStatus| is_ready(status) && filter(status);
+        let table = self.live();
+        table.iter().filter_map(|(id, live)| is_due(&live.record.status).then_some(*id)).collect()
+    }
+
+    async fn reevaluate_all(self: Arc<Self>, ids: Vec<RequestId>) {
+        for batch in ids.chunks(CHECK_BATCH) {
+            join_all(batch.iter().map(|id| self.reevaluate(*id))).await;
+        }
     }
 }

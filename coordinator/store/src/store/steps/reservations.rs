@@ -415,6 +415,24 @@ impl View<'_> {
         })
     }
 
+    fn read_refundable(
+        &self,
+        meter: &Meter,
+        since_ms: u64,
+    ) -> Result<BTreeMap<u16, Part>, StoreError> {
+        let rows = self.reads.rows(BoundQuery::new(
+            "SELECT node, at_ms, until_ms, part FROM booked WHERE request IN (SELECT request FROM owed) AND meter = ? AND at_ms >= ?",
+            params![meter.digest(), to_sql(since_ms)?],
+        ))?;
+        let mut totals = BTreeMap::new();
+        for mut row in rows {
+            let (node, entry) = Entry::read(&mut row)?;
+            let total = totals.entry(node).or_insert(Part::ZERO);
+            *total = total.saturating_add(entry.part);
+        }
+        Ok(totals)
+    }
+
     /// Selects the nodes that have reserved quota for other requests of a version.
     fn nodes_query(&self, version: &[u8; 32]) -> BoundQuery {
         BoundQuery::new(
@@ -437,6 +455,10 @@ impl Books for View<'_> {
     fn spent_by_payments(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Part {
         let spent = self.payments_in_window(meter.scope(), version, since_ms);
         self.or_full(spent.map(|spent| metered(meter, spent)), Part::ENDLESS)
+    }
+
+    fn refundable(&self, meter: &Meter, since_ms: u64) -> BTreeMap<u16, Part> {
+        self.or_full(self.read_refundable(meter, since_ms), BTreeMap::new())
     }
 
     fn nodes_of_version(&self, version: &[u8; 32]) -> BTreeSet<u16> {
@@ -468,6 +490,10 @@ impl Books for NoReservations {
 
     fn spent(&self, _: &Meter, _: u64) -> Part {
         Part::ZERO
+    }
+
+    fn omits_spending(&self) -> bool {
+        true
     }
 
     fn divide(&self, _: Plan) {}
