@@ -91,9 +91,11 @@ pub enum Error {
         /// The entry.
         index: u64,
     },
-    /// The folder or the journal of an open log is no longer at its path.
+    /// The folder, the journal or a tile of an open log is no longer at its path.
     #[doc(hidden)]
-    #[error("{0}; put it back, or restart the service, which begins a new log if there is none")]
+    #[error(
+        "{0}; put it back, or rename what remains of the audit folder and restart the service, which begins a new log"
+    )]
     Lost(String),
     /// The folder cannot be used for archiving.
     #[doc(hidden)]

@@ -37,6 +37,21 @@ impl Head {
         tiles::root_of_edge(self.edge.iter().map(Vec::as_slice))
     }
 
+    /// Checks that the partial tiles and the partial bundle are in `dir`. No log opens without them,
+    /// and they are lost with any folder above them.
+    pub(super) fn check_files(&self, dir: &Path) -> Result<(), Error> {
+        for layer in (0..LEVELS).map(Layer::Hashes).chain([Layer::Entries]) {
+            let count = layer.count(self.size);
+            let width = count % WIDTH;
+            let path = |width| layer.path(dir, count / WIDTH, width);
+            if width > 0 && !path(width).exists() && !path(WIDTH).exists() {
+                let lost = format!("{} was removed or moved while in use", path(width).display());
+                return Err(Error::Lost(lost));
+            }
+        }
+        Ok(())
+    }
+
     /// Appends entries and returns the files that the larger tree needs. The previous tree uses
     /// none of them.
     pub(super) fn grow(&mut self, dir: &Path, items: &[Item]) -> Vec<(PathBuf, Vec<u8>)> {

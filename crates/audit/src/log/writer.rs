@@ -186,6 +186,7 @@ impl Writer {
     /// Makes all appended entries durable.
     fn commit(&mut self) -> Result<(), Failure> {
         self.pending.append(&mut lock(&self.shared.queue).items);
+        self.head.check_files(&self.shared.dir).map_err(|error| (Stage::Durable, error))?;
         let new = self.pending.get(self.journaled..).unwrap_or_default();
         let began = Instant::now();
 
@@ -282,6 +283,10 @@ impl Writer {
     /// Writes files and syncs them with their folders.
     fn store(&mut self, files: &[(PathBuf, Vec<u8>)]) -> Result<(), Failure> {
         let shared = Arc::clone(&self.shared);
+        // Only the first checkpoint creates the tile folder. A later one would hide its loss.
+        let is_first = self.head.size == 0;
+        let root = if is_first { shared.dir.clone() } else { shared.dir.join(disk::TILES) };
+
         let mut folders = BTreeSet::new();
         for batch in files.chunks(BATCH) {
             // All are written before the first is synced: the file system then commits them
@@ -289,7 +294,7 @@ impl Writer {
             let mut written = Vec::new();
             for (path, bytes) in batch {
                 let (file, new_folder) =
-                    write_tile(&shared.dir, path, bytes).map_err(publishing_failed)?;
+                    write_tile(&root, path, bytes).map_err(publishing_failed)?;
                 let above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&shared.dir));
                 let sync_all_ancestors = new_folder || self.folders_unsynced;
                 folders.extend(above.take(if sync_all_ancestors { usize::MAX } else { 1 }));
@@ -352,7 +357,7 @@ impl Writer {
     }
 }
 
-/// Writes a tile of the log in `root`. Also returns whether its folder had to be created.
+/// Writes a tile below `root`, which must exist. Also returns whether its folder was created.
 fn write_tile(root: &Path, path: &Path, bytes: &[u8]) -> Result<(File, bool), Error> {
     let written = match (disk::write(path, bytes), path.parent()) {
         (Err(error), Some(folder)) if error.kind() == io::ErrorKind::NotFound => {

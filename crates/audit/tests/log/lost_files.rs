@@ -90,3 +90,32 @@ async fn a_deleted_journal_is_written_again() {
     assert_eq!(open(crashed.path(), 1).mark(), Some(7));
     assert_eq!(verified_size(crashed.path()), 302);
 }
+
+#[tokio::test]
+async fn nothing_is_durable_without_a_tile_that_a_restart_needs() {
+    for name in ["tile", "tile/0", "tile/1", "tile/entries", "tile/1/000.p/1"] {
+        let (top, dir, log) = filled().await;
+        fs::rename(dir.join(name), top.path().join("moved")).unwrap();
+        assert_unwritable(&log, &dir).await;
+        assert!(log.flush().await.is_err(), "{name}");
+        assert!(!dir.join(name).exists(), "{name}");
+
+        fs::rename(top.path().join("moved"), dir.join(name)).unwrap();
+        log.close().unwrap();
+        assert_eq!(verified_size(&dir), 301, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_slow_removal_that_begins_with_the_journal_stops_the_log() {
+    let (top, dir, log) = filled().await;
+    fs::remove_file(dir.join("journal")).unwrap();
+    fill(&log, 300..301).await;
+    for name in ["checkpoint", "key.pub", "tile"] {
+        fs::rename(dir.join(name), top.path().join(name)).unwrap();
+    }
+    assert_unwritable(&log, &dir).await;
+
+    drop(log);
+    assert!(!dir.join("tile").exists() && !dir.join("checkpoint").exists());
+}
