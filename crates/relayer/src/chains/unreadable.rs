@@ -2,6 +2,9 @@
 //!
 //! Anybody can put a transaction into a block, so none may stop a reader. The reader lists it here,
 //! reports no deposit from data that it could not read, and reads the rest of the block.
+//!
+//! Only a transaction that is present can be unreadable. A missing answer or an error is a fault of
+//! the endpoint, which may pass, so the block fails and is read again.
 
 use std::collections::BTreeSet;
 
@@ -16,9 +19,6 @@ use crate::chains::{
 
 /// The most transactions of a block that can all be unreadable without a fault of the endpoint.
 const MAX_WHOLLY_UNREADABLE: usize = 32;
-/// The most transactions of a block that may lack a receipt. More show that the endpoint is behind
-/// or has pruned the block.
-pub(super) const MAX_MISSING_RECEIPTS: usize = 1;
 
 /// A transaction whose movements may be missing from its block.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +35,18 @@ pub(crate) struct UnreadableTransaction {
 pub(super) fn field<T: DeserializeOwned>(json: &RawValue, pointer: &str) -> Option<T> {
     let whole: Value = serde_json::from_str(json.get()).ok()?;
     T::deserialize(whole.pointer(pointer)?).ok()
+}
+
+/// Refuses a block that has `null` in place of a transaction.
+pub(super) fn check_present(
+    transactions: &[Box<RawValue>],
+    height: u64,
+    endpoint: &Endpoint,
+) -> Result<(), RpcError> {
+    if transactions.iter().any(|json| json.get() == "null") {
+        return Err(endpoint.invalid(format_args!("block {height} lacks a transaction")));
+    }
+    Ok(())
 }
 
 /// Returns the runs of letters and digits in JSON of any shape.

@@ -47,7 +47,7 @@ use crate::chains::{
     },
     rpc::{Endpoint, ErrorClass, RpcError},
     settings::ChainSettings,
-    unreadable::{UnreadableTransaction, field, unless_wholly_unreadable},
+    unreadable::{UnreadableTransaction, check_present, field, unless_wholly_unreadable},
 };
 
 /// The most polls between two reads of the final block, and the longest time that they may take.
@@ -297,6 +297,7 @@ impl EvmBlocks {
         let block = block.filter(|block| block.number == U64::from(height));
         let block =
             block.ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))?;
+        check_present(&block.transactions, height, &self.endpoint)?;
         let transactions: Vec<Option<Transaction<'_>>> =
             block.transactions.iter().map(|json| serde_json::from_str(json.get()).ok()).collect();
         let listed = block.transactions.iter().zip(&transactions);
@@ -359,7 +360,7 @@ impl EvmBlocks {
         for hash in unlisted {
             found.unreadable.push(UnreadableTransaction {
                 position: transactions.len(),
-                id: (!hash.is_zero()).then(|| hash.to_string()),
+                id: Some(hash.to_string()),
                 addresses: results.discard(hash, directory),
             });
         }

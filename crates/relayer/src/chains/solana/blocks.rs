@@ -22,7 +22,7 @@ use crate::chains::{
     changes::ChangeLog,
     directory::Directory,
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
-    rpc::{Endpoint, ErrorClass, RpcError},
+    rpc::{Endpoint, RpcError},
     unreadable::{UnreadableTransaction, field, unless_wholly_unreadable, words},
 };
 
@@ -166,6 +166,16 @@ fn is_signature(text: &str) -> bool {
 /// Returns whether nodes cannot sign a transaction of this version, so that no request explains it.
 fn is_unsignable(version: &Value) -> bool {
     version.as_u64().is_some_and(|number| number > LATEST_SIGNED_VERSION)
+}
+
+/// Returns whether a transaction without balances may have changed those of a watched address.
+/// Only a legacy transaction lists all its accounts itself.
+fn may_concern(json: &RawValue, version: &Value, directory: &Directory) -> bool {
+    let is_relevant = |word: &str| {
+        TOKEN_PROGRAMS.iter().any(|program| program.0 == word)
+            || address(word).is_some_and(|named| directory.has(named))
+    };
+    version != "legacy" || words(json).any(is_relevant)
 }
 
 /// The difference in each owner's coins and known tokens across one transaction. It is zero for
@@ -314,12 +324,17 @@ impl SolanaBlocks {
             return self.add_entry(&entry, directory, block).await;
         }
 
+        let version: Value = field(json, "/version").unwrap_or_default();
+        let lacks_balances = field::<Value>(json, "/meta").is_none_or(|meta| meta.is_null());
+        if lacks_balances && !is_unsignable(&version) && may_concern(json, &version, directory) {
+            return Err(self.0.invalid(format_args!("block {} lacks balances", block.height)));
+        }
+
         // An outflow can be compared with the requests without its balances.
         let Some(accounts) = field::<Accounts>(json, "/transaction") else { return Ok(false) };
         let own_signers = Vec::from_iter(accounts.signers().filter(|key| directory.has(*key)));
         if let Some(signature) = accounts.id().filter(|_| !own_signers.is_empty()) {
-            let message = self.message(signature).await?;
-            let version = field(json, "/version").unwrap_or_default();
+            let message = self.message(signature, &version).await?;
             for signer in own_signers {
                 let outflow = Movement::unreadable(signer, signature, None);
                 block.movements.push(with_fingerprints(
@@ -359,7 +374,11 @@ impl SolanaBlocks {
         }
 
         let Some(signature) = entry.transaction.id() else { return Ok(false) };
-        let message = if own_signers.is_empty() { None } else { self.message(signature).await? };
+        let message = if own_signers.is_empty() {
+            None
+        } else {
+            self.message(signature, &entry.version).await?
+        };
         let is_read = own_signers.is_empty() || message.is_some() || is_unsignable(&entry.version);
 
         let log = &mut ChangeLog { directory, transaction: signature.clone(), block };
@@ -414,17 +433,18 @@ impl SolanaBlocks {
         Ok(found.and_then(|found| BASE64.decode(found.transaction.0).ok()).unwrap_or_default())
     }
 
-    /// Returns the message that a transaction's signers have signed, or `None` if the endpoint
-    /// works but does not give this one in a known layout.
-    async fn message(&self, signature: &str) -> Result<Option<Vec<u8>>, RpcError> {
+    /// Returns the message that a transaction's signers have signed, or `None` if its layout is
+    /// unknown to the endpoint or to this build. Any other failure may pass, and is an error unless
+    /// the version alone shows that the cluster did not sign it.
+    async fn message(&self, signature: &str, version: &Value) -> Result<Option<Vec<u8>>, RpcError> {
         let bytes = match self.transaction(signature).await {
-            Err(RpcError::Invalid(_)) => return Ok(None),
-            Err(RpcError::Rejected { class, code, .. })
-                if class != ErrorClass::Unsupported || code == UNSUPPORTED_VERSION_CODE =>
-            {
-                return Ok(None);
+            Ok(bytes) if !bytes.is_empty() => bytes,
+            _ if is_unsignable(version) => return Ok(None),
+            Err(RpcError::Rejected { code: UNSUPPORTED_VERSION_CODE, .. }) => return Ok(None),
+            Err(error) => return Err(error),
+            Ok(_) => {
+                return Err(self.0.invalid(format_args!("transaction {signature} is missing")));
             }
-            answer => answer?,
         };
         Ok(split_solana_transaction(&bytes).map(|(message, _)| message.to_vec()))
     }

@@ -1,7 +1,7 @@
 //! Reads the movements of watched addresses from one endpoint's blocks.
 //!
-//! A block counts only if the endpoint has a receipt from that very block for all transactions
-//! but one, because token transfers appear nowhere else. The JSON is that of java-tron's
+//! A block counts only if the endpoint has a receipt from that very block for each transaction,
+//! because token transfers appear nowhere else. The JSON is that of java-tron's
 //! `services/http/Util.java` and `GetTransactionInfoByBlockNumServlet.java`.
 
 use std::{
@@ -29,7 +29,7 @@ use crate::chains::{
     mentions::{AddressCodec, FilterCache, MentionScanner, MentionSet, is_token_transfer},
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
     rpc::{Endpoint, ErrorClass, RpcError},
-    unreadable::{MAX_MISSING_RECEIPTS, UnreadableTransaction, field, unless_wholly_unreadable},
+    unreadable::{UnreadableTransaction, check_present, field, unless_wholly_unreadable},
 };
 
 /// The number of new blocks after which the solidified height is read again.
@@ -110,7 +110,7 @@ struct Entry<'a> {
     position: usize,
     json: &'a RawValue,
     receipt_json: Option<&'a RawValue>,
-    /// `None` if either is missing or malformed.
+    /// `None` if either is malformed or too large.
     parsed: Option<(Transaction, Receipt)>,
 }
 
@@ -255,33 +255,28 @@ impl TronBlocks {
         mut visit: impl FnMut(Entry<'_>) -> bool,
     ) -> Result<(), RpcError> {
         let header = block.header();
+        check_present(&block.transactions, header.number, &self.endpoint)?;
         let mut receipts = self.receipts(block).await?;
-        let (mut missing, mut without_id) = (0_usize, 0_usize);
+        let mut without_id = 0_usize;
 
         for (position, json) in block.transactions.iter().enumerate() {
             let transaction = serde_json::from_str::<Transaction>(json.get()).ok();
             let id = transaction.as_ref().map(|tx| tx.id).or_else(|| field(json, "/txID"));
             let id = id.map(hex::encode);
             let receipt_json = match (&id, &mut receipts) {
-                (Some(id), Some(all)) => all.remove(id),
-                (Some(id), None) => self.receipt(id).await?,
-                (None, _) => None,
-            };
-
-            let parsed = receipt_json.as_ref().map(|json| serde_json::from_str(json.get()));
-            let receipt = match parsed {
-                Some(Ok(receipt)) if header.matches(&receipt) => Some(receipt),
-                Some(Err(_)) => None,
-                _ if id.is_none() => {
+                (Some(id), Some(all)) => {
+                    Some(all.remove(id).ok_or_else(|| self.mismatch(header.number))?)
+                }
+                (Some(id), None) => self.receipt(id, header.number).await?,
+                (None, _) => {
                     without_id = without_id.saturating_add(1);
                     None
                 }
-                _ => {
-                    missing = missing.saturating_add(1);
-                    None
-                }
             };
-            if missing > MAX_MISSING_RECEIPTS {
+
+            let receipt: Option<Receipt> =
+                receipt_json.as_ref().and_then(|json| serde_json::from_str(json.get()).ok());
+            if receipt.as_ref().is_some_and(|receipt| !header.matches(receipt)) {
                 return Err(self.mismatch(header.number));
             }
 
@@ -292,7 +287,7 @@ impl TronBlocks {
         }
 
         // Any further receipt is of a transaction that the block omits.
-        if receipts.is_some_and(|rest| rest.len() > missing.saturating_add(without_id)) {
+        if receipts.is_some_and(|rest| rest.len() > without_id) {
             return Err(self.mismatch(header.number));
         }
         Ok(())
@@ -335,10 +330,14 @@ impl TronBlocks {
         }
     }
 
-    async fn receipt(&self, id: &str) -> Result<Option<Box<RawValue>>, RpcError> {
+    /// Returns `None` if the receipt is larger than one reply may be.
+    async fn receipt(&self, id: &str, height: u64) -> Result<Option<Box<RawValue>>, RpcError> {
         match post(&self.endpoint, (LATEST, "gettransactioninfobyid"), json!({"value": id})).await {
             Err(error) if error.class() == ErrorClass::TooLarge => Ok(None),
-            json => Ok(with_id(json?).filter(|(named, _)| named == id).map(|(_, json)| json)),
+            json => match with_id(json?) {
+                Some((named, json)) if named == id => Ok(Some(json)),
+                _ => Err(self.mismatch(height)),
+            },
         }
     }
 

@@ -11,6 +11,7 @@ use quorate_proto::books::Row;
 use super::{
     StepError, Task, Wait, Watcher,
     store::{self, deposits::Screening, ledger::Announcement, outflows::Outflow},
+    unreadable::WithheldAlerts,
 };
 use crate::chains::{
     directory::Directory,
@@ -21,6 +22,7 @@ use crate::chains::{
 const LOG_TARGET: &str = "quorate_relayer::watcher::events";
 
 const RUNBOOK: &str = "follow the runbook for an unsigned outflow";
+const LOOK_UP: &str = "look them up at an independent source, as they may hide an outflow; credit only the books' deposits";
 /// The most unreadable transactions that one alert lists.
 const MAX_LISTED: usize = 8;
 
@@ -112,9 +114,21 @@ pub(super) fn of_row(
                 "the balance differs from the books by this amount, and no cause was found",
             )
             .with("next_step", "do not credit it; look up the address's history up to this block"),
+        Announcement::Unverified => alert("outflow-unverified", now_ms)
+            .with("movement", hex::encode(movement))
+            .with("transaction_hash", row.transaction_hash.as_deref())
+            .with("recipient", row.counterparty.as_deref())
+            .with(
+                "reason",
+                "only reconciliation found it, so it was not compared with the requests",
+            )
+            .with("next_step", RUNBOOK),
     };
 
-    let sign = if row.amount.is_negative() { "-" } else { "" };
+    // The events of outflows have no sign.
+    let amount =
+        if announcement == Announcement::Unverified { row.amount.negated() } else { row.amount };
+    let sign = if amount.is_negative() { "-" } else { "" };
     let text = Asset::parse(&row.asset).ok().map(|asset| {
         let text = format_amount(&directory.policy, directory.chain, asset, row.amount.magnitude());
         format!("{sign}{text}")
@@ -124,7 +138,7 @@ pub(super) fn of_row(
         .with("wallet", row.wallet.as_str())
         .with("address", row.address.as_str())
         .with("asset", row.asset.as_str())
-        .with("amount", row.amount.to_string())
+        .with("amount", amount.to_string())
         .with("amount_text", text)
         .with("block", row.block)
         .with("block_hash", hash)
@@ -223,10 +237,26 @@ pub(super) fn unreadable(
         .with("wallet", address.as_deref().and_then(|address| directory.account(address)))
         .with("address", address)
         .with("reason", reason)
-        .with(
-            "next_step",
-            "look them up at an independent source, as they may hide an outflow; credit only the books' deposits",
-        )
+        .with("next_step", LOOK_UP)
+}
+
+/// Describes the blocks with unreadable transactions that raised no alert of their own.
+pub(super) fn withheld(
+    chain: Chain,
+    endpoint: &str,
+    blocks: &WithheldAlerts,
+    now_ms: u64,
+) -> Entry {
+    let WithheldAlerts { count, first, last, .. } = blocks;
+    let reason = format!(
+        "failed to read transactions in {count} further blocks from {first} to {last} at {endpoint}"
+    );
+    alert("transaction-unreadable", now_ms)
+        .with("chain", chain.to_string())
+        .with("endpoints", vec![endpoint.to_owned()])
+        .with("block", *first)
+        .with("reason", reason)
+        .with("next_step", LOOK_UP)
 }
 
 /// Moves queued events to the audit log. After a crash, some are logged twice.

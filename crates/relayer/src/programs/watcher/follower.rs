@@ -293,6 +293,9 @@ impl Follower {
                     Some(events::unreadable(&directory, self.endpoint.name(), &block, now_ms()))
                 }
             };
+            let withheld = self.unreadable.take_withheld();
+            let summary =
+                withheld.map(|all| events::withheld(chain, self.endpoint.name(), &all, now_ms()));
             if !block.unreadable.is_empty() {
                 watcher.metrics.note_unreadable(chain);
             }
@@ -300,7 +303,7 @@ impl Follower {
             (cursor.next, cursor.tip) = (read.saturating_add(1), Some(block.hash.clone()));
             let apply = self.change(watcher, &directory, move |tx, view| {
                 blocks::apply(tx, view, &block, &head)?;
-                alert.map_or(Ok(()), |alert| queue(tx, &alert))
+                alert.iter().chain(&summary).try_for_each(|alert| queue(tx, alert))
             });
             apply.await?;
 

@@ -2,9 +2,11 @@
 //!
 //! The cause may be a passing fault of the endpoint, so the block is first read again. It may also
 //! be a kind of transaction that anybody can send, so both the delay and the alerts are bounded.
+//! Every such block is still reported: by its own alert, or in one summary for a window.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
+use quorate_policy::chain::Address;
 use tokio::time::Instant;
 
 use crate::chains::movement::Block;
@@ -14,8 +16,8 @@ const WINDOW: Duration = Duration::from_secs(600);
 const REREADS: u32 = 4;
 /// The blocks in one window that are read again in vain.
 const MAX_DELAYED_BLOCKS: u32 = 3;
-/// The blocks in one window that raise an alert although they name no watched address. More would
-/// hold up the sinks, and with them the alerts about thefts.
+/// The blocks in one window that raise an alert for a new watched address, and those that raise
+/// one without any. More would hold up the sinks, and with them the alerts about thefts.
 const MAX_ALERTS: u32 = 30;
 
 /// A follower's next step with a block.
@@ -26,6 +28,15 @@ pub(super) enum BlockHandling {
     ApplyAndAlert,
 }
 
+/// The blocks with unreadable transactions that raised no alert of their own.
+#[derive(Debug)]
+pub(super) struct WithheldAlerts {
+    pub(super) count: u64,
+    pub(super) first: u64,
+    pub(super) last: u64,
+    since: Instant,
+}
+
 /// The recent blocks with unreadable transactions at one endpoint.
 #[derive(Debug, Default)]
 pub(super) struct UnreadableBlocks {
@@ -34,6 +45,12 @@ pub(super) struct UnreadableBlocks {
     applied: u32,
     /// The number of times that the current block was read again.
     rereads: u32,
+    /// The watched addresses in the blocks that raised an alert in this window.
+    alerted: BTreeSet<Address>,
+    /// The alerts in this window for a new watched address, and the others.
+    address_alerts: u32,
+    other_alerts: u32,
+    withheld: Option<WithheldAlerts>,
 }
 
 impl UnreadableBlocks {
@@ -43,8 +60,9 @@ impl UnreadableBlocks {
             return BlockHandling::Apply;
         }
         if self.window_start.is_none_or(|start| start.elapsed() >= WINDOW) {
-            self.window_start = Some(Instant::now());
-            self.applied = 0;
+            let (rereads, withheld) = (self.rereads, self.withheld.take());
+            *self =
+                Self { window_start: Some(Instant::now()), rereads, withheld, ..Self::default() };
         }
         if self.applied < MAX_DELAYED_BLOCKS && self.rereads < REREADS {
             self.rereads = self.rereads.saturating_add(1);
@@ -53,20 +71,43 @@ impl UnreadableBlocks {
 
         self.rereads = 0;
         self.applied = self.applied.saturating_add(1);
-        // A flood of other transactions must not silence the alert about a possible outflow.
-        let names_watched = block.unreadable.iter().any(|tx| !tx.addresses.is_empty());
-        if names_watched || self.applied <= MAX_ALERTS {
-            BlockHandling::ApplyAndAlert
-        } else {
-            BlockHandling::Apply
+        if self.admit_alert(block) {
+            return BlockHandling::ApplyAndAlert;
         }
+
+        let (first, since) = (block.height, Instant::now());
+        let all =
+            self.withheld.get_or_insert(WithheldAlerts { count: 0, first, last: first, since });
+        all.count = all.count.saturating_add(1);
+        all.last = block.height;
+        BlockHandling::Apply
+    }
+
+    /// Returns the withheld alerts once the first of them has waited for a window.
+    pub(super) fn take_withheld(&mut self) -> Option<WithheldAlerts> {
+        self.withheld.take_if(|all| all.since.elapsed() >= WINDOW)
+    }
+
+    /// Counts a block's alert, unless it repeats one or exceeds its bound. The bounds are separate,
+    /// so that third-party transactions do not delay the alert about a watched address.
+    fn admit_alert(&mut self, block: &Block) -> bool {
+        let named: BTreeSet<Address> =
+            block.unreadable.iter().flat_map(|tx| &tx.addresses).copied().collect();
+        let is_repeated = !named.is_empty() && named.is_subset(&self.alerted);
+        let count =
+            if named.is_empty() { &mut self.other_alerts } else { &mut self.address_alerts };
+        if is_repeated || *count >= MAX_ALERTS {
+            return false;
+        }
+
+        *count = count.saturating_add(1);
+        self.alerted.extend(named);
+        true
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::chain::Address;
-
     use super::{BlockHandling::*, *};
     use crate::chains::unreadable::UnreadableTransaction;
 
@@ -95,5 +136,23 @@ mod tests {
             assert_eq!(blocks.handle(&naming(&[Address::Ethereum([1; 20])])), ApplyAndAlert);
             tokio::time::advance(WINDOW).await;
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_alerts_once_in_a_window_and_a_summary_covers_the_other_blocks() {
+        let mut blocks = UnreadableBlocks::default();
+        let mut alerts = |byte: u8, heights: std::ops::Range<u64>| {
+            let block = |height| Block { height, ..naming(&[Address::Ethereum([byte; 20])]) };
+            heights.filter(|height| blocks.handle(&block(*height)) == ApplyAndAlert).count()
+        };
+        assert_eq!(alerts(0, 0..100), 1);
+        assert_eq!((1..=100).map(|byte| alerts(byte, 100..101)).sum::<usize>(), 29);
+        assert!(blocks.take_withheld().is_none());
+
+        tokio::time::advance(WINDOW).await;
+        assert_eq!(blocks.handle(&Block::default()), Apply);
+        let withheld = blocks.take_withheld().unwrap();
+        assert_eq!((withheld.count, withheld.first, withheld.last), (158, 9, 100));
+        assert!(blocks.take_withheld().is_none());
     }
 }

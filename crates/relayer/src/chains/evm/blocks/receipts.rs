@@ -1,6 +1,6 @@
 //! Reads the results of a block's transactions. An answer that the block shows to be incomplete is
-//! never used, because a block is read only once. The exception is a malformed receipt, or a single
-//! missing one, which makes only its transaction unreadable.
+//! never used, because a block is read only once. A receipt that is present but malformed makes
+//! only its transaction unreadable.
 //!
 //! Each source is used if the endpoint refuses the ones above it. A rate limit is no refusal.
 //!
@@ -32,7 +32,7 @@ use crate::chains::{
     },
     mentions::{MAX_MENTIONS, MentionScanner},
     rpc::{Endpoint, ErrorClass, RpcError},
-    unreadable::{MAX_MISSING_RECEIPTS, field},
+    unreadable::field,
 };
 
 /// The pause before an endpoint that lacks `eth_getBlockReceipts` is asked again.
@@ -89,10 +89,8 @@ pub(super) struct BlockResults {
     senders: HashMap<B256, Address>,
     /// The watched recipients in those receipts.
     recipients: HashMap<B256, ChainAddress>,
-    /// The transactions whose receipt is missing or malformed, with the watched addresses in it.
-    /// The zero hash stands for the receipts that name no transaction.
+    /// The transactions whose receipt is malformed or too large, with the watched addresses in it.
     pub(super) unreadable: BTreeMap<B256, BTreeSet<ChainAddress>>,
-    missing_receipts: usize,
     /// The bloom filter of all logs that were read.
     bloom: Bloom,
 }
@@ -126,14 +124,20 @@ impl BlockResults {
         addresses
     }
 
-    /// Parses a receipt, or lists its transaction as unreadable.
-    fn parse(&mut self, json: &RawValue, scanner: &MentionScanner<'_>) -> Option<Receipt> {
-        let receipt = serde_json::from_str(json.get()).ok();
-        if receipt.is_none() {
-            let transaction = field(json, "/transactionHash").unwrap_or_default();
+    /// Parses a receipt of this block, or lists its transaction as unreadable. One that does not
+    /// name the block and a transaction counts as missing.
+    fn parse(
+        &mut self,
+        json: &RawValue,
+        block: B256,
+        scanner: &MentionScanner<'_>,
+    ) -> Option<Receipt> {
+        let receipt = serde_json::from_str::<Receipt>(json.get()).ok();
+        if receipt.is_none() && field::<B256>(json, "/blockHash") == Some(block) {
+            let transaction = field(json, "/transactionHash")?;
             self.unreadable.entry(transaction).or_default().extend(scanner.find_in_json(json));
         }
-        receipt
+        receipt.filter(|receipt| receipt.block_hash == block)
     }
 
     fn add_logs(&mut self, logs: Vec<Log>, scanner: &MentionScanner<'_>) {
@@ -282,8 +286,7 @@ impl ReceiptReader {
         let has_all_hashes = transactions.len() == block.transactions.len();
         if let Some(receipts) = self.block_receipts(block).await? {
             for json in receipts {
-                let receipt = results.parse(&json, scanner);
-                if let Some(receipt) = receipt.filter(|receipt| receipt.block_hash == block.hash) {
+                if let Some(receipt) = results.parse(&json, block.hash, scanner) {
                     results.add_receipt(receipt, scanner);
                 }
             }
@@ -293,10 +296,10 @@ impl ReceiptReader {
                 let cause = format_args!("block {} lacks a transaction", block.number);
                 return Err(self.endpoint.invalid(cause));
             }
-            for hash in transactions {
-                if !results.statuses.contains_key(hash) {
-                    self.note_missing(&mut results, block, *hash)?;
-                }
+            let is_missing =
+                |hash: &B256| !results.statuses.contains_key(hash) && results.is_readable(*hash);
+            if transactions.iter().any(is_missing) {
+                return Err(self.incomplete(block));
             }
         } else if let Some(results) = self.token_logs(block, &tokens, scanner).await? {
             return Ok(results);
@@ -341,23 +344,6 @@ impl ReceiptReader {
             results.unreadable.entry(transaction).or_default();
         }
         Ok(execution)
-    }
-
-    /// Lists a transaction without a usable receipt as unreadable, unless too many have none at all.
-    fn note_missing(
-        &self,
-        results: &mut BlockResults,
-        block: &FullBlock,
-        transaction: B256,
-    ) -> Result<(), RpcError> {
-        if results.is_readable(transaction) {
-            results.unreadable.insert(transaction, BTreeSet::new());
-            results.missing_receipts = results.missing_receipts.saturating_add(1);
-        }
-        if results.missing_receipts > MAX_MISSING_RECEIPTS {
-            return Err(self.incomplete(block));
-        }
-        Ok(())
     }
 
     fn incomplete(&self, block: &FullBlock) -> RpcError {
@@ -442,14 +428,18 @@ impl ReceiptReader {
     ) -> Result<Option<Receipt>, RpcError> {
         let answer = self.endpoint.call("eth_getTransactionReceipt", json!([transaction])).await;
         let json: Option<Box<RawValue>> = match answer {
-            Err(error) if error.class() == ErrorClass::Unsupported => return Err(error),
-            answer => unless_refused(answer)?.flatten(),
+            // Anybody can send a transaction with more logs than one reply may hold.
+            Err(RpcError::TooLarge(_)) => {
+                results.unreadable.entry(transaction).or_default();
+                None
+            }
+            answer => answer?,
         };
         let receipt = json
-            .and_then(|json| results.parse(&json, scanner))
-            .filter(|it| (it.block_hash, it.transaction_hash) == (block.hash, transaction));
-        if receipt.is_none() {
-            self.note_missing(results, block, transaction)?;
+            .and_then(|json| results.parse(&json, block.hash, scanner))
+            .filter(|receipt| receipt.transaction_hash == transaction);
+        if receipt.is_none() && results.is_readable(transaction) {
+            return Err(self.incomplete(block));
         }
         Ok(receipt)
     }

@@ -102,7 +102,22 @@ async fn a_deposit_is_found_once_even_if_it_is_unlisted_or_repeated() {
 
 #[tokio::test]
 async fn incomplete_receipts_are_never_used() {
-    let faults: [Fault; 2] = [
+    let faults: [Fault; 5] = [
+        |method, _, it| {
+            if method == RECEIPTS {
+                *it = json!([]);
+            }
+        },
+        |method, _, it| {
+            if method == RECEIPTS {
+                it[0]["blockHash"] = json!(B256::ZERO);
+            }
+        },
+        |method, _, it| {
+            if method == RECEIPTS {
+                it[0]["transactionHash"] = json!(B256::ZERO);
+            }
+        },
         |method, _, it| {
             if method == RECEIPTS {
                 *it = Value::Null;
@@ -118,18 +133,6 @@ async fn incomplete_receipts_are_never_used() {
         let error = Fixture::new(true, fault).await.movements().await.unwrap_err();
         assert!(error.to_string().contains("block 9 are incomplete"), "{error}");
     }
-}
-
-#[tokio::test]
-async fn a_receipt_of_another_block_is_never_used() {
-    let fixture = Fixture::new(true, |method, _, answer| {
-        if method == RECEIPTS {
-            answer[0]["blockHash"] = json!(B256::ZERO);
-        }
-    });
-    let Fixture { blocks, directory, .. } = fixture.await;
-    let block = blocks.block(9, &directory).await.unwrap();
-    assert_eq!((block.movements.len(), block.unreadable.len()), (0, 1));
 }
 
 #[tokio::test]

@@ -43,7 +43,9 @@ fn endpoint(
 ) -> (Endpoint, ChainSettings) {
     let (settings, endpoints) =
         scripted::chain("solana:localnet", &[1_000], move |_, method, params| {
-            scripted::reply(200, json!({"result": script(method, params)}).to_string())
+            let answer = script(method, params);
+            let field = if answer.get("code").is_some() { "error" } else { "result" };
+            scripted::reply(200, json!({field: answer}).to_string())
         });
     (endpoints.iter().next().unwrap().clone(), settings)
 }
@@ -92,6 +94,15 @@ async fn read_entries(
     wire: Vec<u8>,
     times: [Option<u64>; 2],
 ) -> Result<Block, RpcError> {
+    read_with(entries, json!({"transaction": [BASE64.encode(&wire), "base64"]}), times).await
+}
+
+/// Reads a block at an endpoint that gives this answer to `getTransaction`.
+async fn read_with(
+    entries: &[Value],
+    answer: Value,
+    times: [Option<u64>; 2],
+) -> Result<Block, RpcError> {
     let block = json!({
         "blockhash": MINT.to_string(), "previousBlockhash": MINT.to_string(), "parentSlot": 8,
         "blockTime": times[0], "transactions": entries,
@@ -102,7 +113,7 @@ async fn read_entries(
             block.clone()
         }
         "getBlockTime" => json!(times[1]),
-        _ => json!({"transaction": [BASE64.encode(&wire), "base64"]}),
+        _ => answer.clone(),
     });
     let directory =
         fixtures::directory_of("solana:localnet", &[(OWN, "hot"), (CHILD, "hot/1")], &[TOKEN]);
@@ -205,7 +216,6 @@ async fn a_malformed_transaction_is_not_credited_and_costs_no_other() {
         "/transaction/signatures/0",
         "/transaction/accountKeys/0/pubkey",
         "/transaction/accountKeys/0/signer",
-        "/meta",
         "/meta/fee",
         "/meta/preBalances/1",
         "/meta/preTokenBalances",
@@ -232,8 +242,8 @@ async fn an_outflow_is_reported_whatever_is_unreadable() {
     for (path, value, wire, expected) in [
         ("/version", json!(2), &unknown, (Transaction, false, 0)),
         ("/version", json!(0), &unknown, (Opaque, false, 1)),
-        ("/meta", Value::Null, &known, (Transaction, true, 1)),
-        ("/meta", Value::Null, &unknown, (Opaque, false, 1)),
+        ("/meta", json!({}), &known, (Transaction, true, 1)),
+        ("/meta", json!({}), &unknown, (Opaque, false, 1)),
     ] {
         let mut theft = entry(&[(OWN, 100, 25), (OTHER, 0, 70)], &[]);
         *theft.pointer_mut(path).unwrap() = value;
@@ -244,8 +254,41 @@ async fn an_outflow_is_reported_whatever_is_unreadable() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_missing_signed_transaction_is_a_fault_of_the_endpoint() {
+    let read = async |version: Value, answer: &Value| {
+        let mut theft = entry(&[(OWN, 100, 25), (OTHER, 0, 70)], &[]);
+        theft["version"] = version;
+        let block = read_with(&[theft], answer.clone(), [Some(1); 2]).await;
+        block.ok().map(|block| block.movements[0].kind)
+    };
+    let error = |code: i64| json!({"code": code, "message": "failed"});
+    for answer in [Value::Null, json!(7), error(-32011), error(-32602), error(-32603)] {
+        assert_eq!(read(json!("legacy"), &answer).await, None, "{answer}");
+        assert_eq!(read(json!(2), &answer).await, Some(MovementKind::Transaction), "{answer}");
+    }
+    assert_eq!(read(json!(1), &error(-32015)).await, Some(MovementKind::Opaque));
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_balances_are_a_fault_of_the_endpoint_if_they_may_matter() {
+    let token_program = address(TOKEN_PROGRAMS[0].0).unwrap();
+    for (account, version, is_read) in [
+        (OWN, json!("legacy"), false),
+        (token_program, json!("legacy"), false),
+        (SPARE, json!(0), false),
+        (SPARE, json!("legacy"), true),
+        (OWN, json!(2), true),
+    ] {
+        let mut odd = entry(&[(OTHER, 100, 95), (account, 1, 1)], &[]);
+        (odd["meta"], odd["version"]) = (Value::Null, version);
+        let block = read_entries(&[odd], vec![], [Some(1); 2]).await;
+        assert_eq!(block.is_ok(), is_read, "{account}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_large_block_without_any_readable_transaction_is_refused() {
-    let mut entries = vec![Value::Null; 100];
+    let mut entries = vec![json!({"meta": {}}); 100];
     let error = read_entries(&entries, vec![], [Some(1); 2]).await.unwrap_err();
     assert!(error.to_string().contains("no transaction of block 9 is readable"), "{error}");
     entries.push(entry(&[(OTHER, 100, 95)], &[]));

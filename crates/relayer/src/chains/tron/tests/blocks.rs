@@ -94,6 +94,10 @@ async fn an_incomplete_block_is_refused() {
         ("/block", json!({})),
         ("/block/block_header/raw_data/number", json!(8)),
         ("/block/transactions", json!([])),
+        ("/block/transactions/0", Value::Null),
+        ("/receipts", json!([])),
+        ("/receipts/0", Value::Null),
+        ("/receipts/0/blockTimeStamp", json!(30)),
         ("/receipts", json!([complete["receipts"][0], {"id": "of an omitted transaction"}])),
     ] {
         let mut answers = complete.clone();
@@ -114,13 +118,11 @@ async fn a_malformed_transaction_is_not_credited_and_costs_no_other() {
     with_result["receipts"][0]["result"] = json!("");
 
     for (answers, path, value, expected) in [
-        (&deposit, "/block/transactions/0", Value::Null, None),
+        (&deposit, "/block/transactions/0", json!({}), None),
         (&deposit, "/block/transactions/0/txID", json!(7), None),
         (&deposit, owner.as_str(), json!(""), None),
         (&deposit, amount.as_str(), json!(-7), None),
         (&deposit, amount.as_str(), json!(u64::MAX), None),
-        (&deposit, "/receipts/0", Value::Null, None),
-        (&deposit, "/receipts/0/blockTimeStamp", json!(30), None),
         (&with_result, "/receipts/0/result", json!("POSTPONED"), None),
         (&outflow, "/block/transactions/0/raw_data/contract", json!([]), None),
         (&outflow, "/block/transactions/0/raw_data_hex", json!("00"), Some(Opaque)),
@@ -146,15 +148,6 @@ async fn a_malformed_transaction_is_not_credited_and_costs_no_other() {
         assert_eq!((unreadable.position, block.changes.len()), (0, 1), "{path}");
         assert_eq!(unreadable.addresses.contains(&own), path != "/block/transactions/0", "{path}");
     }
-}
-
-#[tokio::test]
-async fn two_missing_receipts_are_a_fault_of_the_endpoint() {
-    let mut answers = answers("TransferContract", OTHER, OWN, &[]);
-    let transaction = answers["block"]["transactions"][0].clone();
-    answers["block"]["transactions"] = json!([transaction, transaction]);
-    answers["receipts"] = json!([]);
-    assert!(movements(answers).await.is_none_or(|found| found.is_err()));
 }
 
 #[tokio::test]
@@ -185,7 +178,7 @@ async fn following_costs_at_most_65_000_calls_a_day() {
 #[tokio::test]
 async fn receipts_that_are_too_large_together_are_read_singly() {
     let Some(own) = TronAddress(OWN.parse().unwrap()).to_address() else { return };
-    for (timestamp, expected) in [(27, Some(1)), (30, Some(0))] {
+    for (timestamp, expected) in [(27, Some(1)), (30, None)] {
         let mut answers = answers("TransferContract", OTHER, OWN, &[]);
         answers["receipts"][0]["blockTimeStamp"] = json!(timestamp);
         let script = move |path: &str, _: &Value| match path.rsplit('/').next() {

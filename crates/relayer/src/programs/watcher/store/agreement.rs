@@ -246,14 +246,37 @@ fn book_next(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<bool> {
     for address in mentions.into_iter().filter_map(|text| Address::parse(text).ok()) {
         checks::add(tx, chain, Holding { address, asset: Asset::Native }, block.height, true)?;
     }
-    // An unreadable transaction may have moved any asset.
-    let unread: BTreeSet<&String> = contents.iter().flat_map(|it| &it.unread).collect();
-    for address in unread.into_iter().filter_map(|text| Address::parse(text).ok()) {
+    add_unread_checks(tx, directory, &contents, block.height, now_ms)?;
+    Ok(true)
+}
+
+/// Has every asset of the addresses in a block's unreadable transactions read. Without a quorum
+/// the readings are deferred and merged, so that one endpoint cannot use up the budget of calls.
+fn add_unread_checks(
+    tx: &Tx<'_>,
+    directory: &Directory,
+    contents: &[Content],
+    height: u64,
+    now_ms: u64,
+) -> Stored<()> {
+    let mut votes = HashMap::<&String, usize>::new();
+    for text in contents.iter().flat_map(|content| &content.unread) {
+        let count = votes.entry(text).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    for (text, count) in votes {
+        let Ok(address) = Address::parse(text) else { continue };
         for asset in directory.tokens.iter().copied().chain([Asset::Native]) {
-            checks::add(tx, chain, Holding { address, asset }, block.height, true)?;
+            let holding = Holding { address, asset };
+            if count >= directory.quorum {
+                checks::add(tx, directory.chain, holding, height, true)?;
+            } else {
+                checks::add_deferred(tx, directory.chain, holding, height, now_ms)?;
+            }
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Makes the next block final if a quorum has it as final and its outflows are decided.

@@ -21,6 +21,8 @@ const MAX_RETRIES: u32 = 4;
 const RETRIED_AT_START: u32 = 1_000;
 /// The blocks before a replaced final one whose holdings are compared at once.
 const RECHECKED_BLOCKS: u64 = 10_000;
+/// The period at whose end the deferred checks of a holding become one reading.
+const DEFERRAL_MS: u64 = 600_000;
 const OF_HOLDING: &str = "chain = ?1 AND address = ?2 AND asset = ?3";
 
 /// Returns whether a chain's rotation reads every watched address.
@@ -44,6 +46,24 @@ pub(super) fn add(
         ON CONFLICT DO UPDATE SET is_mention = is_mention OR ?5";
     let [chain, address, asset] = holding.key(chain);
     execute(tx, insert, params![chain, address, asset, integer(height), is_mention]).map(drop)
+}
+
+/// Has a mentioned holding compared at this height or later, when the current period ends.
+pub(super) fn add_deferred(
+    tx: &Tx<'_>,
+    chain: Chain,
+    holding: Holding,
+    height: u64,
+    now_ms: u64,
+) -> Stored<()> {
+    let due_ms = (now_ms / DEFERRAL_MS).saturating_add(1).saturating_mul(DEFERRAL_MS);
+    let [chain, address, asset] = holding.key(chain);
+    let values = params![chain, address, asset, integer(height), integer(due_ms)];
+    let merge = format!("DELETE FROM due_check WHERE {OF_HOLDING} AND height < ?4 AND due_ms = ?5");
+    execute(tx, &merge, values)?;
+
+    let insert = "INSERT INTO due_check VALUES (?1, ?2, ?3, ?4, 1, ?5) ON CONFLICT DO UPDATE SET is_mention = 1";
+    execute(tx, insert, values).map(drop)
 }
 
 /// Has the holdings with recent rows compared at the block that follows a replaced final one. Until

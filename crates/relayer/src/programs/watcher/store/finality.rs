@@ -99,6 +99,8 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
     let mut current: Option<(u64, HashMap<String, Verdict>)> = None;
     for (number, body, announcement) in all {
         let mut row = ledger::decode_row(&body)?;
+        let announcement = announcement.as_deref().map(serde_json::from_str::<Announcement>);
+        let mut announcement = announcement.transpose().map_err(storage)?;
         if let Some(transaction) = row.transaction_hash.clone() {
             let (_, of_block) = match current.take().filter(|(height, _)| *height == row.block) {
                 Some(known) => current.insert(known),
@@ -106,6 +108,9 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
             };
             if let Some(verdict) = of_block.get(&transaction) {
                 verdict.apply(chain, &mut row);
+                announcement = announcement.filter(|event| *event != Announcement::Unverified);
+            } else if announcement == Some(Announcement::Unverified) {
+                row.marks.push("unverified".to_owned());
             }
         }
 
@@ -114,7 +119,6 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
         execute(tx, update, params![number, row.kind.as_str(), body])?;
 
         let Some(announcement) = announcement else { continue };
-        let announcement = serde_json::from_str(&announcement).map_err(storage)?;
         let mut movement = ledger::digest_of(&row.id)?;
         match announcement {
             Announcement::Held => {
@@ -122,7 +126,7 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
                 execute(tx, "UPDATE movement SET state = 'held' WHERE id = ?1", [movement])?;
             }
             Announcement::Unexplained => checks::schedule_retry(tx, number, now_ms)?,
-            Announcement::Confirmed | Announcement::Found => {}
+            Announcement::Confirmed | Announcement::Found | Announcement::Unverified => {}
         }
 
         let place = (ledger::hash_at(tx, chain, row.block)?, extent.tip);

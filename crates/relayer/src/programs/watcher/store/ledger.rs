@@ -83,6 +83,8 @@ pub(crate) enum Announcement {
     Found,
     Held,
     Unexplained,
+    /// Raised only if no outflow of the row's transaction was checked.
+    Unverified,
 }
 
 /// A row that is not yet in a page.

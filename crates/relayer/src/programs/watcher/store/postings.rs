@@ -106,7 +106,8 @@ impl Posting {
     }
 
     /// Returns its entry, or `None` if the address is no longer watched. With `is_missed`, no
-    /// quorum has reported it before, so its deposit has raised no event.
+    /// quorum has reported it before, so its deposit has raised no event, and its outflow may be
+    /// unchecked.
     pub(crate) fn entry(
         &self,
         tx: &Tx<'_>,
@@ -146,6 +147,7 @@ impl Posting {
         let announcement = match row.kind {
             RowKind::Held if self.is_movement => Some(Announcement::Held),
             RowKind::Deposit if is_missed || !self.is_movement => Some(Announcement::Confirmed),
+            RowKind::Withdrawal if is_missed => Some(Announcement::Unverified),
             _ => None,
         };
         Ok(Some(Entry { anchor: block.height, row, announcement }))

@@ -56,14 +56,10 @@ fn summary(block: &Block) -> Vec<(MovementKind, &str)> {
 #[tokio::test(start_paused = true)]
 async fn a_malformed_field_costs_only_its_own_transaction() {
     let paths = [
-        "/tx",
         "/tx/hash",
         "/tx/from",
         "/tx/to",
         "/tx/value",
-        "/receipt",
-        "/receipt/transactionHash",
-        "/receipt/blockHash",
         "/receipt/status",
         "/receipt/logs",
         "/receipt/logs/0",
@@ -97,7 +93,7 @@ async fn an_unreadable_outflow_is_reported_but_passes_for_no_theft_of_tokens() {
         assert_eq!(block.unreadable, [expected], "{path}");
     }
 
-    let nameless = altered(payment(OWN, PAYER), "/tx", &Value::Null);
+    let nameless = altered(payment(OWN, PAYER), "/tx", &json!({}));
     let block = read(&[nameless], true).await.unwrap();
     assert_eq!(summary(&block), [(Deposit, "5")]);
     assert!(block.unreadable.iter().any(|tx| tx.addresses.contains(&account(OWN))));
@@ -111,13 +107,17 @@ async fn a_malformed_authorisation_is_reported_and_hides_no_deposit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_missing_receipts_are_a_fault_of_the_endpoint() {
-    let first = altered(payment(PAYER, OWN), "/receipt", &Value::Null);
-    let second = altered(first.clone(), "/tx/hash", &json!(BLOCK));
-    for block_receipts in [true, false] {
-        let error = read(&[first.clone(), second.clone()], block_receipts).await.unwrap_err();
-        assert!(error.to_string().contains("block 9 are incomplete"), "{error}");
+async fn a_missing_transaction_or_receipt_is_a_fault_of_the_endpoint() {
+    for path in ["/tx", "/receipt", "/receipt/transactionHash", "/receipt/blockHash"] {
+        for block_receipts in [true, false] {
+            let missing = altered(payment(PAYER, OWN), path, &Value::Null);
+            let error = read(&[missing], block_receipts).await.unwrap_err();
+            assert!(error.to_string().contains("block 9"), "{path}: {error}");
+        }
     }
+
+    let refused = altered(payment(PAYER, OWN), "/receipt", &json!({"code": -32000}));
+    assert!(read(&[refused], false).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]

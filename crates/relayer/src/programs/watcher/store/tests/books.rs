@@ -124,6 +124,41 @@ fn an_unreadable_transaction_has_every_asset_of_its_addresses_reconciled() {
 }
 
 #[test]
+fn one_endpoint_gets_an_address_read_once_in_ten_minutes() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    for height in 10..20 {
+        let unreadable = UnreadableTransaction { position: 0, id: None, addresses: [CHILD].into() };
+        books.report(&[1], &Block { unreadable: vec![unreadable], ..block(height, &[]) });
+        books.mine(&[2, 3], height..=height);
+    }
+
+    let due = |now_ms| checks::due(&books.tx, CHAIN, (19, now_ms), 2).unwrap();
+    assert_eq!(due(NOW_MS), (vec![], false));
+    let holding = Holding { address: CHILD, asset: Asset::Native };
+    assert_eq!(due(NOW_MS + 600_000), (vec![holding], false));
+}
+
+#[test]
+fn a_withdrawal_that_only_a_search_finds_is_unverified() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=11);
+
+    let mut theft = paid(11, &deposit("theft", CUSTOMER));
+    theft.changes[0].amount = theft.changes[0].amount.negated();
+    theft.changes[0].deposit = None;
+    let place = ledger::LedgerBlock { height: 11, hash: theft.hash.clone(), time_ms: 11_000 };
+    let posting = postings::of_block(CHAIN, &theft).remove(0);
+    let entry = posting.entry(&books.tx, &books.directory, &place, true).unwrap().unwrap();
+    ledger::book(&books.tx, CHAIN, &entry).unwrap();
+    books.mine(&ALL, 12..=14);
+
+    assert_eq!(books.events(), [("outflow-unverified".to_owned(), posting.id)]);
+    assert!(books.seal().rows[0].has_mark("unverified"));
+}
+
+#[test]
 fn one_endpoint_cannot_hide_a_deposit_as_unreadable() {
     let mut connection = Connection::open_in_memory().unwrap();
     let books = Books::open(&mut connection, CHAIN);
