@@ -79,11 +79,13 @@ pub trait Books {
 
     /// Returns the reservations on a counter since a time that outstanding refunds may release, by
     /// node number.
+    #[doc(hidden)]
     fn refundable(&self, _meter: &Meter, _since_ms: u64) -> BTreeMap<u16, Part> {
         BTreeMap::new()
     }
 
     /// Returns whether spending is left out, so that remaining amounts must not be reported.
+    #[doc(hidden)]
     fn omits_spending(&self) -> bool {
         false
     }
