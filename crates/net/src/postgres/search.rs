@@ -197,7 +197,9 @@ impl Search {
         let ended = self.interruption.run_until_cancelled(timeout(LOGIN_TIMEOUT, step)).await;
         let output = ended.and_then(Result::ok);
         if output.is_none() {
+            // The caller may be one that reports no failure, such as a periodic read.
             let waited = started.elapsed().as_secs();
+            tracing::warn!(%host, seconds = waited, "a database host has not answered");
             self.error.failures.push(format!("{host}: no answer within {waited}s"));
         }
         output
