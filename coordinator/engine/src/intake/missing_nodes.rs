@@ -1,7 +1,7 @@
 //! Decides a request that exceeds the quota of the reachable nodes.
 //!
-//! A transfer is refused only for what would refuse it with all nodes, and after the refunds that
-//! wait for them, because its denial is permanent. The same holds for an attempt, whose denial
+//! A transfer is refused only for what would refuse it with all nodes, and after the outstanding
+//! refunds, because its denial is permanent. The same holds for an attempt, whose denial
 //! costs its transfer a round. A new raw request is denied while a node is offline, but not while
 //! one is merely silent.
 
@@ -34,15 +34,21 @@ pub(super) fn judge(
         (None, Stage::New) => nodes.silent.clone(),
         _ => return judgement,
     };
-    if awaited.is_empty() {
+    // A refund is still outstanding for a moment after the last node has returned.
+    if awaited.is_empty() && kind != Some(PayloadKind::Transfer) {
         return judgement;
     }
     // A raw request that passes is reserved at once, so it cannot count on a refund.
     let restored = Nodes { assumes_refunds: kind.is_some(), ..nodes.with_reachable(&awaited) };
 
     // The limit's own remedy suggests a smaller request, which would be a second payment.
+    let remedy = if awaited.is_empty() {
+        "wait; it continues after the refund of a failed request"
+    } else {
+        "wait; it continues when the missing nodes are back"
+    };
     for limit in &mut limits {
-        "wait; it continues when the missing nodes are back".clone_into(&mut limit.remedy);
+        remedy.clone_into(&mut limit.remedy);
     }
     let Judgement { decision, token } = evaluate(&restored);
     let decision = match (kind, decision) {

@@ -137,6 +137,13 @@ async fn a_transfer_that_fits_after_a_refund_waits_for_the_node_that_the_refund_
     let detail = client.until_held_back(&transfer).await.detail;
     assert!(detail.contains("a refund is outstanding while node 3 is offline"), "{detail}");
 
+    // With this script the node is back, but gives no commitment, so the refund stays outstanding.
+    let returning = Node::connect(&cluster, &running, 3, Script::Honest).await;
+    wait_connected(&cluster, &running, 3).await;
+    assert_ne!(client.dry_run(client.intent(5, LIMIT / 2)).await, RequestState::Denied);
+    drop(returning);
+    wait_connected(&cluster, &running, 2).await;
+
     let _returned = Node::connect(&cluster, &running, 3, Script::Keeps).await;
     client.until(&transfer, "approved", "coordinator").await;
 }
