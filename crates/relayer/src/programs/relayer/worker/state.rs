@@ -136,7 +136,7 @@ impl Round {
             match kind {
                 RefusalKind::Failed | RefusalKind::Unavailable if self.refusals > 1 => {}
                 RefusalKind::Failed | RefusalKind::Unavailable => {
-                    *from_ms = now_ms.saturating_add(REPEAT_MS)
+                    *from_ms = now_ms.saturating_add(REPEAT_MS);
                 }
                 RefusalKind::Conflict | RefusalKind::Denied => *from_ms = now_ms,
             }

@@ -96,3 +96,6 @@ CREATE TABLE IF NOT EXISTS rotation (
 
 CREATE TABLE IF NOT EXISTS page (number INTEGER PRIMARY KEY, hash BLOB NOT NULL, content BLOB NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS paged_key (wallet TEXT PRIMARY KEY, key BLOB NOT NULL) STRICT, WITHOUT ROWID;
+
+-- The alerts about withdrawals that only reconciliation has found. They have no `movement`.
+CREATE TABLE IF NOT EXISTS unverified_withdrawal (chain TEXT NOT NULL, alerted_ms INTEGER NOT NULL) STRICT;

@@ -12,6 +12,7 @@ use rusqlite::params;
 use super::{
     MovementState, Stored, Tx, checks, decode, execute,
     ledger::{self, Announcement},
+    outflows,
     postings::toggle_held,
     queue, row, rows,
 };
@@ -126,7 +127,8 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
                 execute(tx, "UPDATE movement SET state = 'held' WHERE id = ?1", [movement])?;
             }
             Announcement::Unexplained => checks::schedule_retry(tx, number, now_ms)?,
-            Announcement::Confirmed | Announcement::Found | Announcement::Unverified => {}
+            Announcement::Unverified => outflows::note_unverified_withdrawal(tx, chain, now_ms)?,
+            Announcement::Confirmed | Announcement::Found => {}
         }
 
         let place = (ledger::hash_at(tx, chain, row.block)?, extent.tip);

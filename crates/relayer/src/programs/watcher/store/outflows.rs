@@ -319,11 +319,19 @@ pub(crate) struct OutflowCounts {
     pub(crate) undecided: u32,
 }
 
+/// Records the alert about a withdrawal that only reconciliation has found, for [`counts`].
+pub(super) fn note_unverified_withdrawal(tx: &Tx<'_>, chain: Chain, now_ms: u64) -> Stored<()> {
+    let insert = "INSERT INTO unverified_withdrawal VALUES (?1, ?2)";
+    execute(tx, insert, params![chain.to_string(), integer(now_ms)]).map(drop)
+}
+
 /// Counts the undecided outflows, and the alerts since a time, by chain.
 pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, OutflowCounts>> {
     let mut all = BTreeMap::<String, OutflowCounts>::new();
     let alerts = "SELECT chain, sum(state IN ('unsigned', 'answered')), sum(state NOT IN ('unsigned', 'answered')) \
-        FROM movement WHERE alerted_ms > ?1 GROUP BY chain";
+        FROM (SELECT chain, state FROM movement WHERE alerted_ms > ?1 \
+            UNION ALL SELECT chain, 'unverified' FROM unverified_withdrawal WHERE alerted_ms > ?1) \
+        GROUP BY chain";
     for (chain, unsigned, unverified) in rows(tx, alerts, [integer(since_ms)])? {
         all.insert(chain, OutflowCounts { unsigned, unverified, undecided: 0 });
     }
@@ -337,11 +345,13 @@ pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, Outf
 
 /// Deletes old movements that every follower has passed.
 pub(crate) fn prune(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
+    let oldest_ms = integer(now_ms.saturating_sub(RETENTION_MS));
+    execute(tx, "DELETE FROM unverified_withdrawal WHERE alerted_ms < ?1", [oldest_ms])?;
+
     let delete = "DELETE FROM movement WHERE seen_ms < ?1 AND state <> 'seen' AND NOT EXISTS \
         (SELECT 1 FROM follower WHERE follower.chain = movement.chain AND next <= height) \
         RETURNING id, CASE WHEN is_partial AND has_quorum THEN request END";
-    let old: Vec<(Digest, Option<Digest>)> =
-        rows(tx, delete, [integer(now_ms.saturating_sub(RETENTION_MS))])?;
+    let old: Vec<(Digest, Option<Digest>)> = rows(tx, delete, [oldest_ms])?;
     for (id, used_request) in old {
         execute(tx, "DELETE FROM sighting WHERE movement = ?1", [id])?;
         execute(tx, "DELETE FROM held_sighting WHERE movement = ?1", [id])?;

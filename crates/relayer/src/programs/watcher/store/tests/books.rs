@@ -156,6 +156,7 @@ fn a_withdrawal_that_only_a_search_finds_is_unverified() {
 
     assert_eq!(books.events(), [("outflow-unverified".to_owned(), posting.id)]);
     assert!(books.seal().rows[0].has_mark("unverified"));
+    assert_eq!(outflows::counts(&books.tx, 0).unwrap()[&CHAIN.to_string()].unverified, 1);
 }
 
 #[test]
