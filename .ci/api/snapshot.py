@@ -189,7 +189,10 @@ class Crate:
             case "variant":
                 head = name + self.fields(it["kind"])
             case "trait":
-                head, below = f"trait {name}{generics(it)}{bounds(it['bounds'], ': ')}", sorted(self.members(it["items"]))
+                # A hidden method without a default would still break an implementation.
+                hidden = {one["id"] for one in self.items(it["items"]) if is_omitted(one) and one["inner"].get("function", {}).get("has_body")}
+                head = f"trait {name}{generics(it)}{bounds(it['bounds'], ': ')}"
+                below = sorted(self.members(one for one in it["items"] if one not in hidden))
             case _:
                 head = f"{kind} {name}"
         return [head + " #[non_exhaustive]" * ("non_exhaustive" in item["attrs"]), *("  " + line for line in below)]

@@ -85,7 +85,7 @@ impl Sqlite {
         let writer = GuardedConnection { connection, files: Arc::clone(&files) };
         let reader = path.to_path_buf();
         let runner = Runner::start(Box::new(writer), READERS, move || {
-            files.check()?;
+            files.check().map_err(|file| lost(&file))?;
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let connection = Connection::open_with_flags(&reader, flags)?;
             connection.busy_timeout(Duration::from_secs(5))?;
@@ -110,10 +110,8 @@ impl From<rusqlite::Error> for StoreError {
     }
 }
 
-impl From<LostFile> for StoreError {
-    fn from(file: LostFile) -> Self {
-        Self::Unavailable(format!("{file}; put it back, or restart the coordinator"))
-    }
+fn lost(file: &LostFile) -> StoreError {
+    StoreError::Unavailable(format!("{file}; put it back, or restart the coordinator"))
 }
 
 impl ToSql for Param<'_> {
@@ -152,11 +150,11 @@ impl Database for GuardedConnection {
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError> {
         match purpose {
             Purpose::Read => {
-                self.files.check()?;
+                self.files.check().map_err(|file| lost(&file))?;
                 self.run("BEGIN")
             }
             Purpose::Write => {
-                self.files.check_and_rescue(&self.connection)?;
+                self.files.check_and_rescue(&self.connection).map_err(|file| lost(&file))?;
                 self.run("BEGIN IMMEDIATE")
             }
         }
@@ -177,7 +175,7 @@ impl Database for GuardedConnection {
 
     fn commit(&self) -> Result<RefusedJobs, StoreError> {
         self.run("COMMIT")?;
-        self.files.check_and_rescue(&self.connection)?;
+        self.files.check_and_rescue(&self.connection).map_err(|file| lost(&file))?;
         Ok(RefusedJobs::new())
     }
 
