@@ -236,8 +236,12 @@ impl Watcher {
              SELECT number FROM coordinator WHERE number <> $1 AND alive_until > clock_timestamp()";
         self.begin(connection)?;
         let alive: BTreeSet<i64> = call(connection, async |client| {
-            let others = client.query_typed(beat, &[(&self.number, Type::INT8)]).await?;
-            client.batch_execute("COMMIT").await?;
+            // Both are sent in one round trip, in the order of their first polls.
+            let (others, ()) = tokio::try_join!(
+                biased;
+                async { client.query_typed(beat, &[(&self.number, Type::INT8)]).await },
+                client.batch_execute("COMMIT"),
+            )?;
             others.iter().map(|row| row.try_get(0)).collect()
         })?;
 
