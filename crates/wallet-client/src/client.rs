@@ -10,6 +10,7 @@ use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use quorate_core::party::remote::HttpPost;
 use rustls::ClientConfig;
+use tokio::time::timeout;
 
 use crate::ConfigError;
 use crate::endpoint::Endpoint;
@@ -87,6 +88,7 @@ impl HttpPost for HttpClient {
             let socket = self.endpoint.socket().await?;
             self.endpoint.post(socket, path, self.headers.clone(), body.to_vec().into()).await
         };
-        self.endpoint.within(Duration::from_millis(timeout_ms), response).await
+        let limit = Duration::from_millis(timeout_ms);
+        timeout(limit, response).await.map_err(|_| self.endpoint.timed_out(limit))?
     }
 }

@@ -100,19 +100,15 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
             let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
             handshake(tls.connect(name, stream).await?).await
         };
-        self.within(CONNECT_TIMEOUT, socket).await
+        // Unboxed, the TLS handshake's state would enlarge the future of every call to a server.
+        let opened = timeout(CONNECT_TIMEOUT, Box::pin(socket)).await;
+        opened.map_err(|_| self.timed_out(CONNECT_TIMEOUT))?
     }
 
-    /// Ends a call at its deadline, with an error that names the server.
-    pub(crate) async fn within<T>(
-        &self,
-        limit: Duration,
-        call: impl Future<Output = io::Result<T>>,
-    ) -> io::Result<T> {
-        timeout(limit, call).await.map_err(|_| {
-            let message = format!("{}: no answer within {limit:?}", self.authority);
-            io::Error::new(io::ErrorKind::TimedOut, message)
-        })?
+    /// Returns the error of a call that has missed its deadline.
+    pub(crate) fn timed_out(&self, limit: Duration) -> io::Error {
+        let message = format!("{}: no answer within {limit:?}", self.authority);
+        io::Error::new(io::ErrorKind::TimedOut, message)
     }
 
     /// Starts the next address when an attempt fails or is slow, so that a silent one hides no other.
