@@ -66,6 +66,9 @@ part demo build 'step first true; false'
 expect demo 1 '^demo +FAILED .* set-up$'
 part demo build 'step tests counted echo "0 passed, 0 failed"'
 expect demo 1 'no test ran' '^demo +FAILED'
+part demo build 'abort() { printf "thread deep has overflowed its stack\nfatal runtime error\n"; false; }; step tests counted abort'
+expect demo 1 '^demo +FAILED'
+if [ "$(grep -c overflowed output)" != 2 ]; then echo "the summary omits an aborted test; repeat its message" >&2 && exit 1; fi
 part demo build 'step demo .ci/skips.sh report demo unlisted "install it"'
 expect demo 1 '^UNEXPECTED SKIP' '^demo +FAILED'
 
