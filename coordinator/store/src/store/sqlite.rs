@@ -2,6 +2,7 @@
 //! commit.
 
 use std::{
+    cell::OnceCell,
     fs::{File, TryLockError},
     path::Path,
     sync::Arc,
@@ -82,14 +83,14 @@ impl Sqlite {
         let lock = lock(path)?;
         let connection = connect(path)?;
         let files = Arc::new(SqliteGuard::at(path).map_err(|error| unavailable(&error))?);
-        let writer = GuardedConnection { connection, files: Arc::clone(&files) };
+        let writer = GuardedConnection::new(connection, &files);
         let reader = path.to_path_buf();
         let runner = Runner::start(Box::new(writer), READERS, move || {
             files.check().map_err(|file| lost(&file))?;
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let connection = Connection::open_with_flags(&reader, flags)?;
             connection.busy_timeout(Duration::from_secs(5))?;
-            Ok(Box::new(GuardedConnection { connection, files: Arc::clone(&files) }))
+            Ok(Box::new(GuardedConnection::new(connection, &files)))
         })?;
         Ok(Self { runner, _lock: lock })
     }
@@ -140,6 +141,15 @@ fn value(found: ValueRef<'_>) -> Result<Value, StoreError> {
 struct GuardedConnection {
     connection: Connection,
     files: Arc<SqliteGuard>,
+    /// The error of all further writes once a commit has gone into a lost file. Its callers were
+    /// told that it failed, so only a restart makes the memory agree with the store again.
+    fatal: OnceCell<StoreError>,
+}
+
+impl GuardedConnection {
+    fn new(connection: Connection, files: &Arc<SqliteGuard>) -> Self {
+        Self { connection, files: Arc::clone(files), fatal: OnceCell::new() }
+    }
 }
 
 impl Database for GuardedConnection {
@@ -154,7 +164,12 @@ impl Database for GuardedConnection {
                 self.run("BEGIN")
             }
             Purpose::Write => {
-                self.files.check_and_rescue(&self.connection).map_err(|file| lost(&file))?;
+                // Checked even after a fatal error, to repeat a rescue that a reader has blocked.
+                let checked = self.files.check_and_rescue(&self.connection);
+                if let Some(error) = self.fatal.get() {
+                    return Err(error.clone());
+                }
+                checked.map_err(|file| lost(&file))?;
                 self.run("BEGIN IMMEDIATE")
             }
         }
@@ -175,7 +190,11 @@ impl Database for GuardedConnection {
 
     fn commit(&self) -> Result<RefusedJobs, StoreError> {
         self.run("COMMIT")?;
-        self.files.check_and_rescue(&self.connection).map_err(|file| lost(&file))?;
+        if let Err(file) = self.files.check_and_rescue(&self.connection) {
+            let message =
+                format!("{file}; put it back if it was moved, and restart the coordinator");
+            return Err(self.fatal.get_or_init(|| StoreError::Unavailable(message)).clone());
+        }
         Ok(RefusedJobs::new())
     }
 
@@ -288,4 +307,33 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     // which sort whole tables and may use one.
     connection.pragma_update(None, "temp_store", "MEMORY")?;
     Ok(connection)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_commit_into_a_lost_file_stops_all_writes_until_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("db");
+        let moved = dir.path().join("moved");
+        let store = Sqlite::open(&path).unwrap();
+
+        let (from, to) = (path.clone(), moved.clone());
+        let written = store.runner.write(move |db| {
+            fs::rename(from, to).unwrap();
+            db.run("CREATE TABLE reported_as_failed (id INTEGER)")
+        });
+        let error = written.await.unwrap_err().to_string();
+        fs::rename(&moved, &path).unwrap();
+        assert!(store.runner.probe().await.is_err(), "the store accepted another write");
+        assert!(error.contains("and restart the coordinator"), "{error}");
+
+        drop(store);
+        let store = Sqlite::open(&path).unwrap();
+        store.runner.write(|db| db.run("DROP TABLE reported_as_failed")).await.unwrap();
+    }
 }
