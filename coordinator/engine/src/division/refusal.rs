@@ -26,7 +26,9 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
     let (left, now) = (account.left(start), account.passes(start));
     let shortfall = (now < left).then(|| Shortfall::of(account));
     let books = account.case.books;
-    if let Some(why) = shortfall.as_ref().filter(|_| books.omits_spending() && asked.asked <= left)
+    if let Some(why) = &shortfall
+        && books.omits_spending()
+        && asked.asked <= left
     {
         let message = format!("{} needs the quota of more nodes: {why}", asked.name);
         return Weighed::Exceeds {

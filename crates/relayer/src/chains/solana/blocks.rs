@@ -333,7 +333,9 @@ impl SolanaBlocks {
         // An outflow can be compared with the requests without its balances.
         let Some(accounts) = field::<Accounts>(json, "/transaction") else { return Ok(false) };
         let own_signers = Vec::from_iter(accounts.signers().filter(|key| directory.has(*key)));
-        if let Some(signature) = accounts.id().filter(|_| !own_signers.is_empty()) {
+        if !own_signers.is_empty()
+            && let Some(signature) = accounts.id()
+        {
             let message = self.message(signature, &version).await?;
             for signer in own_signers {
                 let outflow = Movement::unreadable(signer, signature, None);
