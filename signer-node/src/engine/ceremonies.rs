@@ -5,6 +5,14 @@ pub(crate) mod reshare;
 pub(crate) mod restore;
 pub(crate) mod session;
 
+use crate::engine::shared::SharedState;
+
+/// Returns whether a key other than `key` has this name. The node confirms key names to approvers,
+/// so a name must identify one key.
+fn is_name_taken(state: &SharedState, name: &str, key: &[u8; 32]) -> bool {
+    state.lock().keyring.iter().any(|(id, known)| known.name == name && id != key)
+}
+
 fn is_valid_key_name(name: &str) -> bool {
     let allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._:-".contains(&byte);

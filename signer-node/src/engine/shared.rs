@@ -82,6 +82,13 @@ impl SharedState {
         Arc::clone(state.key_locks.entry(*key).or_default())
     }
 
+    /// Locks a key name. Hold the lock from the check that the name is free until the key is in the
+    /// keyring.
+    pub(crate) async fn lock_key_name(&self, name: &str) -> tokio::sync::OwnedMutexGuard<()> {
+        let lock = Arc::clone(self.lock().name_locks.entry(name.to_owned()).or_default());
+        lock.lock_owned().await
+    }
+
     /// Waits until peers confirm that this node is not a clone resumed from a VM snapshot. Their
     /// answers may make the node drop all nonces, which the caller must check afterwards.
     pub(crate) async fn await_confirmation(
@@ -107,6 +114,8 @@ pub(crate) struct LockedState {
     pub(crate) spent: BTreeSet<[u8; 32]>,
     /// Per-key locks that serialise changes.
     key_locks: BTreeMap<[u8; 32], Arc<tokio::sync::Mutex<()>>>,
+    /// Per-name locks that serialise the addition of keys.
+    name_locks: BTreeMap<String, Arc<tokio::sync::Mutex<()>>>,
     /// Last, because it keeps the store open: the audit log must be released first.
     state: State<ActiveShare>,
 }
@@ -142,6 +151,7 @@ impl LockedState {
             ceremonies,
             spent: BTreeSet::new(),
             key_locks: BTreeMap::new(),
+            name_locks: BTreeMap::new(),
             state,
         }
     }

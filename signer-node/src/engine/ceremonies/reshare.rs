@@ -44,8 +44,8 @@ use quorate_proto::versions::{BATCHES, POSSESSION_PROOFS};
 use rand_core::UnwrapErr;
 
 use self::statement_cache::StatementCache;
-use super::is_valid_key_name;
 use super::session::SessionRunner;
+use super::{is_name_taken, is_valid_key_name};
 use crate::config::Limits;
 use crate::engine::audit::AuditLog;
 use crate::engine::ceremony_table::SessionSlot;
@@ -464,10 +464,25 @@ impl Resharer {
         let lineage = Lineage::adopt(base, certificates, &self.local.node)
             .map_err(|refusal| NodeRefusal::denied(refusal.to_string()))?;
 
+        self.check_name(&call.name, lineage.key_id().as_bytes())?;
+
         let request = array("key request", &call.key_request).map_err(NodeRefusal::malformed)?;
         let parts = chain.base_parts.iter().map(|part| part.to_vec()).collect();
         let now = self.state.lock().last_wall_time();
         Ok(KnownKey::new(call.name.clone(), request, Vec::new(), parts, lineage, now))
+    }
+
+    /// Refuses a key that is new to this node if another key has its name. A signed order does not
+    /// rule that out: a coordinator needs none to generate a key among the nodes that lack the name.
+    fn check_name(&self, name: &str, key: &[u8; 32]) -> Result<(), NodeRefusal> {
+        if is_name_taken(&self.state, name, key) {
+            return Err(NodeRefusal::new(
+                FailureCode::Conflict,
+                format!("another key on this node has the name {name}"),
+                "find out who created that key, and reshare without this node or replace it",
+            ));
+        }
+        Ok(())
     }
 
     /// Returns this node's share of the active sharing if it is a dealer. An unconfirmed restored

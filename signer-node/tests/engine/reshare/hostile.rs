@@ -200,6 +200,48 @@ async fn a67_a_coordinator_that_changes_anything_about_the_committee_is_refused(
 }
 
 #[tokio::test]
+async fn a_reshare_gives_no_node_two_keys_with_one_name() {
+    let (cluster, _) = ready(5).await;
+    let chain = cluster.chain(0, "hot").await;
+    let joining = |node: usize| {
+        let wish = Wish { members: vec![0, 1, node], ..Wish::refresh(&[0, 1]) };
+        v1::StartReshare { chain: Some(chain.clone()), ..cluster.draft("hot", &wish).0 }
+    };
+    let keys_of = |node: usize| cluster.engine(node).status().keys;
+
+    // Node 3 approves the reshare while the name is free.
+    let approved = joining(3);
+    cluster.begin(3, &approved).await.unwrap();
+
+    // The coordinator generates another key with that name on the nodes that lack the first.
+    let decoy = v1::StartDkg {
+        name: "hot".to_owned(),
+        nodes: vec![4, 5],
+        ..Cluster::order("decoy", "ed25519")
+    };
+    for node in [3, 4] {
+        cluster.call(node, Call::StartDkg(decoy.clone())).await.unwrap();
+    }
+    for node in [3, 4] {
+        let active = wait_for(|| keys_of(node).into_iter().find(|key| key.state == "active"));
+        assert!(active.await.is_some(), "node {node}");
+    }
+
+    // Node 4 refuses at the start, and node 3 before it stores the key.
+    assert_eq!(code(cluster.begin(4, &joining(4)).await), FailureCode::Conflict);
+    for node in [0, 1] {
+        cluster.begin(node, &approved).await.unwrap();
+    }
+    let failure = wait_for(|| {
+        let reports = cluster.reshares.lock().unwrap();
+        let mut own = reports.iter().filter(|(node, _)| *node == 3);
+        own.find_map(|(_, report)| report.failure.clone())
+    });
+    assert_eq!(failure.await.expect("node 3 aborts").code(), FailureCode::Conflict);
+    assert_eq!(keys_of(3).len(), 1);
+}
+
+#[tokio::test]
 async fn a69_entries_and_nonces_of_before_a_refresh_are_dead() {
     let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 3, 3).await;
     cluster.generate("eth", "ecdsa").await;

@@ -15,6 +15,7 @@ use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 
 use super::{KeyGenerator, progress};
 use crate::engine::active_share::ActiveShare;
+use crate::engine::ceremonies::is_name_taken;
 use crate::engine::ceremonies::session::{Ceremony, CeremonyError};
 use crate::engine::ceremony_table::record::{
     CertifiedKey, DkgRecord, DkgRequest, UncertifiedShare,
@@ -162,13 +163,12 @@ impl KeyGenerator {
         output: DkgOutput,
     ) -> Result<DkgProgress, NodeRefusal> {
         let DkgOutput { share, certificate, pairs } = output;
+        let key_id = *share.public().key_id().as_bytes();
+        let _name_guard = self.state.lock_key_name(&order.name).await;
         let _one_at_a_time = self.sessions.lock_activation().await;
 
         // A name identifies one key, but a pending share does not reserve its name.
-        let has_name = |known: &KnownKey| {
-            known.name == order.name && known.lineage.active().key_id() != share.public().key_id()
-        };
-        if self.state.lock().keyring.values().any(has_name) {
+        if is_name_taken(&self.state, &order.name, &key_id) {
             return Err(NodeRefusal::new(
                 FailureCode::Conflict,
                 "another key on this node has this name, so the share stays pending",
@@ -176,7 +176,6 @@ impl KeyGenerator {
             ));
         }
 
-        let key_id = *share.public().key_id().as_bytes();
         let position = position_of(share.public());
         let vault = &self.vault;
         let label = share_label(key_id, position);

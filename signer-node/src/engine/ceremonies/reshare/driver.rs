@@ -156,6 +156,15 @@ impl Resharer {
         self.pass_gate(approved, Gate::Prepare, Vec::new()).await;
         let key_lock = self.state.key_lock(&key);
         let _guard = key_lock.lock().await;
+        let _name_guard = match &approved.newcomer {
+            Some(newcomer) => {
+                // Another ceremony may have taken the name since this reshare was approved.
+                let guard = self.state.lock_key_name(&newcomer.name).await;
+                self.check_name(&newcomer.name, &key)?;
+                Some(guard)
+            }
+            None => None,
+        };
         let lineage = self.prepared_lineage(approved, sharing, holds)?;
         let (seal, digest) = seal_lineage(&self.vault, &lineage).map_err(StoreError::from)?;
 
