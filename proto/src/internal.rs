@@ -53,6 +53,10 @@ pub const COPY_INDEX: u32 = 14;
 /// The most entries that one page of that list covers.
 pub const COPY_PAGE_ENTRIES: usize = 128;
 
+/// The [frame version](crate::versions) that adds policies with `max_change_index`. The frames are
+/// unchanged.
+pub const SPENDING_CONTROLS: u32 = 15;
+
 /// The reason code of a relearnt transfer that gets no attempt until its initiator repeats it.
 /// *Relearnt* means that the coordinator lost the transfer and recovered it from the nodes.
 pub const AWAITS_REPETITION: &str = "awaits_repetition";

@@ -7,7 +7,7 @@ use core::fmt;
 
 use thiserror::Error;
 
-use crate::internal::{COPY_INDEX, PAIR_RENEWAL};
+use crate::internal::{COPY_INDEX, PAIR_RENEWAL, SPENDING_CONTROLS};
 
 /// The version of every greeting. A peer that announces no version supports only this one.
 pub const GREETING: u32 = 1;
@@ -57,7 +57,7 @@ pub const CLOSING: u32 = 12;
 pub const CERTIFICATES: u32 = 13;
 
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.14");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.15");
 
 /// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
@@ -85,6 +85,7 @@ const ADDED: &[(u32, &str)] = &[
     (CERTIFICATES, "new policy versions, which need the nodes' votes, and relearning transfers"),
     (PAIR_RENEWAL, "renewing pair setups by default in refreshes and reshares"),
     (COPY_INDEX, "relearning transfers for which no backend has asked"),
+    (SPENDING_CONTROLS, "policies with max_change_index"),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -102,7 +103,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports.
-    pub const OURS: Self = Self { lowest: GREETING, highest: PAIR_RENEWAL };
+    pub const OURS: Self = Self { lowest: GREETING, highest: SPENDING_CONTROLS };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.
@@ -214,7 +215,7 @@ mod tests {
     #[test]
     fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 15);
+        assert_eq!(off_at(GREETING).count(), 16);
     }
 
     #[test]

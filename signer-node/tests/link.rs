@@ -235,7 +235,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     for (chosen, spoken) in [(0, 1), (1, 1), (2, 2)] {
         let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
-        assert_eq!((hello.lowest_version, hello.highest_version), (1, 14));
+        assert_eq!((hello.lowest_version, hello.highest_version), (1, 15));
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
         let answer = link.answer().await;
         assert_eq!(answer.version, spoken);
@@ -251,7 +251,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut link = fixture.next().await;
     link.receive().await.unwrap();
     let nonce = vec![1; 32].into();
-    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 15 })).await;
+    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 16 })).await;
     assert!(link.receive().await.is_none());
     fixture.end().await;
 }

@@ -17,6 +17,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     channel::identity::Role,
+    internal::SPENDING_CONTROLS,
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
     versions::{ADMINISTRATION, CLOSING, DECODING},
 };
@@ -251,15 +252,25 @@ async fn a_policy_that_an_older_node_cannot_read_is_refused_when_it_is_opened() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_with_newer_syntax_is_refused_while_an_older_node_is_connected() {
     let (cluster, running, service, first) = founded().await;
-    for (version, old, new) in [
-        (DECODING, "[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n"),
-        (CLOSING, "schema = 1", "schema = 3"),
+    let bitcoin = format!(
+        "[[wallet]]\nid = 'btc'\nkey_id = '{}'\nchain = 'bitcoin:mainnet'\nkinds = ['transfer']\n\
+         max_fee = '9000'\nmax_change_index = 19\n[[wallet]]\n",
+        "08".repeat(32)
+    );
+    let schema = ("schema = 1", "schema = 3");
+    for (version, edits) in [
+        (DECODING, vec![("[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n")]),
+        (CLOSING, vec![schema]),
+        (SPENDING_CONTROLS, vec![schema, ("[[wallet]]\n", bitcoin.as_str())]),
     ] {
         let hello = v1::Hello { highest_version: version - 1, ..hello(&cluster, 1, [7; 16]) };
         let older =
             greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
         connected(&cluster, &running, true).await;
-        let next = with_limit(&first, 30_000_000).replace(old, new);
+        let mut next = with_limit(&first, 30_000_000);
+        for (old, new) in edits {
+            next = next.replace(old, new);
+        }
         refused(service.open(&next, "erin").await, FailureCode::Version, "node 1 cannot read");
         drop(older);
         connected(&cluster, &running, false).await;

@@ -53,7 +53,8 @@ async fn a_link_uses_the_highest_common_version() {
         ((1, 11), 11, (1, 11)),
         ((1, 12), 12, (1, 12)),
         ((1, 13), 13, (1, 13)),
-        ((2, 15), 14, (2, 15)),
+        ((1, 14), 14, (1, 14)),
+        ((2, 16), 15, (2, 16)),
     ] {
         let hello = v1::Hello {
             lowest_version: said.0,
@@ -67,10 +68,10 @@ async fn a_link_uses_the_highest_common_version() {
         assert_eq!(asked.version, chosen, "after the handshake");
         let node = connected(&cluster, &running, true).await;
         assert_eq!((node.lowest_version, node.highest_version), shown);
-        assert_eq!(node.behind.is_empty(), chosen == 14, "{:?}", node.behind);
+        assert_eq!(node.behind.is_empty(), chosen == 15, "{:?}", node.behind);
         // A frame of another version than the agreed one ends the link.
         let frame = NodeFrame {
-            version: chosen % 14 + 1,
+            version: chosen % 15 + 1,
             call_id: 0,
             body: Some(Answer::Status(v1::NodeStatus::default())),
         };
@@ -90,28 +91,28 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         };
         greet_with(&cluster, &running, &cluster.identities[0], hello)
     };
-    let refused = handshake((15, 16)).await.expect_err("too new");
+    let refused = handshake((16, 17)).await.expect_err("too new");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
     assert_eq!(
         failure.message,
-        "node 1 supports frame versions 15 to 16, this coordinator versions 1 to 14"
+        "node 1 supports frame versions 16 to 17, this coordinator versions 1 to 15"
     );
     assert_eq!(failure.hint, "upgrade the coordinator");
     let node = first_node(&cluster, &running).await;
     assert!(!node.connected);
-    assert_eq!((node.lowest_version, node.highest_version), (15, 16));
+    assert_eq!((node.lowest_version, node.highest_version), (16, 17));
     assert_eq!(
         node.behind,
         [
-            "it supports frame versions 15 to 16 and the coordinator versions 1 to 14",
+            "it supports frame versions 16 to 17 and the coordinator versions 1 to 15",
             "upgrade the coordinator"
         ]
     );
     // The node comes back with a build that has a version in common.
-    let _link = handshake((1, 14)).await.expect("greets");
+    let _link = handshake((1, 15)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
-    assert_eq!((node.highest_version, node.behind), (14, Vec::new()));
+    assert_eq!((node.highest_version, node.behind), (15, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

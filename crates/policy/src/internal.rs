@@ -55,7 +55,7 @@ pub use crate::rules::decode::request::{decode_payload, decode_request};
 #[cfg(not(quorate_node_only))]
 pub use crate::rules::division::planning::RemainingQuotas;
 pub use crate::rules::document::notation::policy_needs_decoding;
-pub use crate::rules::document::semantics::policy_needs_closing;
+pub use crate::rules::document::semantics::{policy_needs_closing, spending_control_in};
 #[cfg(not(quorate_node_only))]
 pub use crate::rules::document::support::restriction_needs_decoding;
 pub use crate::rules::document::units::Units;
@@ -80,9 +80,11 @@ pub use crate::tools::compare::first_governors::{GovernorMismatch, governor_mism
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::defaults::lint_defaults;
 #[cfg(not(quorate_node_only))]
+pub use crate::tools::lint::limits::lint_limit_chains;
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::semantics::lint_semantics;
 #[cfg(not(quorate_node_only))]
-pub use crate::tools::lint::wallets::lint_change_branches;
+pub use crate::tools::lint::wallets::{lint_change_bounds, lint_change_branches};
 
 /// Address lists, their additions and removals, and the replication of those records.
 pub mod address_book {
@@ -126,6 +128,7 @@ pub mod deposit {
     pub use crate::base::child_range::{ChildRange, ChildRangeError};
     pub use crate::base::wallet_selector::{SelectorError, WalletSelector, wallet_id};
     pub use crate::rules::deposit::{Sender, SenderError, resolve_sender};
+    pub use crate::rules::document::change_bound::{CHANGE_BOUNDS, max_change_index_of};
     pub use crate::rules::document::children::children_of;
 }
 

@@ -66,6 +66,11 @@ def narrowsWallets : Bool :=
     old.chain = new.chain && new.kinds.all (· ∈ old.kinds) && new.maxFee ≤ old.maxFee &&
       (old.hasChildren || !new.hasChildren) && (old.hasRelayer || !new.hasRelayer)
 
+/-- Returns whether no wallet's `max_change_index` rises or is removed. -/
+def keepsChangeBounds : Bool :=
+  c.new.wallets.all fun new => (c.old.wallet? new.id).all fun old =>
+    old.maxChangeIndex.all fun bound => new.maxChangeIndex.any (· ≤ bound)
+
 def narrowsAllowlist : Bool :=
   c.new.allowlist.all fun new => c.old.allowlist.any fun old =>
     old.chain = new.chain && old.label = new.label && old.to = new.to &&
@@ -144,7 +149,7 @@ def submissionMode : Mode where
 /-- Returns whether `classify` answers `Tighten`. -/
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
-    c.narrowsAllowlist && c.narrowsRules c.stableMode
+    c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds
 
 /-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
 def keepsCountedAddresses : Bool :=

@@ -101,6 +101,8 @@ structure Wallet where
   maxFee : Nat
   hasChildren : Bool := false
   hasRelayer : Bool := false
+  /-- The bound on Bitcoin change. Only the classifier reads it: requests have no outputs here. -/
+  maxChangeIndex : Option Nat := none
 
 structure AddressEntry where
   label : String

@@ -121,8 +121,8 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
 
     // A key generation makes the node dial.
     cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
-    let agreed = wait_for(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 14));
-    assert_eq!(agreed.await, Some(14), "it has read the last message");
+    let agreed = wait_for(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 15));
+    assert_eq!(agreed.await, Some(15), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");
     assert!(cluster.evidence.lock().unwrap().is_empty());
     assert!(cluster.alarms.lock().unwrap().is_empty());
@@ -139,8 +139,8 @@ async fn nodes_of_this_build_agree_on_its_highest_version() {
         let peer = cluster.id(peer);
         let agreed = wait_for(|| {
             let version = cluster.engine(node).peer_version(&peer);
-            version.filter(|version| *version == 14)
+            version.filter(|version| *version == 15)
         });
-        assert_eq!(agreed.await, Some(14));
+        assert_eq!(agreed.await, Some(15));
     }
 }

@@ -59,6 +59,7 @@ pub(crate) struct Problems<'s> {
     list: Vec<Problem>,
     has_administration_syntax: bool,
     has_decoding_syntax: bool,
+    spending_control: Option<&'static str>,
 }
 
 /// Decodes a file as UTF-8.
@@ -81,6 +82,7 @@ impl<'s> Problems<'s> {
             list: Vec::new(),
             has_administration_syntax: false,
             has_decoding_syntax: false,
+            spending_control: None,
         }
     }
 
@@ -100,6 +102,16 @@ impl<'s> Problems<'s> {
 
     pub(crate) const fn has_decoding_syntax(&self) -> bool {
         self.has_decoding_syntax
+    }
+
+    /// Records a key that needs `schema = 3` and frame version 15.
+    pub(crate) const fn note_spending_control(&mut self, key: &'static str) {
+        self.spending_control = Some(key);
+    }
+
+    /// Returns the last key that [`Self::note_spending_control`] recorded.
+    pub(crate) const fn spending_control(&self) -> Option<&'static str> {
+        self.spending_control
     }
 
     /// Records a problem at a byte offset of the source.

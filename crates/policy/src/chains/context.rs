@@ -61,6 +61,8 @@ pub(crate) struct WalletPolicy<'a> {
     pub(crate) kinds: &'a BTreeSet<Kind>,
     /// The wallet's deposit addresses.
     pub(crate) children: Option<&'a ChildRange>,
+    /// The highest index of a change address that may gain coins.
+    pub(crate) max_change_index: Option<u32>,
     /// The amount counted for fees that a transaction does not bound.
     pub(crate) fee_allowance: Option<Amount>,
     /// The fee cap of a transfer that states none.

@@ -8,6 +8,7 @@ pub(crate) mod amount_format;
 pub(crate) mod asset;
 mod authority;
 mod chain_name;
+pub(crate) mod change_bound;
 mod check;
 pub(crate) mod children;
 mod defence;
@@ -91,6 +92,8 @@ pub struct Document {
     has_passkeys_key: bool,
     has_administration_syntax: bool,
     has_decoding_syntax: bool,
+    /// One of its keys that builds before frame version 15 refuse.
+    spending_control: Option<&'static str>,
     retired_nodes: BTreeSet<u16>,
     /// Shared between copies, of which a comparison makes many.
     wallets: Arc<BTreeMap<WalletId, PolicyWallet>>,

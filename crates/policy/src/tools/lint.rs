@@ -4,7 +4,7 @@ mod address_lists;
 mod calls;
 mod credentials;
 pub(crate) mod defaults;
-mod limits;
+pub(crate) mod limits;
 pub(crate) mod semantics;
 mod smart_accounts;
 pub(crate) mod transfers;

@@ -151,6 +151,7 @@ impl AssetList {
             key_id: &[0; 32],
             kinds: &Kind::ALL.into(),
             children: None,
+            max_change_index: None,
             fee_allowance: None,
             default_fee_cap: Amount::ZERO,
             assets: &self.0,

@@ -113,6 +113,12 @@ fn every_section_and_key_has_an_english_name() {
     let has_tron = cfg!(feature = "tron");
     let full = FULL.edit_first("delay = \"0s\"", "delay = \"1s\"");
     let full = full.edit_first("top_ups_only = false", "top_ups_only = true");
+    let bitcoin = format!(
+        "[[wallet]]\nid = 'bounded'\nchain = 'bitcoin:mainnet'\nkinds = ['transfer']\n\
+         max_fee = '9000'\nmax_change_index = 19\nkey_id = '{}'\n",
+        "45".repeat(32)
+    );
+    let full = full.edit_first("schema     = 1", "schema = 3") + &bitcoin;
     let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());

@@ -2,9 +2,10 @@
 
 use quorate_policy::chain::Chain;
 use quorate_policy::document::PolicyHash;
+use quorate_policy::document::compare::describe;
 use quorate_policy::governance::{Policies, SignedDocument};
-use quorate_policy::internal::lint_change_branches;
 use quorate_policy::internal::networks::{KeyHistory, check_networks, lint_networks};
+use quorate_policy::internal::{lint_change_branches, lint_limit_chains};
 use quorate_policy::records::{Book, Record, Role, Testimony};
 
 use crate::decisions::restrictions::at;
@@ -182,5 +183,27 @@ fn lint_warns_of_deposit_addresses_on_the_change_branch() {
     ] {
         let document = parse(&policy(1, None, &wallet_on(chain, KEY, settings)));
         assert_eq!(lint_change_branches(&document).len(), warnings, "{chain} {settings}");
+    }
+}
+
+#[test]
+fn signers_and_lint_say_that_a_limit_applies_on_each_chain() {
+    for (scope, wallets, is_per_chain, warnings) in [
+        ("asset", "'ethereum-1', 'ethereum-10'", true, 1),
+        ("destination", "'ethereum-1', 'ethereum-10'", true, 1),
+        ("asset", "'ethereum-1'", true, 0),
+        ("wallet", "'ethereum-1', 'ethereum-10'", false, 0),
+    ] {
+        let text = format!(
+            "{}{}[[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = {{ wallet = [{wallets}] }}\n\
+             limits = [{{ scope = '{scope}', window = '24h', asset = 'native', max = '5' }}]\n",
+            wallet_on("ethereum:1", KEY, ""),
+            wallet_on("ethereum:10", UNRELATED, "")
+        );
+        let document = parse(&policy(1, None, &text));
+
+        assert_eq!(lint_limit_chains(&document).len(), warnings, "{scope} {wallets}");
+        let says_so = describe(&document).iter().any(|it| it.to_string().contains("on each chain"));
+        assert_eq!(says_so, is_per_chain, "{scope}");
     }
 }

@@ -16,6 +16,7 @@
 
 mod allowances;
 mod books;
+mod change_bounds;
 mod coin_tracker;
 mod directory;
 mod events;

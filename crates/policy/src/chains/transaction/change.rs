@@ -4,10 +4,10 @@
 use crate::base::child_range::ChildRange;
 use crate::chains::types::Address;
 
-/// The highest index of a change address. Wallet software would not find higher ones.
+/// The highest index of a change address, unless the wallet has a lower `max_change_index`.
 pub(crate) const MAX_CHANGE_INDEX: u32 = 1_000_000;
 /// The number of unused addresses that wallet software scans (BIP 44).
-const GAP_LIMIT: u32 = 20;
+pub(crate) const GAP_LIMIT: u32 = 20;
 
 /// The summary line of a transaction that has only change.
 pub(crate) const PAYS_NOBODY: &str = "pays nobody but the wallet itself: only the fee is spent";
@@ -23,7 +23,7 @@ pub(crate) enum AddressRole {
     Main,
     /// A change address within the gap limit.
     NearChange,
-    /// Any other change address. A recovery scan finds it, but the watcher may not see it.
+    /// Any other change address. The watcher is sure to see it only up to `max_change_index`.
     FarChange,
     /// The deposit address with this index. A customer may be credited with what it gains.
     Deposit(u32),

@@ -33,6 +33,7 @@ fn build_context<'a>(
         key_id: &wallet.key_id,
         kinds: &wallet.kinds,
         children: defined.and_then(|wallet| wallet.children.as_ref()),
+        max_change_index: defined.and_then(|wallet| wallet.max_change_index),
         fee_allowance: defined.and_then(|wallet| wallet.fee_allowance),
         default_fee_cap: default_fee_cap(wallet),
         assets: document.assets(),

@@ -65,14 +65,23 @@ pub(crate) fn add_outflows(
 }
 
 /// Returns the change by which deposit addresses gain, with their indices. A gain of a remote
-/// address is a violation, even if that address has an input: anybody can fund it.
+/// address, or of one above `max_change_index`, is a violation, even if that address has an input:
+/// anybody can fund it.
 fn deposit_gains(wallet: &WalletRef<'_>, remarks: &mut Remarks) -> Vec<(u32, Change)> {
     let children = wallet.context.policy.and_then(|policy| policy.children);
+    let bound = wallet.context.policy.and_then(|policy| policy.max_change_index);
     let mut gains = Vec::new();
 
     for (path, change) in remarks.terms.change.iter().filter(|(_, change)| change.gain > 0) {
         match AddressRole::of(path, wallet.path, children) {
-            AddressRole::Main | AddressRole::NearChange | AddressRole::FarChange => {}
+            AddressRole::Main | AddressRole::NearChange => {}
+            AddressRole::FarChange => {
+                if let Some(bound) = bound
+                    && path.last().is_some_and(|index| *index > bound)
+                {
+                    remarks.violation.get_or_insert_with(|| above_bound(path, change, bound));
+                }
+            }
             AddressRole::Deposit(child) => gains.push((child, *change)),
             AddressRole::Remote => {
                 remarks.violation.get_or_insert_with(|| Violation {
@@ -87,6 +96,18 @@ fn deposit_gains(wallet: &WalletRef<'_>, remarks: &mut Remarks) -> Vec<(u32, Cha
         }
     }
     gains
+}
+
+fn above_bound(path: &[u32], change: &Change, bound: u32) -> Violation {
+    Violation {
+        message: format!(
+            "output {} is change at {}, above the wallet's max_change_index of {bound}",
+            change.output,
+            path_text(path)
+        ),
+        remedy: "send the change to the main address or a lower index, or raise max_change_index"
+            .to_owned(),
+    }
 }
 
 /// Adds each gain as a payment to its deposit address, and says so in the summary.

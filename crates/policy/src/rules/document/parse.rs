@@ -11,10 +11,12 @@ use toml::de::DeTable;
 use super::check::{Parts, Placed};
 use super::defence::Defence;
 use super::notation::AmountContext;
+use super::semantics::CURRENT_SCHEMA;
 use super::wallet::parse_hex32;
 use super::{
-    Document, MAX_RULES, PolicyRule, PolicyWallet, Wallet, address_list, asset, authority, check,
-    children, fee_allowance, group, ledger, people, relayer, retired, rule, smart_account, wallet,
+    Document, MAX_RULES, PolicyRule, PolicyWallet, Wallet, address_list, asset, authority,
+    change_bound, check, children, fee_allowance, group, ledger, people, relayer, retired, rule,
+    smart_account, wallet,
 };
 use crate::base::amount::Amount;
 use crate::base::child_range::ChildRange;
@@ -63,6 +65,7 @@ pub(super) fn parse_toml<T>(
 /// Reads and validates a whole document. Each reader records its problems and returns `None`, and
 /// `?` is applied only at the end, so that one pass reports all problems.
 pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
+    let schema_offset = table.take("schema").map_or(0, |value| value.offset);
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(1),
         // Schemas 2 and 3 have the syntax of schema 1. Older builds refuse them, so changes need
@@ -116,6 +119,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     context.add_wallets(&wallets);
     let fee_allowances =
         read_all(&mut table, "wallet", problems, |v, p| fee_allowance::read(v, &context, p));
+    let change_bounds = read_all(&mut table, "wallet", problems, change_bound::read);
     let rules = read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, p));
 
     let parts = Parts {
@@ -144,6 +148,12 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
             format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
         problems.add(0, "rule", message);
     }
+    if let Some(key) = problems.spending_control()
+        && schema.is_some_and(|schema| schema < CURRENT_SCHEMA)
+    {
+        let message = format!("{key} needs a newer schema; set schema = {CURRENT_SCHEMA}");
+        problems.add(schema_offset, "schema", message);
+    }
     table.finish(problems);
     if problems.is_empty() {
         // Cross-references are checked last, because a name with an invalid definition would also
@@ -151,7 +161,8 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         check::check(&parts, problems);
     }
 
-    let wallets = complete_wallets(parts.wallets, parts.child_ranges, fee_allowances);
+    let wallets =
+        complete_wallets(parts.wallets, parts.child_ranges, fee_allowances, change_bounds);
     let mut rules: Vec<PolicyRule> = parts.rules.into_iter().map(|placed| placed.value).collect();
     parts.transfers.mark_strict(&mut rules);
 
@@ -164,6 +175,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         not_before_ms: not_before?,
         has_administration_syntax: problems.has_administration_syntax(),
         has_decoding_syntax: problems.has_decoding_syntax(),
+        spending_control: problems.spending_control(),
         retired_nodes: retired_nodes?.unwrap_or_default(),
         authority: parts.authority?.value,
         people: by_name(parts.people, |person| person.id.clone()),
@@ -202,17 +214,22 @@ fn complete_wallets(
     wallets: Vec<Placed<Wallet>>,
     child_ranges: Vec<Placed<(WalletId, ChildRange)>>,
     fee_allowances: Vec<Placed<(WalletId, Amount)>>,
+    change_bounds: Vec<Placed<(WalletId, u32)>>,
 ) -> BTreeMap<WalletId, PolicyWallet> {
     let mut child_ranges: BTreeMap<_, _> =
         child_ranges.into_iter().map(|placed| placed.value).collect();
     let mut fee_allowances: BTreeMap<_, _> =
         fee_allowances.into_iter().map(|placed| placed.value).collect();
+    let mut change_bounds: BTreeMap<_, _> =
+        change_bounds.into_iter().map(|placed| placed.value).collect();
 
     let mut complete = BTreeMap::new();
     for Placed { value: released, .. } in wallets {
         let children = child_ranges.remove(&released.id);
         let fee_allowance = fee_allowances.remove(&released.id);
-        complete.insert(released.id.clone(), PolicyWallet { released, children, fee_allowance });
+        let max_change_index = change_bounds.remove(&released.id);
+        let wallet = PolicyWallet { released, children, fee_allowance, max_change_index };
+        complete.insert(wallet.id.clone(), wallet);
     }
     complete
 }

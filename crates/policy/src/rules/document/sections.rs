@@ -261,6 +261,7 @@ const WALLET: Section<PolicyWallet> = Section {
         "key_id": released.key_id => |key| text(&hex::encode(key)),
         "path": released.path => |path| text(&path_text(path)),
         "children": children => texts,
+        "max_change_index": max_change_index => texts,
         "kinds": released.kinds => texts,
         "max_fee" if has_fees: released.max_fee => |fee| vec![Value::Amount(*fee)],
         "max_replacement_fee": released.max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),

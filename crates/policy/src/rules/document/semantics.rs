@@ -7,7 +7,7 @@
 use super::Document;
 
 /// The first schema that only builds with [`Semantics::Current`] read.
-const CURRENT_SCHEMA: u8 = 3;
+pub(super) const CURRENT_SCHEMA: u8 = 3;
 
 /// The meaning of a document's rules. Requests are always signed under `Current`, which allows
 /// nothing that `Legacy` denies.
@@ -31,4 +31,13 @@ impl Document {
 #[must_use]
 pub const fn policy_needs_closing(document: &Document) -> bool {
     document.schema >= CURRENT_SCHEMA
+}
+
+/// Returns a key of the document that builds before frame version 15 refuse, if it has one.
+///
+/// The reader of each such key calls `Problems::note_spending_control`. The parser then requires
+/// `schema = 3`, and the coordinator and the CLI name the hosts that cannot read the document.
+#[must_use]
+pub const fn spending_control_in(document: &Document) -> Option<&'static str> {
+    document.spending_control
 }

@@ -53,6 +53,8 @@ pub(crate) struct PolicyWallet {
     /// The amount that each transaction counts for fees that none of its fields bounds. It applies
     /// where the chain's default is lower.
     pub(crate) fee_allowance: Option<Amount>,
+    /// The highest index of a change address that may gain coins.
+    pub(crate) max_change_index: Option<u32>,
 }
 
 impl Deref for PolicyWallet {
@@ -101,9 +103,10 @@ pub(super) fn read_wallet(
     let id = table.required("id", problems, |v, p| v.parsed(p, WalletId::parse));
     let key_id = table.required("key_id", problems, |v, p| v.parsed(p, parse_hex32));
     let path = table.optional("path", problems, |v, p| v.parsed(p, parse_path));
-    // `read_children` and `fee_allowance::read` read these keys in passes of their own.
+    // These keys are read in passes of their own.
     table.take("children");
     table.take("fee_allowance");
+    table.take("max_change_index");
     let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let kinds = table.required("kinds", problems, |v, p| {
         let kinds = v.set(p, |item, p| item.parsed(p, Kind::parse))?;

@@ -65,8 +65,8 @@ pub(in crate::rules::document) fn limit_text(limit: &Limit, with_unit: Option<St
     let most = Vec::from_iter(count.into_iter().chain(max)).join(" and ");
 
     let scope = match scope {
-        Scope::Asset => " from all wallets",
-        Scope::Destination => " per recipient",
+        Scope::Asset => " from all wallets on each chain",
+        Scope::Destination => " per recipient on each chain",
         Scope::Tx => " per transaction",
         Scope::Wallet => " per wallet",
     };

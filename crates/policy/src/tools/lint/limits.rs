@@ -1,9 +1,9 @@
-//! Findings about missing limits, and about limits that several nodes share.
+//! Findings about missing limits, limits on several chains, and limits that several nodes share.
 
 use std::collections::BTreeSet;
 
 use super::units::Units;
-use super::{Lint, Nodes, Warning, entries_for, undecoded_wallets, wallets_of};
+use super::{Advice, Level, Lint, Nodes, Warning, entries_for, undecoded_wallets, wallets_of};
 use crate::base::amount::Amount;
 use crate::base::quota_share::QuotaShare;
 use crate::chains::types::{Asset, Kind};
@@ -110,6 +110,35 @@ fn check_assets(
             "it allows any token, but each limit counts only one asset: list the assets in match.asset".to_owned(),
         );
     }
+}
+
+/// Returns a warning for each limit that reads like one total, but is counted on several chains.
+#[must_use]
+pub fn lint_limit_chains(document: &Document) -> Vec<Advice> {
+    let remedy = "for one total, write a rule for each chain and divide the limit among them";
+    let mut found = Vec::new();
+
+    for rule in document.policy_rules() {
+        let wallets = document.wallets_matching(&rule.matches);
+        let decoded = wallets.filter(|wallet| wallet.chain.decodes_effects());
+        let chains: BTreeSet<String> = decoded.map(|wallet| wallet.chain.to_string()).collect();
+        if chains.len() < 2 {
+            continue;
+        }
+
+        let chains = Vec::from_iter(chains).join(", ");
+        for limit in &rule.limits {
+            if matches!(limit.scope, Scope::Asset | Scope::Destination) {
+                let message = format!(
+                    "its {} limit applies in full on each chain: {chains}",
+                    describe(limit)
+                );
+                let advice = Advice::new(Level::Warning, message, &[remedy]);
+                found.push(Advice { rule: Some(rule.id.clone()), ..advice });
+            }
+        }
+    }
+    found
 }
 
 fn describe(limit: &Limit) -> String {

@@ -2,10 +2,12 @@
 
 use quorate_policy::address;
 use quorate_policy::chain::Chain;
+use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
+use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::check_tightening;
 use quorate_policy::internal::summary::{Summaries, Summary};
+use quorate_policy::internal::{check_tightening, lint_change_bounds, spending_control_in};
 use quorate_policy::transaction::{Memory, Remembering, Scheme, WalletKeys as _};
 use quorate_testkit::edit::EditText as _;
 
@@ -95,6 +97,71 @@ fn change_outside_the_deposit_range_is_free_and_keeps_its_summary() {
         let released = Summary::superseded(&parse(&policy), request.intent(), &keys()).unwrap();
         assert_eq!(current.v2.lines, released.lines);
         assert!(current.v1.is_some());
+    }
+}
+
+/// Returns the exchange's policy with schema 3 and this line in its wallet.
+fn bounded(line: &str) -> String {
+    exchange(LIMITED)
+        .edit("schema = 1", "schema = 3")
+        .edit(CHILDREN, &format!("{CHILDREN}\n{line}"))
+}
+
+#[test]
+fn no_change_address_gains_above_max_change_index() {
+    let policy = bounded("max_change_index = 500");
+    for branch in [&[3][..], &[3, 0], &[3, 1]] {
+        let [last, above] = [500, 501].map(|index| [branch, &[index]].concat());
+        let pay = |inputs: Coins<'_>, outputs: Coins<'_>| decide(&policy, &spend(inputs, outputs));
+
+        assert!(counted_amounts(&approved(pay(&[(MAIN, 9_000)], &[(&last, 8_000)]))).is_empty());
+        let verdict = pay(&[(MAIN, 9_000)], &[(&above, 8_000)]);
+        assert!(sentences(&verdict)[0].contains("max_change_index of 500"), "{verdict:?}");
+
+        // Coins above the bound can be spent, and their address may lose but not gain.
+        approved(pay(&[(&above, 9_000)], &[(MAIN, 8_000)]));
+        approved(pay(&[(&above, 9_000)], &[(&above, 8_000)]));
+        assert_eq!(denied(&pay(&[(&above, 900), (MAIN, 8_100)], &[(&above, 8_000)])).len(), 1);
+    }
+}
+
+#[test]
+fn max_change_index_does_not_bound_deposit_addresses() {
+    let request = spend(&[(MAIN, 9_000)], &[(&[3, 0, 99], 8_000)]);
+    let verdict = decide(&bounded("max_change_index = 19"), &request);
+    assert_eq!(counted_amounts(&approved(verdict)), [8_000]);
+}
+
+#[test]
+fn raising_or_removing_max_change_index_loosens() {
+    let lines = ["max_change_index = 19", "max_change_index = 999999", ""];
+    let documents = lines.map(|line| parse(&bounded(line)));
+    for (from, old) in documents.iter().enumerate() {
+        for (to, new) in documents.iter().enumerate() {
+            let expected = if to > from { Change::Loosen } else { Change::Tighten };
+            assert_eq!(classify(old, new).change, expected, "{from} to {to}");
+        }
+    }
+
+    assert_eq!(documents.each_ref().map(|it| lint_change_bounds(it).len()), [0, 0, 1]);
+    assert_eq!(
+        documents.each_ref().map(|it| spending_control_in(it).is_some()),
+        [true, true, false]
+    );
+}
+
+#[test]
+fn an_invalid_max_change_index_is_refused_with_its_cause() {
+    let valid = bounded("max_change_index = 19");
+    for (old, new, cause) in [
+        ("index = 19", "index = 18", "from 19 to 999999"),
+        ("index = 19", "index = 1000000", "from 19 to 999999"),
+        ("index = 19", "index = '19'", "a whole number"),
+        ("bitcoin:regtest", "ethereum:1", "not supported on ethereum:1"),
+        ("schema = 3", "schema = 2", "set schema = 3"),
+    ] {
+        let error = Document::parse(valid.edit(old, new).as_bytes()).unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
     }
 }
 

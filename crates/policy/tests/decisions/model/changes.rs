@@ -64,6 +64,9 @@ impl Generator<'_> {
             _ if wallet.fee_allowance.is_some() && self.extends(50) => {
                 wallet.fee_allowance = Some(self.amount(2));
             }
+            _ if wallet.max_change_index != other.max_change_index && self.random.percent(50) => {
+                wallet.max_change_index = other.max_change_index;
+            }
             _ if self.extends(25) => wallet.has_relayer = other.has_relayer,
             0 => wallet.kinds = other.kinds,
             1 => wallet.max_fee = other.max_fee,

@@ -65,6 +65,7 @@ pub(super) struct WalletSpec {
     pub(super) max_fee: u64,
     pub(super) has_children: bool,
     pub(super) has_relayer: bool,
+    pub(super) max_change_index: Option<u32>,
     #[serde(skip)]
     pub(super) fee_allowance: Option<u64>,
 }
@@ -166,6 +167,9 @@ impl Generator<'_> {
             max_fee: fixture.unit + self.amount(3),
             has_children: id == "hot" && random.percent(40),
             has_relayer: id == "hot" && random.percent(60),
+            // No payload has change above these, because the model has no outputs.
+            max_change_index: (fixture.family == "bitcoin" && random.percent(60))
+                .then(|| random.pick(&[500_000, 999_999])),
             fee_allowance: fixture.has_fee_allowance.then_some(fixture.unit),
         }
     }
@@ -215,6 +219,9 @@ impl PolicySpec {
                 && rule.initiators.as_mut().is_none_or(|it| narrow(it, &principals))
         });
         self.gate.take_if(|gate| !narrow(&mut gate.wallets, &wallets));
+        for wallet in &mut self.wallets {
+            wallet.max_change_index.take_if(|_| self.schema < 3);
+        }
         self.has_decoding_syntax = self.schema > 1
             || self.wallets.iter().any(|it| it.has_children || it.fee_allowance.is_some());
     }
@@ -278,6 +285,9 @@ impl fmt::Display for WalletSpec {
         writeln!(f, "kinds = {}", json!(written_kinds(&self.kinds)))?;
         if let Some(allowance) = self.fee_allowance {
             writeln!(f, "fee_allowance = '{allowance}'")?;
+        }
+        if let Some(index) = self.max_change_index {
+            writeln!(f, "max_change_index = {index}")?;
         }
         if self.has_children {
             writeln!(f, "children = 'm/0/0-99'")?;

@@ -13,11 +13,11 @@ use quorate_policy::{
     chain::{Address, Chain},
     document::Document,
     id::WalletId,
-    internal::deposit::children_of,
+    internal::deposit::{ChildRange, children_of},
 };
 use quorate_proto::keys::DerivationPath;
 
-use super::{StepError, Task, Wait, Watcher, store::addresses};
+use super::{StepError, Task, Wait, Watcher, change_bounds::ChangeBounds, store::addresses};
 use crate::{
     chains::{configured::Chains, directory::Directory, tokens::known_tokens},
     programs::journal::storage,
@@ -27,6 +27,8 @@ const LOG_TARGET: &str = "quorate_relayer::watcher::directory";
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 const BLOCK_LIST_INTERVAL: Duration = Duration::from_secs(60);
+/// The branches below a Bitcoin wallet's path to which nodes allow change.
+const CHANGE_BRANCHES: [&[u32]; 3] = [&[], &[0], &[1]];
 /// The number of Bitcoin change addresses that are watched beyond the last used one.
 const CHANGE_LOOKAHEAD: u32 = 1_000;
 /// Addresses are added in multiples of this number, because each addition reloads all of them.
@@ -70,26 +72,43 @@ struct AddressRange {
     key: PublicKey,
     parent: Vec<u32>,
     indices: RangeInclusive<u32>,
+    /// The number of addresses that are watched even if none is used.
+    minimum: u32,
+}
+
+/// Returns how many children of `parent`, from index 0, a wallet's change bound requires.
+///
+/// Deposit addresses among them are included, so that none is taken for a change address. A branch
+/// that has only deposit addresses up to the bound takes no change, and requires none.
+fn bounded_count(parent: &[u32], main: &[u32], children: Option<&ChildRange>, bound: u32) -> u32 {
+    let is_branch = parent.strip_prefix(main).is_some_and(|it| CHANGE_BRANCHES.contains(&it));
+    let has_only_deposits = children.is_some_and(|it| {
+        it.parent() == parent && it.indices().contains(&0) && it.indices().contains(&bound)
+    });
+    if is_branch && !has_only_deposits { bound.saturating_add(1) } else { 0 }
 }
 
 impl AddressRange {
-    fn all_of(policy: &Document, wallet: &Wallet, chain: Chain) -> Vec<Self> {
+    fn all_of(policy: &Document, wallet: &Wallet, chain: Chain, bound: Option<u32>) -> Vec<Self> {
         let Some(key) = &wallet.key else { return Vec::new() };
         let path = wallet.path.indices();
-        let range = |kind, parent: &[u32], indices| Self {
+        let children = WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id));
+        let count =
+            |parent: &[u32]| bound.map_or(0, |it| bounded_count(parent, path, children, it));
+        let range = |kind, parent: &[u32], indices: RangeInclusive<u32>| Self {
             kind,
             wallet: wallet.clone(),
             key: key.clone(),
             parent: parent.to_vec(),
+            minimum: count(parent).saturating_sub(*indices.start()),
             indices,
         };
+
         let mut ranges = vec![range(RangeKind::Main, path, 0..=0)];
-        let children = WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id));
         ranges.extend(children.map(|it| range(RangeKind::Deposit, it.parent(), it.indices())));
         if matches!(chain, Chain::Bitcoin(_)) {
-            let branches: [&[u32]; 3] = [&[], &[0], &[1]];
             let change = |branch| range(RangeKind::Change, &[path, branch].concat(), 0..=MAX_RANGE);
-            ranges.extend(branches.map(change));
+            ranges.extend(CHANGE_BRANCHES.map(change));
         }
         ranges
     }
@@ -110,7 +129,7 @@ impl AddressRange {
     /// Returns the number of addresses to watch, if the first `used` ones may have had deposits.
     fn wanted(&self, used: u32, lookahead: u32) -> u32 {
         let used = used.checked_next_multiple_of(DERIVATION_STEP).unwrap_or(used);
-        used.saturating_add(lookahead).min(self.size()).min(MAX_RANGE)
+        used.saturating_add(lookahead).max(self.minimum).min(self.size()).min(MAX_RANGE)
     }
 
     /// Returns the address and the wallet selector at a position.
@@ -142,6 +161,11 @@ impl AddressRange {
                 "deriving addresses"
             );
         }
+        // Change may have reached the addresses of a new bound before the watcher learnt of it.
+        if derived < wanted.min(range.minimum) {
+            watcher.database.transact(move |tx| addresses::require_scan(tx, id)).await?;
+        }
+
         let mut start = derived;
         while start < wanted {
             let (end, range) =
@@ -153,7 +177,7 @@ impl AddressRange {
             start = end;
         }
         if wanted == range.size() {
-            watcher.database.transact(move |tx| addresses::mark_full(tx, id)).await?;
+            watcher.database.transact(move |tx| addresses::require_scan(tx, id)).await?;
         } else if derived < wanted {
             watcher.database.transact(move |tx| addresses::complete(tx, id, used)).await?;
         }
@@ -199,6 +223,7 @@ async fn with_pinned_keys(
 pub(super) struct Refresher {
     quorums: BTreeMap<Chain, usize>,
     wallets: Vec<Wallet>,
+    change_bounds: ChangeBounds,
     blocked: Arc<HashSet<Address>>,
     blocked_at: Option<Instant>,
 }
@@ -206,7 +231,13 @@ pub(super) struct Refresher {
 impl Refresher {
     pub(super) fn new(chains: &Chains) -> Self {
         let quorums = chains.endpoints().map(|(chain, it)| (chain, it.quorum())).collect();
-        Self { quorums, wallets: Vec::new(), blocked: Arc::default(), blocked_at: None }
+        Self {
+            quorums,
+            wallets: Vec::new(),
+            change_bounds: ChangeBounds::default(),
+            blocked: Arc::default(),
+            blocked_at: None,
+        }
     }
 
     async fn fetch(&mut self, watcher: &Watcher) -> Result<(), StepError> {
@@ -220,6 +251,11 @@ impl Refresher {
             // An id such as `hot/7` would pass for a deposit address of another wallet.
             wallets.retain(|wallet| WalletId::parse(&wallet.id).is_ok());
             self.wallets = with_pinned_keys(watcher, wallets).await?;
+        }
+        // No block is read until `blocked_at` is set, so a new watcher knows every earlier bound
+        // first. It would otherwise report change up to that bound as a withdrawal.
+        if self.quorums.keys().any(|chain| matches!(chain, Chain::Bitcoin(_))) {
+            self.change_bounds.update(&cluster.client, &cluster.policy()).await?;
         }
         if self.blocked_at.is_none_or(|at| at.elapsed() > BLOCK_LIST_INTERVAL) {
             let restrictions = cluster.client.restrictions().await?;
@@ -239,7 +275,9 @@ impl Refresher {
         let (policy, name) = (watcher.cluster.policy(), chain.to_string());
         let mut known = watcher.directories.get(chain).map(|it| Arc::clone(&it.accounts));
         for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
-            for range in AddressRange::all_of(&policy, wallet, chain) {
+            let bound =
+                self.change_bounds.of(wallet).filter(|_| matches!(chain, Chain::Bitcoin(_)));
+            for range in AddressRange::all_of(&policy, wallet, chain, bound) {
                 // Recovered rows show the new addresses to be used, and so call for more.
                 while range.clone().extend(watcher, chain).await? {
                     known = None;
@@ -291,5 +329,25 @@ impl Task for Refresher {
         let unwatched = self.wallets.iter().filter(|wallet| !is_watched(wallet));
         watcher.metrics.set_unwatched(unwatched.map(|wallet| wallet.id.clone()).collect());
         Ok(Wait::For(REFRESH_INTERVAL))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bound_covers_each_change_branch_unless_it_has_only_deposit_addresses() {
+        let counts = |children: &str| {
+            let children = ChildRange::parse(children).expect("a range");
+            let parents: [&[u32]; 4] = [&[3], &[3, 0], &[3, 1], &[3, 2]];
+            parents.map(|parent| bounded_count(parent, &[3], Some(&children), 4_999))
+        };
+
+        assert_eq!(counts("m/3/0/*"), [5_000, 0, 5_000, 0]);
+        assert_eq!(counts("m/3/0/0-4999"), [5_000, 0, 5_000, 0]);
+        for children in ["m/3/0/0-4998", "m/3/0/1-9999", "m/3/2/*"] {
+            assert_eq!(counts(children), [5_000, 5_000, 5_000, 0], "{children}");
+        }
     }
 }

@@ -9,7 +9,7 @@ use quorate_policy::{
     internal::{
         OptionalFamilies, check_tightening,
         networks::{NetworkConflict, check_networks},
-        policy_needs_closing, policy_needs_decoding,
+        policy_needs_closing, policy_needs_decoding, spending_control_in,
         transfers::policy_needs_transfers,
     },
     records::{self, Moment, Record},
@@ -18,6 +18,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
+    internal::SPENDING_CONTROLS,
     v1::{self, Failure, FailureCode},
     versions,
 };
@@ -176,6 +177,11 @@ impl Governance {
         }
         if policy_needs_closing(after) && !before.is_some_and(policy_needs_closing) {
             self.check_links(versions::CLOSING, "a policy with schema = 3")?;
+        }
+        if let Some(key) = spending_control_in(after)
+            && before.and_then(spending_control_in).is_none()
+        {
+            self.check_links(SPENDING_CONTROLS, &format!("a policy with {key}"))?;
         }
 
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();

@@ -102,9 +102,9 @@ pub(crate) fn complete(tx: &Tx<'_>, range: i64, used: u32) -> Stored<()> {
     execute(tx, update, params![range, used]).map(drop)
 }
 
-/// Records that a range has all the addresses that the policy allows. Those that a later policy
-/// adds may have been paid already.
-pub(crate) fn mark_full(tx: &Tx<'_>, range: i64) -> Stored<()> {
+/// Records that the next addresses of a range may have been paid already, as when a policy adds
+/// them.
+pub(crate) fn require_scan(tx: &Tx<'_>, range: i64) -> Stored<()> {
     let update = "UPDATE address_range SET needs_scan = 1 WHERE id = ?1 AND NOT needs_scan";
     execute(tx, update, [range]).map(drop)
 }

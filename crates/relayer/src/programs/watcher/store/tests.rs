@@ -300,7 +300,7 @@ fn addresses_that_may_have_old_coins_are_scanned() {
         assert!(!extend(7, 2, Some(6)) && extend(8, 2, None), "after a coin found meanwhile");
         assert_eq!(scan(LIAR), 8, "a new endpoint scans all");
         let (range, ..) = addresses::range(tx, CHAIN, "main", KEY, false, 2).unwrap();
-        addresses::mark_full(tx, range).unwrap();
+        addresses::require_scan(tx, range).unwrap();
         assert!(extend(9, 2, None), "after the policy has enlarged the range");
         for (ignored, scanned) in [("ho", 0), ("hot", 0), ("hot", 0), ("other", 9)] {
             addresses::set_ignored(tx, &[ignored.to_owned()].into()).unwrap();
