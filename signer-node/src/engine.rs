@@ -18,17 +18,18 @@
 //! |---|---|---|---|
 //! | 1 | `starting` (async, two) | `SessionRunner` | the queues to start a key generation and a reshare |
 //! | 2 | key locks (async, one per key) | `SharedState` | a change of one key |
-//! | 3 | `activation` (async) | `SessionRunner` | the activation of a key with pair setups |
-//! | 4 | `round` (async) | `Recovery` | one round of catching up |
-//! | 5 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
-//! | 6 | `archiving` (async) | `Reservations` | one run of archiving |
-//! | 7 | `merging` (async) | `IdempotencySync` | one page of copied idempotency keys |
-//! | 8 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
-//! | 9 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
-//! | 10 | pairs (read-write) | `Pairs` | pair setups and their failures |
-//! | 11 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
-//! | 12 | `tunnels` | `Peers` | the sessions with other nodes |
-//! | 13 | `outboxes` | `Peers` | the queues to coordinators |
+//! | 3 | name locks (async, one per key name) | `SharedState` | the addition of a key with that name |
+//! | 4 | `activation` (async) | `SessionRunner` | the activation of a key with pair setups |
+//! | 5 | `round` (async) | `Recovery` | one round of catching up |
+//! | 6 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
+//! | 7 | `archiving` (async) | `Reservations` | one run of archiving |
+//! | 8 | `merging` (async) | `IdempotencySync` | one page of copied idempotency keys |
+//! | 9 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
+//! | 10 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
+//! | 11 | pairs (read-write) | `Pairs` | pair setups and their failures |
+//! | 12 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
+//! | 13 | `tunnels` | `Peers` | the sessions with other nodes |
+//! | 14 | `outboxes` | `Peers` | the queues to coordinators |
 //!
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
 //! nonces, the archive's cache, the store's queue, `Resharer`'s statement cache and `Recovery`'s
