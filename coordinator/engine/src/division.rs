@@ -168,35 +168,88 @@ impl<'a> QuotaPlanner<'a> {
             .or_else(|| choose(nodes.highest, &nodes.mute, true))
             .or_else(|| choose(1, &nobody, false))?;
 
-        if let Some(version) = &version {
-            let earlier = self.case.books.nodes_of_version(version);
-            reuse_signers(&mut chosen, &earlier, nodes.threshold, &accounts);
+        // A node's reservations for the versions of one payment count once, with the largest. So a
+        // replacement stays with the nodes that have reserved for it, unless that strands quota.
+        let earlier = version.map(|it| self.case.books.nodes_of_version(&it)).unwrap_or_default();
+        if !earlier.is_empty() {
+            let quotas = remaining_quotas(&nodes.up);
+            let can_reuse = |highest: u16| {
+                let quorum =
+                    Quorum { members: earlier.clone(), threshold: nodes.threshold, highest };
+                earlier.len() == usize::from(nodes.threshold)
+                    && earlier.iter().all(|node| chosen.signers.contains(node))
+                    && division::divide(&quorum, &quotas).is_some_and(|it| it.parts.is_none())
+            };
+
+            if can_reuse(nodes.highest) {
+                chosen.parts = None;
+            } else if let Some(shares) = self.raised_shares(&accounts, &chosen.signers) {
+                chosen.parts = Some(shares);
+            } else if can_reuse(1) {
+                chosen.parts = None;
+            } else {
+                return Some(plan(&chosen, nodes.threshold, metered, version));
+            }
+            chosen.signers.sort_by_key(|node| !earlier.contains(node));
         }
         Some(plan(&chosen, nodes.threshold, metered, version))
     }
+
+    /// Returns a replacement's shares on every counter, for reservation proofs. Returns `None` if a
+    /// node issues no proofs, or if the quota is insufficient.
+    fn raised_shares(
+        &self,
+        accounts: &[CounterState<'_>],
+        signers: &[u16],
+    ) -> Option<Vec<BTreeMap<u16, Part>>> {
+        if !self.nodes.mute.is_empty() {
+            return None;
+        }
+        let quorum = Quorum {
+            members: signers.iter().copied().collect(),
+            threshold: self.nodes.threshold,
+            highest: self.nodes.highest,
+        };
+        accounts.iter().map(|account| raise_shares(account, &quorum)).collect()
+    }
 }
 
-/// Gives a replacement to the nodes that signed the earlier version, if they are available and have
-/// enough quota. Any other node would reserve quota for the same payment a second time.
-fn reuse_signers(
-    chosen: &mut division::Division,
-    earlier: &BTreeSet<u16>,
-    threshold: u16,
-    accounts: &[CounterState<'_>],
-) {
-    let has_quota = |account: &CounterState<'_>| {
-        let share = Part::of(account.asked.asked, threshold);
-        let remaining_quotas = account.remaining_quotas(earlier, account.start_ms());
-        remaining_quotas.len() == earlier.len()
-            && remaining_quotas.values().all(|remaining| share <= *remaining)
-    };
-    if earlier.len() == usize::from(threshold)
-        && earlier.iter().all(|node| chosen.signers.contains(node))
-        && accounts.iter().all(has_quota)
-    {
-        chosen.signers.sort_by_key(|node| !earlier.contains(node));
-        chosen.parts = None;
+/// Keeps the share that each node has reserved for earlier versions, and divides only the increase,
+/// like a payment of its own. The remaining quotas therefore stay balanced.
+fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<u16, Part>> {
+    let asked = account.asked.asked;
+    let most = division::most_believed(asked, quorum.highest);
+    let (up, start_ms) = (&account.nodes.up, account.start_ms());
+    let rooms = account.with_earlier_versions().remaining_quotas(up, start_ms);
+
+    let mut shares = account.remaining_quotas(up, start_ms);
+    for (node, share) in &mut shares {
+        *share = share.saturating_sub(*rooms.get(node)?).min(most);
     }
+    let reserved = shares.values().copied().fold(Part::ZERO, Part::saturating_add);
+
+    let increase = asked.saturating_sub(reserved.floor());
+    let split = division::divide(quorum, &[Rooms { asked: increase, rooms }])?;
+    let added = match split.parts {
+        Some(mut counters) => counters.pop()?,
+        None => own_shares(&split.signers, quorum.threshold, increase),
+    };
+
+    // The shares must add up to the request, which may be smaller than an earlier version.
+    let mut missing = Part::of(asked, 1);
+    for (node, share) in &mut shares {
+        let raised = share.saturating_add(added.get(node).copied().unwrap_or(Part::ZERO));
+        *share = raised.min(most).min(missing);
+        missing = missing.saturating_sub(*share);
+    }
+    shares.retain(|_, share| !share.is_zero());
+    missing.is_zero().then_some(shares)
+}
+
+/// Returns the equal shares that the first `threshold` signers reserve as they sign.
+fn own_shares(signers: &[u16], threshold: u16, asked: Amount) -> BTreeMap<u16, Part> {
+    let part = Part::of(asked, threshold);
+    signers.iter().take(threshold.into()).map(|signer| (*signer, part)).collect()
 }
 
 fn plan(
@@ -205,11 +258,7 @@ fn plan(
     metered: &[Metered],
     version: Option<[u8; 32]>,
 ) -> Plan {
-    let own = |asked: &Metered| -> BTreeMap<u16, Part> {
-        let part = Part::of(asked.asked, threshold);
-        let signers = chosen.signers.iter().take(threshold.into());
-        signers.map(|signer| (*signer, part)).collect()
-    };
+    let own = |asked: &Metered| own_shares(&chosen.signers, threshold, asked.asked);
     let parts = match &chosen.parts {
         Some(parts) => parts.clone(),
         None => metered.iter().map(own).collect(),

@@ -35,6 +35,12 @@ impl CounterState<'_> {
         self.case.now_ms
     }
 
+    /// Returns a copy in which the other versions of the request count against it.
+    pub(super) fn with_earlier_versions(&self) -> Self {
+        let booked = self.case.books.booked(&self.asked.meter, None, self.start_ms());
+        Self { booked: Rc::new(booked), version: None, ..*self }
+    }
+
     /// Returns the reservations that count as refunded, by node number.
     fn refunded(&self, since_ms: u64) -> BTreeMap<u16, Part> {
         if !self.nodes.assumes_refunds {

@@ -2,7 +2,7 @@ use std::{cell::RefCell, collections::BTreeMap};
 
 use quorate_coordinator_store::store::bookings::Books;
 use quorate_policy::{
-    chain::{Asset, Chain},
+    chain::{Address, Asset, Chain},
     ledger::Ledger,
     meter::Counted,
     time::Period,
@@ -19,12 +19,21 @@ struct FakeBooks {
     nodes: BTreeMap<u16, u64>,
     full_before: BTreeMap<u16, u64>,
     spent: u64,
+    /// The reservations for an earlier version of the request, which `nodes` leaves out.
+    earlier: BTreeMap<u16, u64>,
     plan: RefCell<Option<Plan>>,
 }
 
 impl Books for FakeBooks {
-    fn booked(&self, _: &Meter, _: Option<[u8; 32]>, _: u64) -> Booked {
-        let steps = self.nodes.iter();
+    fn booked(&self, _: &Meter, version: Option<[u8; 32]>, _: u64) -> Booked {
+        let mut totals = self.nodes.clone();
+        if version.is_none() {
+            for (node, units) in &self.earlier {
+                let total = totals.entry(*node).or_default();
+                *total = total.saturating_add(*units);
+            }
+        }
+        let steps = totals.iter();
         let steps = steps.map(|(node, units)| (*node, vec![(NOW - HOUR, part(*units))]));
         Booked {
             steps: steps.collect(),
@@ -35,6 +44,10 @@ impl Books for FakeBooks {
 
     fn spent(&self, _: &Meter, since_ms: u64) -> Part {
         part(if since_ms <= NOW - HOUR { self.spent } else { 0 })
+    }
+
+    fn nodes_of_version(&self, _: &[u8; 32]) -> BTreeSet<u16> {
+        self.earlier.keys().copied().collect()
     }
 
     fn divide(&self, plan: Plan) {
@@ -189,6 +202,55 @@ fn near_signers_are_preferred_while_quotas_stay_balanced() {
     assert_eq!(signers(2), (set(&[2, 3]), false));
     // 28 remain. Signing with nodes 2 and 3 would leave them at most 8, and node 1 ten.
     assert_eq!(signers(10), (set(&[1, 2]), false));
+}
+
+/// Plans a request that uses a nonce, under a limit of 600.
+fn replace(books: &FakeBooks, nodes: &Nodes, asked: u64) -> Plan {
+    let nonce = ConflictKey::Nonce {
+        chain: Chain::SolanaDevnet,
+        account: Address::Ethereum([1; 20]),
+        nonce: 0,
+    };
+    with(books, nodes, |planner| planner.divide(&[metered(asked, 600)], &[nonce])).unwrap()
+}
+
+#[test]
+fn a_replacement_of_any_amount_strands_no_quota() {
+    let all = nodes(&[1, 2, 3]);
+    for earlier in [[0, 30, 30], [90, 90, 0], [100, 100, 100], [150, 120, 110]] {
+        let first: u64 = earlier.iter().sum();
+        let earlier = (1..).zip(earlier).filter(|(_, units)| *units > 0).collect();
+        let books = FakeBooks { earlier, ..FakeBooks::default() };
+
+        for asked in first..=600 {
+            let plan = replace(&books, &all, asked);
+            let shares = &plan.divisions[0].parts;
+            let remaining = [1, 2, 3].map(|node| {
+                let before = part(books.earlier.get(&node).copied().unwrap_or(0));
+                let after = shares.get(&node).copied().unwrap_or(Part::ZERO);
+                assert!(after <= part(200) && after.times(2) <= part(asked));
+                part(200).saturating_sub(before.max(after))
+            });
+            let sum = shares.values().copied().fold(Part::ZERO, Part::saturating_add);
+            assert_eq!(sum, part(asked));
+            let usable = division::passes(remaining, 2);
+            assert_eq!(
+                usable,
+                Amount::from_u64(600_u64.saturating_sub(asked)),
+                "{first} replaced by {asked}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_replacement_keeps_its_signers_if_quotas_stay_balanced_or_proofs_are_unavailable() {
+    let books = FakeBooks { earlier: BTreeMap::from([(2, 90), (3, 90)]), ..FakeBooks::default() };
+    let old_build = Nodes { mute: set(&[1]), ..nodes(&[1, 2, 3]) };
+    for (nodes, asked) in [(nodes(&[1, 2, 3]), 190), (old_build, 360)] {
+        let plan = replace(&books, &nodes, asked);
+        assert_eq!((set(&plan.signers[..2]), plan.vouched), (set(&[2, 3]), false));
+    }
 }
 
 #[test]

@@ -265,6 +265,19 @@ async fn versions_count_once_in_the_first_window_of_a_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_larger_replacement_leaves_the_rest_of_the_limit_usable() {
+    let treasury = Treasury::new().await;
+    treasury.until_pools_are_full().await;
+    let tenth = DAILY / 10;
+    treasury.pay("hot", "first", transfer(0, 2, PAYEE, 3 * tenth), &[]).await;
+    treasury.pay("hot", "raised", transfer(0, 3, PAYEE, 4 * tenth), &[]).await;
+    treasury.pay("hot", "doubled", transfer(0, 4, PAYEE, 6 * tenth), &["alice", "bob"]).await;
+    // A thousandth is left for the fees.
+    let rest = 4 * tenth - DAILY / 1_000;
+    treasury.pay("hot", "rest", transfer(1, 2, PAYEE, rest), &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_payment_is_reported_once_with_all_its_versions() {
     let treasury = Treasury::new().await;
     let version = |gwei| transfer(0, gwei, PAYEE, LARGE + 1);
