@@ -2,7 +2,10 @@
 
 use quorate_policy::approval::Decision;
 use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
-use quorate_testkit::wait::eventually;
+use quorate_testkit::{
+    edit::EditText as _,
+    wait::{Deadline, eventually},
+};
 
 use super::{
     cluster::{cancellation, freeze, signed, start, submission, vote},
@@ -11,6 +14,42 @@ use super::{
 
 fn code(status: &tonic::Status) -> FailureCode {
     Failure::from(status).code()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_initiators_request_asks_for_no_approvals_until_it_is_enrolled_again() {
+    let (cluster, running) = start("");
+    let first = cluster.install_policy(&running).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
+    let mut client = cluster.client(&running).await;
+    let request = submission(cluster.intent(1, 5_000_000));
+    let announced = client.submit(request.clone()).await.expect("answers").into_inner();
+    let expires_ms = announced.needs.expect("it waits").expires_ms;
+
+    let mut until_reason = async |code: &str| {
+        let deadline = Deadline::start();
+        loop {
+            let status = client.submit(request.clone()).await.expect("answers").into_inner();
+            if status.reasons.iter().any(|reason| reason.code == code) {
+                return status;
+            }
+            deadline.pause(&format!("no reason {code}: {:?}", status.reasons)).await;
+        }
+    };
+    let next = |version: u64, before| {
+        let head = format!("version = {version}\nprev_hash = \"{before}\"");
+        cluster.policy().edit("version = 1", &head)
+    };
+
+    let without_initiator = next(2, first).replace("svc:payout", "svc:other");
+    let second = cluster.install(&running, without_initiator, 2).await;
+    let status = until_reason("initiator").await;
+    assert!(status.reasons[0].message.contains("cannot be signed"), "{:?}", status.reasons);
+    assert_eq!(status.needs, Some(v1::Needs { expires_ms, ..Default::default() }));
+
+    cluster.install(&running, next(3, second), 3).await;
+    let status = until_reason(&announced.reasons[0].code).await;
+    assert_eq!(status.needs.expect("it waits").groups.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,7 +10,7 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
-use quorate_proto::v1::Failure;
+use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{
     Requests,
@@ -86,9 +86,14 @@ impl Requests {
         let Some(record) = self.peek(id) else { return };
         let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
             Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
-            Err(failure) if kind_of(&record).is_some() => (hold_back(failure), Reach::Reserve),
-            // Its initiator or wallet is no longer in the policy, so it can only expire.
-            Err(_) => return self.schedule(&record),
+            Err(failure) if kind_of(&record).is_some() => (hold_back(failure, 0), Reach::Reserve),
+            Err(failure) if failure.code() == FailureCode::Unavailable => {
+                return self.schedule(&record);
+            }
+            Err(failure) => {
+                let expires_ms = record.status.needs.as_ref().map_or(0, |needs| needs.expires_ms);
+                (hold_back(failure, expires_ms), Reach::Reserve)
+            }
         };
         match self.store.decide(id, None, evaluator, reach, clock::now_ms()).await {
             Ok(decided) => {

@@ -124,15 +124,30 @@ fn check_recipient(policy: &Installed, intake: &Intake) -> Result<(), Failure> {
         .hint("ask the payee for their wallet address, and use it with the same idempotency key"))
 }
 
-/// Returns an evaluator that keeps a transfer or retry waiting, because the policy in force does not
-/// accept its initiator or wallet.
-pub(super) fn hold_back(failure: Failure) -> Judge {
-    let code =
-        if failure.code() == FailureCode::NotAuthorised { "initiator" } else { "unavailable" };
-    let reason =
-        v1::Reason { code: code.to_owned(), message: failure.message, ..Default::default() };
+/// Returns an evaluator that keeps a request waiting and asks for no approvals, because the policy
+/// in force does not accept its initiator or wallet. `expires_ms` is the expiry that a rule has
+/// given it, or zero.
+pub(super) fn hold_back(failure: Failure, expires_ms: u64) -> Judge {
+    let reason = if failure.code() == FailureCode::NotAuthorised {
+        v1::Reason {
+            code: "initiator".to_owned(),
+            rule: String::new(),
+            message: "it cannot be signed, because its initiator or the initiator's key is no longer in the policy"
+                .to_owned(),
+            remedy: "it continues if the policy enrolls that key again before it expires, so treat it as open until it has ended"
+                .to_owned(),
+        }
+    } else {
+        v1::Reason {
+            code: "unavailable".to_owned(),
+            message: failure.message,
+            ..Default::default()
+        }
+    };
+
+    let needs = v1::Needs { expires_ms, ..Default::default() };
     Arc::new(move |_: &Case<'_>| Judgement {
-        decision: Decision::Wait(vec![reason.clone()], v1::Needs::default()),
+        decision: Decision::Wait(vec![reason.clone()], needs.clone()),
         token: None,
     })
 }

@@ -312,7 +312,7 @@ impl Requests {
         let judge = match intake {
             // It was accepted before, so neither a used-up limit nor a freeze may end it now.
             Ok(intake) => self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake)),
-            Err(failure) => hold_back(failure),
+            Err(failure) => hold_back(failure, 0),
         };
 
         let amount = amount_text(&policy, &signed);
