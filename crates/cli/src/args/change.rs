@@ -54,11 +54,15 @@ pub(crate) struct ApproverAddArgs {
     /// approver
     #[arg(long = "group", value_name = "GROUP")]
     pub(crate) groups: Vec<GroupId>,
+    /// A group that the policy does not have yet, with the new approver as its first member;
+    /// repeatable
+    #[arg(long = "new-group", value_name = "GROUP")]
+    pub(crate) new_groups: Vec<GroupId>,
     /// The name of the new credential [default: the name in the file, or `ssh`]
     #[arg(long, value_name = "CREDENTIAL")]
     pub(crate) credential_name: Option<CredentialId>,
     /// The holder is a backend or another service
-    #[arg(long, conflicts_with_all = ["groups", "credential_name"])]
+    #[arg(long, conflicts_with_all = ["groups", "new_groups", "credential_name"])]
     pub(crate) machine: bool,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,

@@ -448,7 +448,7 @@ pub(crate) enum ApproverCommand {
     #[command(flatten)]
     Keys(PersonCommand),
     #[command(flatten)]
-    Change(super::change::ApproverCommand),
+    Change(Box<super::change::ApproverCommand>),
     /// List the approvers and backends of the active policy
     #[command(after_help = "Examples:\n  quorate approver list")]
     List,

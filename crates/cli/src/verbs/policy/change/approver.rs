@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::{
     document::{Document, Voter},
-    id::CredentialId,
+    id::{CredentialId, GroupId},
     statement::MACHINE_CREDENTIAL,
 };
 
@@ -41,7 +41,8 @@ async fn add(context: &Context, args: &ApproverAddArgs) -> Result<Reply, Fail> {
     }
 
     let draft = Draft::open(context, &args.change).await?;
-    check_holder(&draft.document, args, &file)?;
+    let groups = checked_groups(&draft.document, args)?;
+    check_holder(&draft.document, args, &file, &groups)?;
     let named = args.credential_name.as_ref().map(CredentialId::as_str);
     let credential = named.or(file.credential.as_deref()).unwrap_or(MACHINE_CREDENTIAL);
     let with_key = |id: &str| {
@@ -53,13 +54,13 @@ async fn add(context: &Context, args: &ApproverAddArgs) -> Result<Reply, Fail> {
         let root = editor.root();
         if file.is_machine {
             editor.add_tables(root, "machine", &[with_key(name)])
-        } else if args.groups.is_empty() {
+        } else if groups.is_empty() {
             let person = root.key("person").find(name);
             editor.add_tables(person, "person.credential", &[with_key(credential)])
         } else {
             let person = NewTable::default()
                 .with("id", string(name))
-                .with("groups", strings(BTreeSet::from_iter(&args.groups)))
+                .with("groups", strings(&groups))
                 .with_child("credential", with_key(credential));
             editor.add_tables(root, "person", &[person])
         }
@@ -70,19 +71,35 @@ async fn add(context: &Context, args: &ApproverAddArgs) -> Result<Reply, Fail> {
     Ok(reply.field("check_code", code.into()))
 }
 
+/// Returns the groups that a new approver joins. Only `--new-group` creates one, so that a typing
+/// error does not.
+fn checked_groups<'a>(
+    document: &Document,
+    args: &'a ApproverAddArgs,
+) -> Result<BTreeSet<&'a GroupId>, Fail> {
+    let known = quorums::groups(document);
+    if let Some(unknown) = args.groups.iter().find(|group| !known.contains(group)) {
+        let hint = format!(
+            "the policy's groups are: {}; to create one, pass --new-group {unknown}",
+            listed(&known)
+        );
+        return Err(Fail::invalid(format_args!("the policy has no group {unknown}")).hint(hint));
+    }
+    if let Some(existing) = args.new_groups.iter().find(|group| known.contains(group)) {
+        return Err(Fail::new(Exit::Conflict, format_args!("group {existing} exists already"))
+            .hint(format_args!("to join it, pass --group {existing}")));
+    }
+    Ok(args.groups.iter().chain(&args.new_groups).collect())
+}
+
 /// Checks that the arguments mean one thing: a newcomer's key must never become a credential of a
 /// namesake.
 fn check_holder(
     document: &Document,
     args: &ApproverAddArgs,
     file: &PublicKeyFile,
+    groups: &BTreeSet<&GroupId>,
 ) -> Result<(), Fail> {
-    let (name, groups) = (&args.name, quorums::groups(document));
-    let known = format!("the policy's groups are: {}", listed(&groups));
-    if let Some(unknown) = args.groups.iter().find(|group| !groups.contains(group)) {
-        return Err(Fail::invalid(format_args!("the policy has no group {unknown}")).hint(known));
-    }
-
     if file.is_machine != args.machine {
         let (holder, hint) = if file.is_machine {
             ("a backend", "pass --machine to add it")
@@ -92,14 +109,16 @@ fn check_holder(
         return Err(Fail::new(Exit::Usage, format_args!("the file has {holder}'s key")).hint(hint));
     }
 
-    let is_new = file.is_machine || !args.groups.is_empty();
+    let name = &args.name;
+    let known = format!("the policy's groups are: {}", listed(quorums::groups(document)));
+    let is_new = file.is_machine || !groups.is_empty();
     match document.voter(name.as_str()) {
         None if is_new => Ok(()),
         Some(Voter::Person(_)) if !is_new => Ok(()),
         None => Err(Fail::invalid(format_args!("the policy has no approver {name}"))
             .hint(format_args!("to add one, pass --group; {known}"))),
         Some(_) => Err(Fail::new(Exit::Conflict, format_args!("the name {name} is taken"))
-            .hint("choose another name, or omit --group to add a credential to that approver")),
+            .hint("choose another name, or name no group to add a credential to that approver")),
     }
 }
 
