@@ -27,7 +27,7 @@ export interface Order {
   idempotencyKey: string;
   /** One line for the approvers. */
   note?: string;
-  /** How long the request may wait for approvals; an hour by default. */
+  /** How long the request may wait for approvals; an hour by default. Must exceed the policy's delay. */
   lifetimeMs?: number;
 }
 

@@ -66,6 +66,7 @@ pub mod init;
 pub mod internal;
 mod interrupt;
 pub mod layout;
+mod lifetime;
 pub mod local;
 mod node_inbox;
 mod offline;

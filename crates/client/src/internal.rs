@@ -18,6 +18,7 @@ use crate::{
     status::{RequestId, Status},
 };
 
+pub use crate::delays::Delays;
 pub use crate::pay_once::{KeyConflict, submit};
 pub use crate::stops::{DeliveredStop, deliver_freeze, deliver_suspension, unfrozen_nodes};
 pub use crate::transfer::funded::{FundedAddress, funded_addresses};

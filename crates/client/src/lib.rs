@@ -65,6 +65,7 @@ pub mod admin;
 pub mod books;
 pub mod ceremony;
 pub mod connect;
+mod delays;
 pub mod deposit;
 pub mod error;
 #[cfg(any(test, feature = "fuzzing"))]

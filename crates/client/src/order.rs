@@ -33,7 +33,8 @@ pub struct Order {
     /// An optional one-line note for the approvers, in any script that [`quorate_policy::text`]
     /// accepts.
     pub note: String,
-    /// The time until the request expires.
+    /// The time until the request expires. It must be longer than any delay that the policy
+    /// imposes on the request.
     pub lifetime: Duration,
 }
 

@@ -106,7 +106,7 @@ pub struct Transfer {
     /// An optional one-line note for the approvers.
     pub note: String,
     /// The time after which nothing more is signed. A transaction that is signed by then can still
-    /// be confirmed later.
+    /// be confirmed later. It must be longer than any delay that the policy imposes.
     pub lifetime: Duration,
 }
 

@@ -71,7 +71,7 @@ pub use crate::rules::quota_holders::QuotaHolderHistory;
 pub use crate::rules::reading::signed::NodeSummary;
 pub use crate::rules::reservations::{QuotaReservation, QuotaReservations};
 pub use crate::rules::statement::committee::CommitteeMember;
-pub use crate::rules::statement::header::StatementHeader;
+pub use crate::rules::statement::header::{StatementHeader, outlast_delay};
 pub use crate::rules::statement::keys::KeyExport;
 pub use crate::rules::statement::order::NamedUnfreeze;
 pub use crate::rules::statement::pair_setups::PairSetups;

@@ -28,7 +28,7 @@ class Order:
         raw_tx: Solana: the serialised message. Ethereum: the signing payload, or typed data as JSON. Bitcoin: a PSBT.
         idempotency_key: The caller's unique identifier for the payment.
         note: One line for the approvers.
-        lifetime: How long the request may wait for approvals.
+        lifetime: How long the request may wait for approvals. Must exceed the policy's delay.
     """
 
     wallet: str

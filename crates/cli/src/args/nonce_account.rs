@@ -84,8 +84,9 @@ pub struct BuiltArgs {
     /// A note for the approvers
     #[arg(long, default_value = "")]
     pub note: String,
-    /// Time that the request may wait for approvals, in seconds
-    #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
+    /// Time in which the request must be approved and signed, in seconds; `auto` is an hour plus
+    /// the policy's delay
+    #[arg(long, default_value = crate::lifetime::AUTO, value_name = "SECONDS", value_parser = crate::lifetime::parse)]
     pub valid_for: u64,
     /// Save the signed intent to this file before sending it
     #[arg(long, value_name = "FILE")]

@@ -34,8 +34,9 @@ pub(crate) struct SignFileArgs {
     /// A description for the approvers
     #[arg(long, default_value = "")]
     pub(crate) note: String,
-    /// Time that the request may wait for approvals, in seconds
-    #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
+    /// Time in which the request must be approved and signed, in seconds; `auto` is an hour plus
+    /// the policy's delay
+    #[arg(long, default_value = crate::lifetime::AUTO, value_name = "SECONDS", value_parser = crate::lifetime::parse)]
     pub(crate) valid_for: u64,
     /// Wait up to this many seconds for the request to finish
     #[arg(long, value_name = "SECONDS")]

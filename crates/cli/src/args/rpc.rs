@@ -48,8 +48,9 @@ pub(crate) struct RpcServeArgs {
     /// Time for which a call waits for its signature, in seconds
     #[arg(long, default_value_t = 240, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(crate) wait: u64,
-    /// Time that a request may wait for approvals, in seconds
-    #[arg(long, default_value_t = 3600, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
+    /// Time in which a request must be approved and signed, in seconds; `auto` is an hour plus the
+    /// policy's delay when the endpoint starts
+    #[arg(long, default_value = crate::lifetime::AUTO, value_name = "SECONDS", value_parser = crate::lifetime::parse)]
     pub(crate) valid_for: u64,
     #[command(flatten)]
     pub(crate) initiator: InitiatorArgs,

@@ -86,8 +86,9 @@ pub(crate) struct TransferOptions {
     /// most five times the current fee]
     #[arg(long, value_name = "AMOUNT")]
     pub(crate) fee_cap: Option<String>,
-    /// Time in which a transfer must be approved and signed, in seconds
-    #[arg(long, default_value_t = 86_400, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
+    /// Time in which a transfer must be approved and signed, in seconds; `auto` is a day plus the
+    /// policy's delay
+    #[arg(long, default_value = crate::lifetime::AUTO, value_name = "SECONDS", value_parser = crate::lifetime::parse)]
     pub(crate) valid_for: u64,
     /// Wait up to this many seconds; afterwards the transfer continues, and the exit code is 5
     #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = wait_seconds())]
@@ -253,10 +254,10 @@ pub(crate) struct TransferSweepArgs {
     /// Repeat after this pause, such as 10m, until interrupted [default: one pass]
     #[arg(long, value_name = "DURATION", value_parser = positive_period)]
     pub(crate) every: Option<Period>,
-    /// Time in which a sweep must be approved and signed, in seconds [default: an hour, or six on
-    /// Bitcoin]
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
-    pub(crate) valid_for: Option<u64>,
+    /// Time in which a sweep must be approved and signed, in seconds; `auto` is an hour, or six on
+    /// Bitcoin, plus the policy's delay
+    #[arg(long, default_value = crate::lifetime::AUTO, value_name = "SECONDS", value_parser = crate::lifetime::parse)]
+    pub(crate) valid_for: u64,
     /// Serve the expiry of the certificate and revocation list to Prometheus at this address
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) metrics: Option<std::net::SocketAddr>,

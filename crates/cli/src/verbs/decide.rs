@@ -9,7 +9,7 @@ use quorate_client::{Client, RequestId, Review, State, status::Reason};
 use quorate_policy::{
     approval::Decision,
     evaluate::Code,
-    internal::transfers::RetryIntent,
+    internal::{outlast_delay, transfers::RetryIntent},
     reading::Readings,
     statement::{SignedStatement, Statement},
 };
@@ -92,10 +92,13 @@ async fn sign(
     decision: Decision,
 ) -> Result<Reply, Fail> {
     let id = review.status().id;
+    // The coordinator reports the delay, so the signed expiry of the request bounds it.
+    let reported_ms = review.status().needs.as_ref().map_or(0, |needs| needs.not_before_ms);
+    let delay_end_ms = reported_ms.min(review.intent().expires_ms);
     let fresh = || {
         let common =
             people::common(client.cluster_id(), &args.person.person, &args.person.credential)?;
-        Ok(review.statement(common, decision))
+        Ok(review.statement(outlast_delay(common, delay_end_ms), decision))
     };
     let check = |statement: &Statement| match statement {
         Statement::Approval(approval) if approval.decision == decision => {

@@ -34,6 +34,7 @@ use crate::{
     bounded,
     context::Context,
     fail::{Exit, Fail},
+    lifetime::Lifetime,
     output::Reply,
     payload::transfer_of,
     people::{self, Signing},
@@ -156,8 +157,9 @@ pub(super) async fn prepared(
     let initiator = args.initiator.initiator.as_deref().ok_or_else(|| missing("--initiator"))?;
     let mut order = Order::new(wallet, raw_tx, key, initiator);
     order.note.clone_from(&args.note);
-    order.lifetime = Duration::from_secs(args.valid_for);
     let seed = args.initiator.initiator_key.as_deref().ok_or_else(|| missing("--initiator-key"))?;
+    let lifetime = Lifetime::new(client, args.valid_for).await?;
+    order.lifetime = lifetime.of(order.lifetime, wallet, initiator);
     Ok(client.prepare_with(&order, &*crate::device_key::initiator(seed)?).await?)
 }
 

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_client::order::DEFAULT_LIFETIME;
 use quorate_node_cli::{service, signals::StopSignals};
 use quorate_relayer::internal::{RpcServer, RpcServerError, RpcServerSettings};
 use quorate_service::internal::{SecretOwner, check_secret};
@@ -19,6 +20,7 @@ use crate::{
     context::Context,
     device_key,
     fail::{Exit, Fail},
+    lifetime::Lifetime,
     output::{self, Reply},
     people,
 };
@@ -32,20 +34,25 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
     device_key::forbid_core_files()?;
 
     let (initiator, key) = open_initiator(&args.initiator)?;
+    let token = read_or_create_token(&args.token_file)?;
+    let client = context.connect("client").await?;
+    let lifetime = Lifetime::new(&client, args.valid_for).await?;
+    let lifetimes = args.wallets.iter().map(|it| lifetime.of(DEFAULT_LIFETIME, it, &initiator));
+    let longest = lifetimes.max().unwrap_or(DEFAULT_LIFETIME);
+
     let settings = RpcServerSettings {
         listen: args.listen,
-        token: read_or_create_token(&args.token_file)?,
+        token,
         journal_dirs: journal_dirs(&args),
         upstreams: args.upstreams,
         wallets: args.wallets,
         initiator,
         key,
         patience: Duration::from_secs(args.wait),
-        lifetime: Duration::from_secs(args.valid_for),
+        lifetime: longest,
     };
 
-    let server =
-        RpcServer::bind(context.connect("client").await?, settings).await.map_err(failure)?;
+    let server = RpcServer::bind(client, settings).await.map_err(failure)?;
     service::start_logging(if context.common.quiet { "warn" } else { "info" })
         .map_err(Fail::from_shared)?;
 

@@ -33,6 +33,7 @@ use crate::{
     context::Context,
     disk,
     fail::{Exit, Fail},
+    lifetime::Lifetime,
     output::{Reply, printable},
     payouts::derived_key,
 };
@@ -141,11 +142,14 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
     transfer.memo = args.memo.unwrap_or_default();
     transfer.note = args.note.unwrap_or_default();
     transfer.fee_cap = options.fee_cap.clone().unwrap_or_default();
-    transfer.lifetime = Duration::from_secs(options.valid_for);
     let has_own_key = args.idempotency_key.is_some();
     transfer.idempotency_key = args.idempotency_key.unwrap_or_else(|| default_key(&transfer));
 
     let client = context.connect("client").await?;
+    let lifetime = Lifetime::new(&client, options.valid_for).await;
+    let lifetime = lifetime.map_err(|error| Fail::from(error).hint(REPEAT_HINT))?;
+    transfer.lifetime = lifetime.of(transfer.lifetime, &transfer.wallet, &transfer.initiator);
+
     if let Some(path) = &args.out {
         let prepared = client.prepare_transfer(&transfer, &*key).await?;
         disk::write_new(path, prepared.as_bytes())?;

@@ -325,6 +325,31 @@ fn an_approver_is_added_from_a_public_file_only() {
 }
 
 #[test]
+fn only_its_own_flag_creates_a_group() {
+    let draft = DraftFile::new(&policy(SECTIONS));
+    draft.refuses("approver add dave dave.pub --group cfo", 3, "--new-group cfo");
+    draft.refuses("approver add dave dave.pub --new-group treasury", 8, "--group treasury");
+    draft.refuses("approver add dave dave.pub --new-group cfo --group tresury", 3, "no group");
+    draft.refuses("approver add bob bob.pub --new-group cfo", 8, "is taken");
+
+    draft.change("approver add dave dave.pub --new-group cfo --group treasury");
+    let document = draft.document();
+    let (_, dave) = document.people().iter().find(|(id, _)| id.as_str() == "dave").expect("dave");
+    let groups = Vec::from_iter(dave.groups.iter().map(ToString::to_string));
+    assert_eq!(groups, ["cfo", "treasury"]);
+}
+
+#[test]
+fn a_new_delay_comes_with_a_note_about_lifetimes() {
+    let draft = DraftFile::new(&policy(SECTIONS));
+    let notes = |line: String| draft.change(&line)["notes"].to_string();
+    let delayed = notes(format!("{} --delay 36h", add_wallet("warm", 1)));
+    assert!(delayed.contains("delay of 36h needs a longer lifetime"), "{delayed}");
+    let immediate = notes(format!("{} --delay 0s", add_wallet("quick", 2)));
+    assert!(!immediate.contains("lifetime"), "{immediate}");
+}
+
+#[test]
 fn the_amount_of_a_transfer_needs_its_unit() {
     let parse = |flags: &[&str]| {
         let line = "quorate request submit --wallet hot --idempotency-key k --to A".split(' ');

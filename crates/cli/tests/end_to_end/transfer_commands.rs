@@ -9,8 +9,11 @@ use std::{
 use cli::internal::{ChainCluster, find_anvil};
 use ed25519_dalek::SigningKey;
 use quorate_client::TransferState;
-use quorate_policy::cluster::{ClusterFile, NodeEntry};
-use quorate_testkit::skip;
+use quorate_policy::{
+    cluster::{ClusterFile, NodeEntry},
+    intent::SignedIntent,
+};
+use quorate_testkit::{edit::EditText as _, skip};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -134,6 +137,49 @@ async fn a_row_whose_resend_was_paid_is_never_reported_void() {
     let Some(mut backend) = Backend::start().await else { return };
     a_resend_precedes_the_closing(&backend);
     a_restore_loses_the_resend(&mut backend).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn default_lifetimes_outlast_the_delay_and_stated_ones_are_kept() {
+    const HOUR_MS: u64 = 3_600_000;
+    let large = "id = \"eth-hot-large-eth\"\n";
+    let delayed = |policy: String| policy.edit(large, &format!("{large}delay = \"48h\"\n"));
+    let Some(backend) = Backend::start_with(delayed).await else { return };
+    let hours = |status: &Value| {
+        let time = |field: &str| status[field].as_u64().expect("a time");
+        (time("expires_ms") - time("created_ms") + HOUR_MS / 2) / HOUR_MS
+    };
+
+    let sent = backend.run(&format!("{} --wait 0", send("2_ETH", 1)), 5);
+    assert_eq!((text(&sent["state"]), hours(&sent)), ("waiting", 24 + 48));
+    let stated = backend.run(&format!("{} --wait 0 --valid-for 180000", send("2_ETH", 2)), 5);
+    assert_eq!(hours(&stated), 50);
+
+    let customer = ChainCluster::customer(3);
+    backend.write("pay.csv", &format!("to,amount,reference\n{customer},2 ETH,inv-1"));
+    backend.run("transfer import pay.csv --wallet eth-hot --yes --wait 0", 5);
+    assert_eq!(hours(&backend.run("transfer status --idempotency-key inv-1", 5)), 24 + 48);
+
+    let id = text(&sent["transfer_id"]);
+    let alice = "--person alice --credential key --signing-key people/alice.key";
+    backend.run(&format!("approve {id} {alice} --yes --out vote"), 0);
+    let vote = cli::people::read_statement(&backend.dir.path().join("c/vote")).expect("a vote");
+    let header = vote.statement().common();
+    assert_eq!((header.expires_ms - header.issued_ms).div_ceil(HOUR_MS), 24 + 48);
+
+    let lifetime_of = |wallet: &str, file: &str| {
+        let request = "request submit --message hello --idempotency-key text";
+        backend.run(&format!("{request} --wallet {wallet} --out {file}"), 0);
+        let bytes = fs::read(backend.dir.path().join("c").join(file)).expect("a file");
+        let signed = SignedIntent::decode(&bytes).expect("an intent");
+        (signed.intent().expires_ms - signed.intent().created_ms) / HOUR_MS
+    };
+    assert_eq!(lifetime_of("eth-hot", "delayed"), 1 + 48);
+    assert_eq!(lifetime_of("deposits", "immediate"), 1);
+
+    // A restriction's delay counts too, and no lifetime exceeds 30 days.
+    backend.run(&format!("tighten delay 30d --wallet deposits {alice}"), 0);
+    assert_eq!(lifetime_of("deposits", "restricted"), 30 * 24);
 }
 
 fn a_resend_precedes_the_closing(backend: &Backend) {

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 /// The most requests for one purpose. Each that ends unsigned uses up an idempotency key.
 const MAX_REQUESTS: u8 = 32;
-/// The time for which a request can be approved.
+/// The lifetime of a request, apart from the policy's delay.
 const LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// An initiator of the policy, with its key.
@@ -46,7 +46,7 @@ impl Initiator {
         let RepeatableRequest { wallet, raw_tx, kind, purpose } = request;
         let name = hex::encode(Sha256::digest(format!("{wallet} {purpose}")));
         let mut order = Order::new(wallet, raw_tx, "", &self.id);
-        order.lifetime = LIFETIME;
+        order.lifetime = internal::Delays::fetch(client).await?.extend(LIFETIME, wallet, &self.id);
 
         for number in 0..MAX_REQUESTS {
             order.idempotency_key = format!("{kind}:{name:.32}:{number}");

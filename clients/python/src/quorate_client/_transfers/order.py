@@ -33,7 +33,7 @@ class TransferOrder:
         memo: A memo that goes on the chain, where the chain supports one.
         fee_cap: The highest fee, such as `0.002 ETH`; the wallet's limit by default.
         note: One line for the approvers.
-        lifetime: How long transactions may be signed for it.
+        lifetime: How long transactions may be signed for it. Must exceed the policy's delay.
     """
 
     wallet: str

@@ -27,6 +27,7 @@ use crate::{
     clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
+    lifetime::Lifetime,
     output::{Progress, Reply},
     payouts, terminal,
 };
@@ -52,9 +53,15 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     let initiator = args.options.initiator.initiator.as_deref().ok_or_else(no_initiator)?;
     let client = context.connect("client").await?;
     let policy = active_policy(&client).await?;
-    let file = payouts::read(&bytes, &policy, args, initiator)
+    let mut file = payouts::read(&bytes, &policy, args, initiator)
         .map_err(|error| Fail::invalid(format_args!("{}: {error}", args.file.display())))?;
     payouts::shortened(file.notes.clone()).lines().for_each(|note| context.output.must_see(note));
+
+    let lifetime = Lifetime::new(&client, args.options.valid_for).await?;
+    for payout in &mut file.payouts {
+        let transfer = &mut payout.transfer;
+        transfer.lifetime = lifetime.of(transfer.lifetime, &transfer.wallet, initiator);
+    }
 
     let mut rows = Vec::from_iter(file.payouts.into_iter().map(PayoutRow::new));
     let length = u64::try_from(rows.len()).unwrap_or(u64::MAX);

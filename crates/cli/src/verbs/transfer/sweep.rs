@@ -26,6 +26,7 @@ use crate::{
     args::transfer::TransferSweepArgs,
     context::Context,
     fail::{Exit, Fail},
+    lifetime::Lifetime,
     output::Reply,
 };
 
@@ -82,7 +83,8 @@ async fn run_pass(
     let client = without_node_pins(&context.connect("client").await?);
     let policy = active_policy(&client).await?;
     let wallets = select_wallets(&policy, &args.wallet, thresholds)?;
-    let (lifetime, is_dry_run) = (args.valid_for.map(Duration::from_secs), args.dry_run);
+    let lifetime = Lifetime::new(&client, args.valid_for).await?;
+    let is_dry_run = args.dry_run;
     let pass =
         Arc::new(Pass { client, policy, initiator: Arc::clone(initiator), lifetime, is_dry_run });
     let mut summary = Summary::default();

@@ -24,6 +24,16 @@ pub struct StatementHeader {
     pub expires_ms: u64,
 }
 
+/// Extends the validity of a new approval by the rest of its request's delay, because an approval
+/// must still be valid when the request is signed.
+#[must_use]
+pub fn outlast_delay(mut header: StatementHeader, delay_end_ms: u64) -> StatementHeader {
+    let remaining_ms = delay_end_ms.saturating_sub(header.issued_ms);
+    let latest_ms = header.issued_ms.saturating_add(MAX_LIFETIME_MS);
+    header.expires_ms = header.expires_ms.saturating_add(remaining_ms).min(latest_ms);
+    header
+}
+
 impl StatementHeader {
     /// Checks that the statement is valid at `now_ms`, allowing the signer's clock to be ahead by
     /// `skew_ms`.

@@ -74,7 +74,8 @@ pub(in crate::verbs) async fn run(
     })?;
     spending::check((&draft, &edited), &wallet.id, &args.spending)?;
 
-    let notes = notes(document, (wallet, like), asset, args);
+    let mut notes = notes(document, (wallet, like), asset, args);
+    notes.extend(spending::delay_note(document, &edited.document));
     let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("asset", asset.to_string().into()))
 }

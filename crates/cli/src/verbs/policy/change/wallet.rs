@@ -108,7 +108,8 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
     let gate = document.gate().filter(|gate| !gate.covers(name));
     let unscreened =
         gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
-    let notes = coin_note.into_iter().chain([note]).chain(unscreened).collect();
+    let delay_note = spending::delay_note(document, &edited.document);
+    let notes = coin_note.into_iter().chain([note]).chain(delay_note).chain(unscreened).collect();
 
     let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
@@ -152,7 +153,9 @@ async fn add_opaque(
     let note = format!(
         "wallet {name} signs any bytes that its approvers accept: no amount or recipient is verified, and its key can never serve a decoded wallet"
     );
-    let reply = draft.finish(context, &args.change, edited, vec![note]).await?;
+    let mut notes = vec![note];
+    notes.extend(spending::delay_note(document, &edited.document));
+    let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("list", Value::Null))
 }
 

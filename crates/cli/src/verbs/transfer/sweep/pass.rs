@@ -27,6 +27,7 @@ use super::{
 use crate::{
     clock::now_ms,
     fail::Fail,
+    lifetime::Lifetime,
     verbs::transfer::{balances::wallet_totals, read_pages},
 };
 
@@ -55,7 +56,7 @@ pub(super) struct Pass {
     pub(super) client: Client,
     pub(super) policy: Document,
     pub(super) initiator: Arc<Initiator>,
-    pub(super) lifetime: Option<Duration>,
+    pub(super) lifetime: Lifetime,
     pub(super) is_dry_run: bool,
 }
 
@@ -303,7 +304,7 @@ impl Pass {
             return Ok(Err(SkipReason::FeeTooHigh));
         };
         let mut transfer = self.transfer(target, account, (amount, fee_cap), key).await?;
-        transfer.lifetime = self.lifetime.unwrap_or(LIFETIME);
+        transfer.lifetime = self.lifetime.of(LIFETIME, account, &self.initiator.id);
         self.submit(target, &transfer, (amount, 1)).await.map(Ok)
     }
 
@@ -337,7 +338,8 @@ impl Pass {
             Ok(key) => {
                 let mut transfer =
                     self.transfer(target, &target.wallet, (amount, fee_cap), key).await?;
-                transfer.lifetime = self.lifetime.unwrap_or(CONSOLIDATION_LIFETIME);
+                transfer.lifetime =
+                    self.lifetime.of(CONSOLIDATION_LIFETIME, &target.wallet, &self.initiator.id);
                 "Sweep: the relayer adds deposit coins, which return as change"
                     .clone_into(&mut transfer.note);
                 summary.add(self.submit(target, &transfer, (total, count)).await?);
