@@ -42,12 +42,13 @@ use std::time::Duration;
 
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset, Chain, Misspelt},
+    chain::{Address, Asset, Chain},
     initiator::InitiatorKey,
     intent::SignedIntent,
     internal::{
         Units, WrittenAmount,
         deposit::WalletSelector,
+        pasted::parse_bare,
         transfers::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent},
     },
     statement::{Cancel, SignedStatement, Statement},
@@ -303,15 +304,7 @@ impl Client {
             ("", None, None) => return Err(malformed("the recipient is empty")),
             (given, ..) => given.to_owned(),
         };
-        match Address::read(&text) {
-            Ok(address) | Err(Misspelt::Case(address)) => Ok(address),
-            Err(Misspelt::Checksum(_)) => Err(malformed(
-                "the recipient has a wrong checksum; copy the address from its source again",
-            )),
-            Err(_) => Err(malformed(
-                "the recipient is not a valid address; copy it from its source again",
-            )),
-        }
+        parse_bare(&text).map_err(|cause| malformed(format_args!("the recipient {cause}")))
     }
 
     /// Submits a signed transfer. If its idempotency key already has a transfer of the same

@@ -149,6 +149,13 @@ pub mod networks {
     pub use crate::tools::lint::wallets::lint_networks;
 }
 
+/// Addresses as people paste them.
+#[cfg(not(quorate_node_only))]
+pub mod pasted {
+    pub use crate::tools::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare, trim};
+    pub use crate::tools::prepare::pasted_recipient;
+}
+
 /// Batch approvals, and transfers that a passkey initiates.
 pub mod passkeys {
     pub use crate::rules::statement::batch::{

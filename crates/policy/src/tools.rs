@@ -5,6 +5,7 @@ pub mod compare;
 pub mod draft;
 pub(crate) mod labels;
 pub mod lint;
+pub(crate) mod pasted;
 pub(crate) mod prepare;
 pub(crate) mod report;
 mod round_key;

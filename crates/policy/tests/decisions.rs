@@ -35,6 +35,7 @@ mod model;
 mod networks;
 mod orders;
 mod passkeys;
+mod pasted;
 mod properties;
 mod readings;
 mod records;

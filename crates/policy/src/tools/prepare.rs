@@ -3,13 +3,14 @@
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
 use crate::chains::payload::TransferIntent;
-use crate::chains::types::{Address, Asset, Chain, SpellingError};
+use crate::chains::types::{Address, Asset, Chain};
 use crate::rules::deposit::{SenderError, resolve_selector};
 use crate::rules::document::relayer::relayer_of;
 use crate::rules::document::units::format::network_unit;
 use crate::rules::document::units::written::{UnitError, WrittenAmount};
 use crate::rules::document::{Document, Wallet};
 use crate::rules::transfers::terms::{TransferError, check_transfer, resolve_amount};
+use crate::tools::pasted::{PasteError, PastedAddress, parse_bare};
 
 /// Error converting text into a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -27,9 +28,9 @@ pub enum PrepareError {
     /// The fee cap is not an amount of the native coin.
     #[error("invalid fee cap: {0}")]
     FeeCap(UnitError),
-    /// The recipient is not an address.
-    #[error("invalid recipient: {0}")]
-    Recipient(SpellingError<Address>),
+    /// The recipient is not an address for this transfer.
+    #[error("invalid recipient: it {0}")]
+    Recipient(#[from] PasteError),
     /// The wallet's chain cannot pay the transfer.
     #[error(transparent)]
     Invalid(#[from] TransferError),
@@ -68,10 +69,7 @@ pub fn prepare(
         asset,
         amount: base_units,
         stated_amount: amount.to_owned(),
-        recipient: match Address::read(recipient) {
-            Ok(address) | Err(SpellingError::Case(address)) => address,
-            Err(error) => return Err(PrepareError::Recipient(error)),
-        },
+        recipient: parse_bare(recipient)?,
         memo: String::new(),
         fee_cap: fee_cap.transpose().map_err(PrepareError::FeeCap)?,
         authorization: Vec::new(),
@@ -79,6 +77,22 @@ pub fn prepare(
 
     check_transfer(Some(document.assets()), chain, &transfer)?;
     Ok(Prepared { chain, key_id, transfer })
+}
+
+/// Returns the bare address of a pasted recipient, if the text agrees with a transfer's wallet and
+/// amount. An invalid amount is left for [`prepare`] to report.
+///
+/// # Errors
+/// [`PrepareError::Wallet`] or [`PrepareError::Recipient`].
+pub fn pasted_recipient(
+    document: &Document,
+    wallet: &str,
+    amount: &str,
+    recipient: &PastedAddress,
+) -> Result<Address, PrepareError> {
+    let chain = resolve_selector(document, wallet, &[])?.wallet.chain;
+    let payment = resolve_amount(document.assets(), chain, amount).ok();
+    Ok(recipient.recipient(chain, payment)?)
 }
 
 /// Converts an amount of the native coin; a plain integer is in base units.

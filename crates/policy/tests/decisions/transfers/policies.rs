@@ -149,6 +149,8 @@ fn written_amounts_become_base_units() {
         ("hot", "0 USDC", &to, "", "above zero"),
         ("hot", "1 ETH", &to, "1 USDC", "invalid fee cap"),
         ("hot", "1 ETH", "bob", "", "invalid recipient"),
+        ("hot", "1 ETH", &format!("eth:{to}"), "", "has a chain prefix"),
+        ("hot", "1 ETH", &format!("{to} "), "", "has a space"),
         ("hot", "1 ETH", &solana, "", "not an address on"),
     ] {
         let error = prepare(&policy, wallet, amount, to, cap).unwrap_err().to_string();

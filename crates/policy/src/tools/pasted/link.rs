@@ -1,0 +1,109 @@
+//! Payment links: BIP 21, EIP-681, and the transfer requests of Solana Pay.
+
+use super::error::{PasteError, excerpt};
+use super::{PastedAddress, networks, read_address};
+use crate::base::amount::Amount;
+use crate::chains::types::{Chain, Family, Network};
+
+/// Parses the part of a link after its scheme and colon.
+pub(super) fn parse(family: Family, text: &str) -> Result<PastedAddress, PasteError> {
+    // No standard has the slashes, but programs that expect a host write them.
+    let text = text.strip_prefix("//").unwrap_or(text);
+    let (path, query) = text.split_once('?').unwrap_or((text, ""));
+    let (target, chain) =
+        if family == Family::Ethereum { split_ethereum_path(path)? } else { (path, None) };
+
+    let address = read_address(target)?;
+    if address.family() != family {
+        return Err(PasteError::PrefixMismatch);
+    }
+    Ok(PastedAddress { address, chain, amount: requested_amount(family, query)? })
+}
+
+/// Returns whether the text after `solana:` is the URL of a server that builds the transaction.
+pub(super) fn is_transaction_request(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    text.starts_with("https:") || text.starts_with("https%3a")
+}
+
+/// Splits `[pay-]ADDRESS[@CHAIN_ID]`. With a function after it, the address is a contract's and not
+/// the payee's.
+fn split_ethereum_path(path: &str) -> Result<(&str, Option<Chain>), PasteError> {
+    match path.split_once('/') {
+        Some((_, "transfer")) => return Err(PasteError::Token),
+        Some(_) => return Err(PasteError::Call),
+        None => {}
+    }
+    let path = path.strip_prefix("pay-").unwrap_or(path);
+    match path.split_once('@') {
+        Some((target, chain_id)) => Ok((target, Some(networks::by_caip_2("eip155", chain_id)?))),
+        None => Ok((path, None)),
+    }
+}
+
+/// Returns the amount that a query asks for, if its other parameters leave the payment unchanged.
+fn requested_amount(family: Family, query: &str) -> Result<Option<Amount>, PasteError> {
+    let amount_key = if family == Family::Ethereum { "value" } else { "amount" };
+    let mut amount = None;
+    // BIP 21's summary of its syntax separates parameters with `?`, and QR codes use upper case.
+    for parameter in query.split(['&', '?']).filter(|parameter| !parameter.is_empty()) {
+        let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        let key = key.to_ascii_lowercase();
+        if key != amount_key {
+            check_ignorable(family, &key)?;
+            continue;
+        }
+        let parsed = parse_amount(family, value).ok_or(PasteError::InvalidAmount)?;
+        if amount.replace(parsed).is_some() {
+            return Err(PasteError::InvalidAmount);
+        }
+    }
+    Ok(amount)
+}
+
+fn check_ignorable(family: Family, key: &str) -> Result<(), PasteError> {
+    // An escape such as `%61mount` or `amp;amount` could hide a known name.
+    let is_plain = key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+    match (family, key) {
+        (_, "label" | "message") | (Family::Ethereum, "gas" | "gaslimit" | "gasprice") => Ok(()),
+        (_, "spl-token" | "token" | "asset") => Err(PasteError::Token),
+        (_, "memo" | "tag") => Err(PasteError::Memo),
+        (_, "reference") => Err(PasteError::Reference),
+        // In BIP 72, the request at the URL `r` replaces the link's address and amount.
+        (_, "data") | (Family::Bitcoin, "r") => Err(PasteError::Call),
+        (_, "value" | "address" | "chain" | "network") => Err(PasteError::Parameter(excerpt(key))),
+        // Only BIP 21 says that unknown parameters may be ignored.
+        (Family::Bitcoin, _) if is_plain && !key.starts_with("req-") => Ok(()),
+        _ => Err(PasteError::Parameter(excerpt(key))),
+    }
+}
+
+/// Converts whole coins, or on Ethereum wei with an optional exponent, to base units.
+fn parse_amount(family: Family, text: &str) -> Option<Amount> {
+    match family {
+        Family::Bitcoin => scale(text, Chain::Bitcoin(Network::Mainnet).coin().decimals),
+        Family::Solana => scale(text, Chain::SolanaMainnet.coin().decimals),
+        _ => {
+            let text = text.strip_prefix('+').unwrap_or(text);
+            let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+            scale(number, exponent.parse().ok()?)
+        }
+    }
+}
+
+/// Multiplies a decimal number by a power of ten, if the product is an integer.
+fn scale(number: &str, exponent: u8) -> Option<Amount> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    if whole.is_empty() && fraction.is_empty() {
+        return None;
+    }
+    let fraction = fraction.trim_end_matches('0');
+    let width = usize::from(exponent);
+    if fraction.len() > width {
+        return None;
+    }
+    match format!("{whole}{fraction:0<width$}").trim_start_matches('0') {
+        "" => Some(Amount::ZERO),
+        digits => Amount::parse(digits).ok(),
+    }
+}

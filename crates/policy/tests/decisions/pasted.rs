@@ -1,0 +1,190 @@
+//! Addresses as people paste them, with the examples of each standard.
+
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::internal::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare};
+
+/// Examples of EIP-55, BIP 173 and Solana Pay.
+const ETHEREUM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
+const BITCOIN: &str = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4";
+const SOLANA: &str = "mvines9iiHiQTysrwkJjGf2gb9Ex9jXJX8ns3qwf2kN";
+
+fn chain(name: &str) -> Chain {
+    Chain::parse(name).unwrap()
+}
+
+/// Reads the recipient of a payment of the native coin.
+fn read(text: &str, chain_name: &str, base_units: u64) -> Result<String, PasteError> {
+    let payment = (Asset::Native, Amount::from_u64(base_units));
+    let address = PastedAddress::parse(text)?.recipient(chain(chain_name), Some(payment))?;
+    Ok(address.to_string())
+}
+
+fn other_network(named: &str, expected: &str) -> Result<String, PasteError> {
+    Err(PasteError::OtherNetwork { named: chain(named), expected: chain(expected) })
+}
+
+#[test]
+fn the_examples_of_bip_21() {
+    // The BIP's own address has a wrong checksum, so its queries follow CAIP-10's address.
+    let unpayable = "bitcoin:175tWpb8K1S7NmH4Zx6rewF9WQrcZv245W";
+    assert_eq!(PastedAddress::parse(unpayable), Err(PasteError::Invalid));
+
+    let address = "128Lkh3S7CkDTBZ8W7BbpsN3YYizJMp8p6";
+    let link = |query, paid| read(&format!("bitcoin:{address}{query}"), "bitcoin:mainnet", paid);
+    for (query, paid) in [
+        ("", 1),
+        ("?label=Luke-Jr", 1),
+        ("?amount=20.3&label=Luke-Jr", 2_030_000_000),
+        ("?amount=50&label=Luke-Jr&message=Donation%20for%20project%20xyz", 5_000_000_000),
+        ("?amount=50.00", 5_000_000_000),
+        ("?somethingyoudontunderstand=50&somethingelseyoudontget=999", 1),
+    ] {
+        assert_eq!(link(query, paid).as_deref(), Ok(address), "{query}");
+    }
+    assert_eq!(
+        link("?req-somethingyoudontunderstand=50&req-somethingelseyoudontget=999", 1),
+        Err(PasteError::Parameter("req-somethingyoudontunderstand".to_owned()))
+    );
+    assert_eq!(link("?amount=50,000.00", 5_000_000_000_000), Err(PasteError::InvalidAmount));
+    assert_eq!(link("?amount=20.3", 1), Err(PasteError::OtherAmount("20.3 BTC".to_owned())));
+}
+
+#[test]
+fn the_examples_of_eip_681() {
+    // The EIP's first address fails the checksum of EIP-55, which has the same address.
+    let mistyped = "ethereum:0xfb6916095ca1df60bb79Ce92ce3ea74c37c5d359?value=2.014e18";
+    assert_eq!(PastedAddress::parse(mistyped), Err(PasteError::Checksum));
+    let paid = 2_014_000_000_000_000_000;
+    for text in [
+        mistyped.to_lowercase(),
+        format!("ethereum:{ETHEREUM}"),
+        format!("ethereum:pay-{ETHEREUM}@1?value={paid}&gas=21000&gasPrice=1e9"),
+    ] {
+        assert_eq!(read(&text, "ethereum:1", paid).as_deref(), Ok(ETHEREUM), "{text}");
+    }
+
+    let unicorn = "ethereum:0x89205a3a3b2a69de6dbf7f01ed13b2108b2c43e7/transfer?address=0x8e23ee67d1332ad560396262c48ffbb01f93d052&uint256=1";
+    assert_eq!(PastedAddress::parse(unicorn), Err(PasteError::Token));
+    let on_base = format!("ethereum:{ETHEREUM}@8453");
+    assert_eq!(read(&on_base, "ethereum:1", 1), other_network("ethereum:8453", "ethereum:1"));
+}
+
+#[test]
+fn a_short_name_of_eip_3770_must_be_the_wallets() {
+    for (name, id) in [("eth", 1), ("oeth", 10), ("gno", 100), ("matic", 137), ("arb1", 42_161)] {
+        let (text, own) = (format!("{name}:{ETHEREUM}"), format!("ethereum:{id}"));
+        assert_eq!(read(&text, &own, 1).as_deref(), Ok(ETHEREUM));
+        assert_eq!(read(&text, "ethereum:8453", 1), other_network(&own, "ethereum:8453"));
+    }
+}
+
+#[test]
+fn the_examples_of_caip_10() {
+    let account = "0xab16a96d359ec26a11e2c2b3d8f8b8942d5bfcdb";
+    let found = read(&format!("eip155:1:{account}"), "ethereum:1", 1).unwrap();
+    assert_eq!(found.to_lowercase(), account);
+
+    let bitcoin = "bip122:000000000019d6689c085ae165831e93:128Lkh3S7CkDTBZ8W7BbpsN3YYizJMp8p6";
+    assert!(bitcoin.ends_with(&read(bitcoin, "bitcoin:mainnet", 1).unwrap()));
+    let solana = format!("solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp:{SOLANA}");
+    assert_eq!(read(&solana, "solana:mainnet", 1).as_deref(), Ok(SOLANA));
+    assert_eq!(read(&solana, "solana:devnet", 1), other_network("solana:mainnet", "solana:devnet"));
+
+    for text in [
+        "cosmos:cosmoshub-3:cosmos1t2uflqwqe0fsj0shcfkrvpukewcw40yjj6hdc0",
+        "polkadot:b0a8d493285c2df73290dfb7e61f870f:5hmuyxw9xdgbpptgypokw4thfyoe3ryenebr381z9iaegmfy",
+    ] {
+        assert!(matches!(PastedAddress::parse(text), Err(PasteError::UnknownNetwork(_))), "{text}");
+    }
+}
+
+#[test]
+fn the_examples_of_solana_pay() {
+    let link = |query| read(&format!("solana:{SOLANA}?{query}"), "solana:mainnet", 1_000_000_000);
+    assert_eq!(link("label=Michael").as_deref(), Ok(SOLANA));
+    assert_eq!(link("amount=1&label=Michael").as_deref(), Ok(SOLANA));
+    for (query, cause) in [
+        (
+            "amount=1&label=Michael&message=Thanks%20for%20all%20the%20fish&memo=OrderId12345",
+            PasteError::Memo,
+        ),
+        ("amount=0.01&spl-token=EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v", PasteError::Token),
+        ("reference=82ZJ7nbGpixjeDCmEhUcmwXYfvurzAgGdtSMuHnUgyny", PasteError::Reference),
+    ] {
+        assert_eq!(link(query), Err(cause));
+    }
+    for text in [
+        "solana:https://example.com/solana-pay",
+        "solana:https%3A%2F%2Fexample.com%2Fsolana-pay%3Forder%3D12345",
+    ] {
+        assert_eq!(PastedAddress::parse(text), Err(PasteError::Call));
+    }
+}
+
+#[test]
+fn padding_is_removed_but_not_by_an_api() {
+    for pad in
+        [" ", "\t", "\r\n", "\u{a0}", "\u{3000}", "\u{200b}", "\u{feff}", "\u{202c} \u{2060}"]
+    {
+        let text = format!("{pad}{ETHEREUM}{pad}");
+        assert_eq!(read(&text, "ethereum:1", 1).as_deref(), Ok(ETHEREUM), "{pad:?}");
+        assert_eq!(parse_bare(&text), Err(PasteError::Padded));
+    }
+
+    let from_qr_code = format!("bitcoin:{BITCOIN}?amount=.5\n").to_uppercase();
+    assert_eq!(read(&from_qr_code, "bitcoin:mainnet", 50_000_000).as_deref(), Ok(BITCOIN));
+    assert_eq!(parse_bare(&from_qr_code), Err(PasteError::NotBare));
+    assert_eq!(parse_bare(&BITCOIN.to_uppercase()).ok(), Address::parse(BITCOIN).ok());
+}
+
+#[test]
+fn a_links_amount_is_only_that_of_the_native_coin() {
+    let pasted = PastedAddress::parse(&format!("ethereum:{ETHEREUM}?value=1e18")).unwrap();
+    let token = (Asset::Erc20([7; 20]), Amount::from_u64(1_000_000_000_000_000_000));
+    let base = chain("ethereum:8453");
+    let requested = "1 ETH".to_owned();
+    assert_eq!(
+        pasted.recipient(base, Some(token)),
+        Err(PasteError::OtherAmount(requested.clone()))
+    );
+    assert_eq!(pasted.recipient(base, None), Err(PasteError::UnusedAmount(requested)));
+}
+
+#[test]
+fn a_refusal_names_its_cause() {
+    for (text, cause) in [
+        ("example.eth".to_owned(), "is a name"),
+        ("ethereum:example.eth".to_owned(), "is a name"),
+        ("₿alice@example.com".to_owned(), "is a name"),
+        (format!("{ETHEREUM}.eth"), "is a name"),
+        (format!("https://etherscan.io/address/{ETHEREUM}"), "web page"),
+        (format!("{ETHEREUM}\n{ETHEREUM}"), "line break inside"),
+        (ETHEREUM.replace("ca1", "ca\u{200b}1"), "invisible character U+200B"),
+        (ETHEREUM.replace("ca1", "c\u{430}1"), "U+0430"),
+        (format!("{ETHEREUM}\u{fffd}"), "U+FFFD"),
+        ("0xfB69…d359".to_owned(), "shortened"),
+        (format!("litecoin:{BITCOIN}"), "no known network"),
+        (format!("ethereum:{ETHEREUM}@"), "no known network"),
+        (format!("bitcoin:{ETHEREUM}"), "an address of another"),
+        (format!("eth:{BITCOIN}"), "an address of another"),
+        (format!("bitcoin:{BITCOIN}"), "not an address on ethereum:1"),
+        ("bitcoin:?lno=lno1".to_owned(), "no address"),
+        (format!("eth:{ETHEREUM}?value=1"), "outside a payment link"),
+        (format!("{SOLANA}?memo=7"), "outside a payment link"),
+        (format!("ethereum:{ETHEREUM}/approve?uint256=1"), "contract call"),
+        (format!("ethereum:{ETHEREUM}?data=0x00"), "contract call"),
+        (format!("ethereum:{ETHEREUM}?amount=1"), "\"amount\""),
+        (format!("ethereum:{ETHEREUM}?chainId=10"), "\"chainid\""),
+        (format!("ethereum:{ETHEREUM}?value=1.5"), "invalid or repeated amount"),
+        (format!("ethereum:{ETHEREUM}?value=1e200"), "invalid or repeated amount"),
+        (format!("ethereum:{ETHEREUM}?value=1&value=1"), "invalid or repeated amount"),
+        (format!("bitcoin:{BITCOIN}?amount=0.000000001"), "invalid or repeated amount"),
+        (format!("bitcoin:{BITCOIN}?label=a&amp;amount=1"), "\"amp;amount\""),
+        (format!("bitcoin:{BITCOIN}?r=https://example.com/1"), "server's transaction"),
+        (format!("bitcoin:{BITCOIN}?label={}", "a".repeat(MAX_PASTED_BYTES)), "longer than"),
+    ] {
+        let error = read(&text, "ethereum:1", 1).unwrap_err().to_string();
+        assert!(error.contains(cause), "{text}: {error}");
+    }
+}
