@@ -52,7 +52,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
   async function fillIn(amount) {
     await alice.page.getByLabel("Pay with").selectOption({ label: "USDC from eth-hot (EVM chain 31337)" });
     await alice.page.getByLabel("Amount").fill(amount);
-    await alice.page.getByLabel("Recipient", { exact: true }).fill(payee.toLowerCase());
+    await alice.page.getByLabel("Recipient", { exact: true }).fill(`ethereum:${payee.toLowerCase()}@31337?label=${OTHER_PAYEE}\u200b`);
     await alice.page.getByLabel("Note for approvers").fill("Invoice 发票 7");
   }
 

@@ -155,7 +155,11 @@ fn a_bad_row_refuses_the_file_and_names_its_line_and_cause() {
         (format!("{ETHEREUM},a,,,,{SOLANA}"), "second address"),
         (format!("{ETHEREUM},a,,,,,more"), "has no heading"),
         (format!("#{ETHEREUM},a"), "starts with #"),
-        (format!("\"{ETHEREUM},a"), "is not a Bitcoin"),
+        (format!("\"{ETHEREUM},a"), "has the character"),
+        (format!("arb1:{ETHEREUM},a"), "is for the network ethereum:42161"),
+        (format!("ethereum:{ETHEREUM}?value=1e18,a"), "asks for an amount"),
+        (format!("solana:{SOLANA}?memo=7,a"), "asks for a memo"),
+        ("example.eth,a".to_owned(), "is a name"),
         (format!("{BITCOIN},other"), "line 3 has the same recipient"),
     ] {
         let text = format!(
@@ -165,6 +169,19 @@ fn a_bad_row_refuses_the_file_and_names_its_line_and_cause() {
         assert_eq!(said.lines().count(), 2, "{said}");
         assert!(said.contains("line 5: ") && said.contains(cause), "{row}: {said}");
     }
+}
+
+#[test]
+fn a_pasted_address_is_listed_bare_on_the_chain_of_its_prefix() {
+    let link = format!("BITCOIN:{}?label=x\u{2060},a", BITCOIN.to_uppercase());
+    assert_eq!(entries(link), [format!("bitcoin:mainnet {BITCOIN} native  a")]);
+
+    let import = read_for("evm", format!("oeth:{ETHEREUM},a").as_bytes()).expect("one chain");
+    let chains = import.entries.iter().map(|entry| entry.recipient.chain.to_string());
+    assert_eq!(Vec::from_iter(chains), ["ethereum:10"]);
+
+    assert!(refusal(format!("example.eth,a\n{BITCOIN},b")).contains("is a name"));
+    assert!(refusal(format!("solana:{SOLANA}?memo=7,a")).contains("asks for a memo"));
 }
 
 #[test]

@@ -222,7 +222,7 @@ impl Load {
     ) -> Result<Self, Fail> {
         let own = client.wallet(wallet).await?;
         let chain = Chain::parse(&own.chain).map_err(Fail::invalid)?;
-        let to = ChainAddress::read(to).map_err(|e| Fail::invalid(format_args!("{to}: {e}")))?;
+        let to = crate::verbs::request::recipient(to, chain, None)?;
 
         let kind = match (chain, to, own.ed25519()) {
             (Chain::Ethereum(chain_id), ChainAddress::Ethereum(to), _) => {

@@ -50,6 +50,7 @@ async fn recipients_are_drafted_signed_listed_and_removed() {
     let acme = json!({"address": ACME.to_lowercase(), "label": "Acme"});
     for (entry, field) in [
         (json!({"address": "0x12", "label": "a"}), "entries[1].address"),
+        (json!({"address": format!("eth:{OTHER}"), "label": "a"}), "entries[1].address"),
         (json!({"address": OTHER, "label": "a\u{202e}"}), "entries[1].label"),
         (json!({"address": OTHER, "label": "a", "assets": ["USDC"]}), "entries[1].assets"),
         (acme.clone(), "entries[1].address"),

@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::{
+    amount::Amount,
     chain::{Address, Asset, Chain, Family, Misspelt},
     document::Document,
     internal::{
         Units,
         address_book::{AddressList, AddressListEntry, Recipient},
-        implementation, token_address, token_at,
+        implementation,
+        pasted::{PasteError, PastedAddress, parse_bare, trim},
+        token_address, token_at,
     },
 };
 
@@ -20,7 +23,7 @@ const QUOTED: usize = 100;
 /// An entry as it was written. An empty field was left out.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EntryFields<'a> {
-    /// The address, in any case that is unambiguous.
+    /// The address, as it was pasted.
     pub address: &'a str,
     /// The recipient's name.
     pub label: &'a str,
@@ -77,24 +80,45 @@ pub fn select_list<'d>(document: &'d Document, id: &str) -> Result<&'d AddressLi
     )
 }
 
-/// Parses an address. One in a single case is accepted, because its digits are unambiguous.
+fn invalid_address(text: &str, cause: &PasteError) -> FieldError {
+    let message = if trim(text).is_empty() {
+        "the address is missing".to_owned()
+    } else if is_rounded_number(trim(text)) {
+        format!("address {} {ROUNDED}", quoted(text))
+    } else {
+        format!("address {} {cause}", quoted(text))
+    };
+    FieldError { field: "address", message }
+}
+
+fn read_pasted(text: &str) -> Result<PastedAddress, FieldError> {
+    PastedAddress::parse(text).map_err(|cause| invalid_address(text, &cause))
+}
+
+/// Returns the address in a pasted text, whatever chain or amount the text names. An address that
+/// is paid comes from [`read_recipient`].
 ///
 /// # Errors
-/// It is not an address, or its checksum is wrong.
+/// The text has no single address, or asks for more than a payment to it.
 pub fn read_address(text: &str) -> Result<Address, FieldError> {
-    let cause = match Address::read(text) {
-        Ok(address) | Err(Misspelt::Case(address)) => return Ok(address),
-        Err(_) if text.is_empty() => {
-            return invalid("address", "the address is missing".to_owned());
-        }
-        Err(Misspelt::Checksum(_)) => {
-            "has a wrong EIP-55 checksum, as after a typing error; copy it from its source again"
-        }
-        Err(_) if is_rounded_number(text) => ROUNDED,
-        Err(_) if text.contains("...") || text.contains('…') => "is shortened; write it in full",
-        Err(_) => "is not a Bitcoin, Ethereum or Solana address; copy it from its source again",
-    };
-    invalid("address", format!("address {} {cause}", quoted(text)))
+    Ok(read_pasted(text)?.address())
+}
+
+/// Returns the address in a pasted text that agrees with a chain and a payment.
+///
+/// # Errors
+/// As [`read_address`], or the text is for another chain, asset or amount.
+pub fn read_recipient(
+    text: &str,
+    chain: Chain,
+    payment: Option<(Asset, Amount)>,
+) -> Result<Address, FieldError> {
+    read_pasted(text)?.recipient(chain, payment).map_err(|cause| invalid_address(text, &cause))
+}
+
+/// Refuses links and prefixes, which the API does not read.
+pub(crate) fn check_bare(text: &str) -> Result<(), FieldError> {
+    parse_bare(text.trim()).map(drop).map_err(|cause| invalid_address(text, &cause))
 }
 
 const ROUNDED: &str =
@@ -136,11 +160,20 @@ pub fn read_recipients(
     chain: &str,
     tag: &str,
 ) -> Result<Vec<Recipient>, FieldError> {
-    let (address, tag) = (read_address(address.trim())?, tag.trim());
-    let chains = matching_chains(list, &address, chain.trim())?.into_iter();
-    let tag = Some(tag).filter(|tag| !tag.is_empty());
-    let recipients: Result<_, _> = chains.map(|it| Recipient::new(it, address, tag)).collect();
-    recipients.or_else(|error| invalid("tag", error.to_string()))
+    let pasted = read_pasted(address)?;
+    let mut chains = matching_chains(list, &pasted.address(), chain.trim())?;
+    // A prefix selects one of the chains. If it names none of them, they all refuse it below.
+    if let Some(named) = pasted.chain().filter(|named| chains.contains(named)) {
+        chains = vec![named];
+    }
+
+    let tag = Some(tag.trim()).filter(|tag| !tag.is_empty());
+    let recipient_on = |chain| {
+        let bare =
+            pasted.recipient(chain, None).map_err(|cause| invalid_address(address, &cause))?;
+        Recipient::new(chain, bare, tag).or_else(|error| invalid("tag", error.to_string()))
+    };
+    chains.into_iter().map(recipient_on).collect()
 }
 
 /// Returns the assets of a list that exist on a chain. A token that the policy names only on other

@@ -12,7 +12,10 @@ use quorate_audit::export::inert;
 use quorate_policy::{
     chain::{Address, Misspelt},
     document::Document,
-    internal::address_book::{AddressList, AddressListEntry, EntryState, MAX_BOOK_ENTRIES},
+    internal::{
+        address_book::{AddressList, AddressListEntry, EntryState, MAX_BOOK_ENTRIES},
+        pasted::{PasteError, PastedAddress},
+    },
 };
 use quorate_proto::v1;
 
@@ -227,6 +230,12 @@ impl<'t> Layout<'t> {
         let filled = (0..row.cells.len()).filter(|index| !row.cell(*index).is_empty());
         let (addresses, others): (Vec<usize>, Vec<usize>) =
             filled.partition(|index| read_address(row.cell(*index)).is_ok());
+        if addresses.is_empty()
+            && let Some(cell) = row.cells.iter().find(|cell| addresses_in(cell).next().is_some())
+            && let Err(error) = read_address(cell)
+        {
+            return Err(LineNote::new(row, error.message).into());
+        }
         let (&[address], &[label]) = (addresses.as_slice(), others.as_slice()) else {
             let message = "expected a valid address and a label; for other columns, add a heading such as `address,label,chain,assets,tag`";
             return Err(LineNote::new(row, message).into());
@@ -241,6 +250,12 @@ impl<'t> Layout<'t> {
 
     fn cell<'r>(&self, row: &'r Row<'_>, column: Column) -> &'r str {
         self.columns.get(&column).map_or("", |index| row.cell(*index))
+    }
+
+    fn is_named_entry(&self, row: &Row<'_>) -> bool {
+        self.heading.is_none()
+            && !self.cell(row, Column::Label).is_empty()
+            && PastedAddress::parse(self.cell(row, Column::Address)) == Err(PasteError::Name)
     }
 
     /// The first column may lack a heading, as row numbers do. Others are refused if they do.
@@ -342,11 +357,13 @@ pub fn read_entries(
         }
         // A single word after the last address may be a mistyped one; a phrase is a footer.
         let is_footer = row.line > last && row.cells.len() == 1 && row.cell(0).contains(' ');
-        if !row.may_have_address() && (row.line < top || is_footer || row.is_comment()) {
+        // Without a heading, a name such as `example.eth` with a label is an entry, not a title.
+        let is_above = row.line < top && !layout.is_named_entry(&row);
+        if !row.may_have_address() && (is_above || is_footer || row.is_comment()) {
             import.notes.push(LineNote::new(&row, format!("skipped {}", quoted(row.text))));
             continue;
         }
-        let resolved = if row.line < top {
+        let resolved = if is_above {
             Err("the line is above the heading but may have an address; move or delete it".into())
         } else {
             resolve(&row)

@@ -5,9 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_coordinator_store::{state::State, store::search::Search};
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset, Chain, Misspelt},
+    chain::{Address, Asset, Chain},
     document::Document,
-    internal::{UnitError, WrittenAmount, network_unit},
+    internal::{
+        UnitError, WrittenAmount, network_unit,
+        pasted::{PastedAddress, parse_bare},
+    },
     text::composed,
     time::parse_utc,
 };
@@ -156,15 +159,19 @@ impl Filter {
             |label: &str| labelled(document, chain.or_else(|| Some(wallet?.chain)), label);
 
         let mut search = Search::default();
-        search.text = self.0.get("text").cloned();
+        search.text = self.0.get("text").map(|text| match PastedAddress::parse(text) {
+            // A bare address stays as it is, because it may also be a reference or a hash.
+            Ok(pasted) if parse_bare(text).is_err() => pasted.address().to_string(),
+            _ => text.clone(),
+        });
         search.from_ms = day("from")?;
         search.until_ms = day("until")?.map(|ms| ms.saturating_add(DAY_MS));
         search.wallet = self.0.get("wallet").cloned();
         search.state = self.parsed("state", "fault.choice", State::parse)?;
         search.chain = chain;
         search.recipient =
-            self.parsed("recipient", "fault.recipient", |text| match Address::read(text) {
-                Ok(address) | Err(Misspelt::Case(address)) => Some(address),
+            self.parsed("recipient", "fault.recipient", |text| match PastedAddress::parse(text) {
+                Ok(pasted) => Some(pasted.address()),
                 Err(_) => labelled(text),
             })?;
         search.asset = asset;

@@ -15,6 +15,7 @@ use quorate_policy::{
         deposit::wallet_id,
         format_amount,
         passkeys::{authorize, transfer_challenge},
+        pasted::{PastedAddress, pasted_recipient},
         transfers::{self, PrepareError, TransferIntent},
     },
     reading::Labels,
@@ -96,7 +97,10 @@ fn invalid(field: &str, why: impl Display) -> Problem {
 pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     let (document, created_ms) = (visit.document(), clock::now_ms());
     let Draft { wallet, amount, recipient, fee_cap, memo, reference, note } = draft;
-    let prepared = transfers::prepare(document, &wallet, &amount, &recipient, &fee_cap);
+    let prepared = PastedAddress::parse(&recipient)
+        .map_err(PrepareError::Recipient)
+        .and_then(|pasted| pasted_recipient(document, &wallet, &amount, &pasted))
+        .and_then(|to| transfers::prepare(document, &wallet, &amount, &to.to_string(), &fee_cap));
     let prepared = prepared.map_err(|error| {
         let field = match error {
             PrepareError::Amount(_) => "amount",

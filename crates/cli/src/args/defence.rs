@@ -6,7 +6,10 @@ use clap::{ArgGroup, Args, Subcommand};
 use quorate_policy::{
     chain::{Address, Asset, Kind, Misspelt},
     id::{CredentialId, MachineId, PrincipalId, RuleId, WalletId},
-    internal::WrittenAmount,
+    internal::{
+        WrittenAmount,
+        pasted::{PastedAddress, parse_bare, trim},
+    },
     statement::MACHINE_CREDENTIAL,
     time::Period,
 };
@@ -137,7 +140,7 @@ pub(crate) struct DenyArgs {
     #[arg(long, value_name = "ID", group = "match")]
     pub(crate) initiator: Vec<PrincipalId>,
     /// Match these destination addresses
-    #[arg(long, value_name = "ADDRESS", group = "match", value_parser = address)]
+    #[arg(long, value_name = "ADDRESS", group = "match", value_parser = denied_address)]
     pub(crate) to: Vec<Address>,
     /// Match these assets
     #[arg(long, value_name = "ASSET", group = "match", value_parser = asset)]
@@ -222,12 +225,14 @@ pub(crate) struct RemoveArgs {
     pub(crate) draft: DraftArgs,
 }
 
-/// Accepts an address in a single case, as other programs write it: its digits are unambiguous.
-pub(super) fn address(text: &str) -> Result<Address, Misspelt<Address>> {
-    match Address::read(text) {
-        Err(Misspelt::Case(address)) => Ok(address),
-        read => read,
-    }
+/// Reads a contract's address. A prefix is refused, because its chain is not checked here.
+pub(super) fn address(text: &str) -> Result<Address, String> {
+    parse_bare(trim(text)).map_err(|cause| format!("it {cause}"))
+}
+
+/// Reads a recipient to deny. A chain or an amount in the text is dropped, which only denies more.
+fn denied_address(text: &str) -> Result<Address, String> {
+    PastedAddress::parse(text).map(|pasted| pasted.address()).map_err(|cause| format!("it {cause}"))
 }
 
 /// Like [`address`], for an asset.

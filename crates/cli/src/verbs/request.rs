@@ -15,9 +15,10 @@ use quorate_client::{
     status::{Needs, Reason},
 };
 use quorate_policy::{
-    chain::Address,
+    amount::Amount,
+    chain::{Address, Asset, Chain},
     intent::SignedIntent,
-    internal::deposit::WalletSelector,
+    internal::{deposit::WalletSelector, pasted::PastedAddress},
     solana::OPEN,
     statement::{Cancel, Statement},
     time::format_utc,
@@ -148,7 +149,8 @@ pub(super) async fn prepared(
             let blockhash = blockhash.map(|text| address("--blockhash", text));
             let blockhash = blockhash.transpose()?.unwrap_or(OPEN);
             let lamports = args.lamports.ok_or_else(|| missing("--lamports"))?;
-            transfer(from, address("--to", to)?, lamports, blockhash)?
+            let to = solana_recipient(client, wallet, to, lamports).await?;
+            transfer(from, to, lamports, blockhash)?
         }
         _ => return Err(missing("--tx, --message, or --to with --lamports,")),
     };
@@ -182,9 +184,29 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
         return Err(Fail::new(Exit::Usage, message));
     };
     let from = address_of(client, wallet).await?;
-    let to = Address::from_bytes(address("--to", to)?);
+    let to = Address::from_bytes(solana_recipient(client, wallet, to, lamports).await?);
     let account = Address::from_bytes(address("--nonce-account", account)?);
     durable_transfer((from, to), lamports, account, address("--nonce", value)?)
+}
+
+/// Reads `--to` as it was pasted. `coins` is the amount of the native coin, if just one is paid.
+pub(crate) fn recipient(text: &str, chain: Chain, coins: Option<Amount>) -> Result<Address, Fail> {
+    let payment = coins.map(|amount| (Asset::Native, amount));
+    PastedAddress::parse(text)
+        .and_then(|pasted| pasted.recipient(chain, payment))
+        .map_err(|cause| Fail::invalid(format_args!("--to {cause}")))
+}
+
+async fn solana_recipient(
+    client: &Client,
+    wallet: &str,
+    text: &str,
+    lamports: u64,
+) -> Result<[u8; 32], Fail> {
+    let chain = Chain::parse(&client.wallet(wallet).await?.chain).map_err(Fail::invalid)?;
+    let to = recipient(text, chain, Some(Amount::from_u64(lamports)))?;
+    let not_solana = || Fail::invalid(format_args!("wallet {wallet} is not on Solana; use --tx"));
+    to.solana().copied().ok_or_else(not_solana)
 }
 
 /// Parses 32 bytes of base58: an address or a blockhash.

@@ -15,7 +15,13 @@ use quorate_client::{
 };
 use quorate_coordinator::internal::read_address;
 use quorate_policy::{
-    document::Document, initiator::InitiatorKey, internal::WrittenAmount, time::format_utc,
+    document::Document,
+    initiator::InitiatorKey,
+    internal::{
+        WrittenAmount,
+        pasted::{PastedAddress, pasted_recipient},
+    },
+    time::format_utc,
 };
 use serde_json::json;
 
@@ -150,7 +156,9 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
     let lifetime = lifetime.map_err(|error| Fail::from(error).hint(REPEAT_HINT))?;
     transfer.lifetime = lifetime.of(transfer.lifetime, &transfer.wallet, &transfer.initiator);
 
+    let recipient_check = Box::pin(make_recipient_bare(&client, &mut transfer)).await;
     if let Some(path) = &args.out {
+        recipient_check?;
         let prepared = client.prepare_transfer(&transfer, &*key).await?;
         disk::write_new(path, prepared.as_bytes())?;
         let json =
@@ -169,6 +177,12 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
         Err(Error::Retry(Retry::Unavailable { .. })) if has_own_key => None,
         found => Some(found.map_err(failure)?),
     };
+    // The key's transfer may be paid, so the client must report it as a conflict.
+    let is_key_taken = has_own_key && earlier.is_some();
+    match recipient_check {
+        Err(Fail { exit: Exit::Invalid, .. }) if is_key_taken => {}
+        checked => checked?,
+    }
     if let Some(earlier) = &earlier {
         let (id, at) = (earlier.id, format_utc(earlier.created_ms));
         // Without a key, a later equal payment cannot be told from a repeated command.
@@ -193,6 +207,26 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
     let status = client.send_transfer(&transfer, &*key).await.map_err(failure)?;
     let reply = follow(context, &client, status, options.wait, options.until).await?;
     Ok(reply.field("sent_earlier", earlier.is_some().into()))
+}
+
+/// Replaces a pasted recipient by its bare address. After an error the text stays as it is, which
+/// the client refuses.
+async fn make_recipient_bare(client: &Client, transfer: &mut Transfer) -> Result<(), Fail> {
+    // The wallet selector implies the recipient.
+    if transfer.recipient.is_empty() {
+        return Ok(());
+    }
+    let pasted = PastedAddress::parse(&transfer.recipient)
+        .map_err(|cause| Fail::invalid(format_args!("invalid recipient: it {cause}")))?;
+    let address = if pasted.has_terms() {
+        let policy = active_policy(client).await?;
+        pasted_recipient(&policy, &transfer.wallet, &transfer.amount, &pasted)
+            .map_err(Fail::invalid)?
+    } else {
+        pasted.address()
+    };
+    transfer.recipient = address.to_string();
+    Ok(())
 }
 
 /// Derives an idempotency key from the payment, however its amount and recipient are spelt.

@@ -231,6 +231,23 @@ async fn single_transfers(backend: &Backend) {
     for other in ["26_USDC", "25_DAI"] {
         backend.run(&format!("{} {key}", send(other, 1)), 8);
     }
+    // A pasted recipient is the same payment, unless its text asks for another one.
+    let pasted = |prefix: &str, suffix: &str| {
+        let to = ChainCluster::customer(1);
+        format!(
+            "transfer --wallet eth-hot --amount 25_USDC --to {prefix}{to}{suffix} --until included"
+        )
+    };
+    for same in [pasted("_", "\u{200b}"), pasted("ethereum:", "@31337")] {
+        assert_eq!(backend.run(&same, 0)["transfer_id"], first["transfer_id"]);
+    }
+    for (other, cause) in [
+        (pasted("arb1:", ""), "ethereum:42161"),
+        (pasted("ethereum:", "?value=1"), "another amount"),
+    ] {
+        assert!(backend.run(&other, 3).to_string().contains(cause));
+        backend.run(&format!("{other} {key}"), 8);
+    }
     let found = backend.run(&format!("transfer status {key} --until sent"), 0);
     assert_eq!(found["transfer_id"], first["transfer_id"]);
     let hash = text(&first["transaction_hash"]);

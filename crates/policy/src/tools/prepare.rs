@@ -80,10 +80,10 @@ pub fn prepare(
 }
 
 /// Returns the bare address of a pasted recipient, if the text agrees with a transfer's wallet and
-/// amount. An invalid amount is left for [`prepare`] to report.
+/// amount.
 ///
 /// # Errors
-/// [`PrepareError::Wallet`] or [`PrepareError::Recipient`].
+/// [`PrepareError`].
 pub fn pasted_recipient(
     document: &Document,
     wallet: &str,
@@ -91,7 +91,12 @@ pub fn pasted_recipient(
     recipient: &PastedAddress,
 ) -> Result<Address, PrepareError> {
     let chain = resolve_selector(document, wallet, &[])?.wallet.chain;
-    let payment = resolve_amount(document.assets(), chain, amount).ok();
+    // A sweep of the whole balance has no amount yet.
+    let payment = if amount.to_ascii_lowercase().starts_with("all") {
+        None
+    } else {
+        Some(resolve_amount(document.assets(), chain, amount).map_err(PrepareError::Amount)?)
+    };
     Ok(recipient.recipient(chain, payment)?)
 }
 

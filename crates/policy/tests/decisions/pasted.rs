@@ -181,6 +181,8 @@ fn a_refusal_names_its_cause() {
         (format!("ethereum:{ETHEREUM}?value=1&value=1"), "invalid or repeated amount"),
         (format!("bitcoin:{BITCOIN}?amount=0.000000001"), "invalid or repeated amount"),
         (format!("bitcoin:{BITCOIN}?label=a&amp;amount=1"), "\"amp;amount\""),
+        (format!("bitcoin:{BITCOIN}?op_return=7"), "asks for a memo"),
+        (format!("bitcoin:{BITCOIN}?amount_sat=5000"), "\"amount_sat\""),
         (format!("bitcoin:{BITCOIN}?r=https://example.com/1"), "server's transaction"),
         (format!("bitcoin:{BITCOIN}?label={}", "a".repeat(MAX_PASTED_BYTES)), "longer than"),
     ] {

@@ -28,6 +28,16 @@ function baseUnits(text, symbol, decimals) {
   return BigInt(whole.replaceAll(",", "") + digits.padEnd(decimals, "0"));
 }
 
+/**
+ * Returns the address in a pasted text, without its padding, prefix and parameters. The server checks those, but must not choose the address.
+ * @param {string} pasted
+ */
+function addressIn(pasted) {
+  const [path] = pasted.replace(/^[^!-~]+|[^!-~]+$/g, "").split("?");
+  const [target] = path.slice(path.lastIndexOf(":") + 1).split("@");
+  return target.replace(/^(\/\/)?(pay-)?/, "");
+}
+
 /** Only hexadecimal and Bech32 addresses keep their meaning in another case. @param {string} typed @param {string} canonical */
 const isSameAddress = (typed, canonical) =>
   typed === canonical || (/^(0x[0-9a-f]{40}|(bc|tb|bcrt)1\w+)$/i.test(typed) && typed.toLowerCase() === canonical.toLowerCase());
@@ -56,7 +66,7 @@ export async function reviewTransfer() {
     }
     throw error;
   });
-  if (!isSameAddress(recipient, prepared.recipient) || !/^[0-9a-f]{64}$/.test(prepared.key_id)) throw new Refusal("script.differs");
+  if (!isSameAddress(addressIn(recipient), prepared.recipient) || !/^[0-9a-f]{64}$/.test(prepared.key_id)) throw new Refusal("script.differs");
   const payload = await concat(
     "\0quorate/transfer/v1\0",
     fields(asset),

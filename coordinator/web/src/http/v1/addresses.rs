@@ -23,7 +23,9 @@ use super::{
     policies::{NodePolicy, SignedPolicy},
     present,
 };
-use crate::address_book::entry::{EntryFields, FieldError, read_recipients, select_list};
+use crate::address_book::entry::{
+    EntryFields, FieldError, check_bare, read_recipients, select_list,
+};
 
 const TEXT: Parameter = Parameter {
     name: "text",
@@ -217,6 +219,7 @@ async fn draft_additions(call: Call, body: NewRecipients) -> Result<AdditionDraf
         let list = select_list(policy.document(), &body.list)?;
         let resolve = |(index, new): (usize, &NewRecipient)| {
             let NewRecipient { address, label, chain, assets, tag } = new;
+            check_bare(address).map_err(in_item("entries", index))?;
             let fields = EntryFields { address, label, chain, assets: &assets.join(","), tag };
             fields.resolve(policy.document(), list).map_err(in_item("entries", index))
         };
@@ -283,6 +286,7 @@ async fn draft_removal(call: Call, body: RemovalTargets) -> Result<AddressDocume
     let header = Header::new(policy.document(), list.id.clone(), clock::now_ms());
     let mut removal = Removal { header, additions: [].into(), recipients: [].into() };
     for (index, it) in body.recipients.iter().enumerate() {
+        check_bare(&it.address).map_err(in_item("recipients", index))?;
         let recipients = read_recipients(list, &it.address, &it.chain, &it.tag);
         removal.recipients.extend(recipients.map_err(in_item("recipients", index))?);
     }

@@ -44,7 +44,7 @@ fn list_for<'s>(session: &'s Session, args: &AddArgs) -> Result<&'s AddressList,
     if args.addition.list.is_some() || lists.len() < 2 {
         return list_of(session, &args.addition);
     }
-    let address = read_address(args.address.trim()).map_err(invalid_field)?;
+    let address = read_address(&args.address).map_err(invalid_field)?;
     let chain = args.addition.chain.as_deref().unwrap_or_default();
     let fits = |list: &&AddressList| read_recipients(list, &args.address, chain, "").is_ok();
     match Vec::from_iter(lists.values().filter(fits)).as_slice() {

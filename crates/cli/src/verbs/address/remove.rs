@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, path::Path};
 use quorate_coordinator::internal::{read_address, read_recipients};
 use quorate_policy::{
     chain::{Address, Chain},
-    internal::address_book::{AddressList, AddressRecord, EntryState, Header, Recipient, Removal},
+    internal::{
+        address_book::{AddressList, AddressRecord, EntryState, Header, Recipient, Removal},
+        pasted::PastedAddress,
+    },
     statement::{Common, SignedStatement, Statement},
 };
 use quorate_proto::v1;
@@ -71,9 +74,10 @@ fn list_of<'s>(
 fn recipients(
     args: &RemoveArgs,
     list: &AddressList,
-    address: Address,
+    pasted: &str,
     found: &[&v1::ListedAddress],
 ) -> Result<BTreeSet<Recipient>, Fail> {
+    let address = read_address(pasted).map_err(invalid_field)?;
     let text = address.to_string();
     let listed = found.iter().filter(|it| it.address == text).filter_map(|it| {
         let tag = Some(it.tag.as_str()).filter(|tag| !tag.is_empty());
@@ -82,15 +86,17 @@ fn recipients(
     let (chain, tag) = (args.chain.as_deref(), args.tag.as_deref());
     let listed: BTreeSet<Recipient> =
         listed.filter(|it| tag.is_none_or(|tag| it.tag.as_deref() == Some(tag))).collect();
-    let named = read_recipients(list, &text, chain.unwrap_or_default(), tag.unwrap_or_default());
+    let named = read_recipients(list, pasted, chain.unwrap_or_default(), tag.unwrap_or_default());
+    let has_chain =
+        chain.is_some() || PastedAddress::parse(pasted).is_ok_and(|it| it.chain().is_some());
     let mut all: BTreeSet<Recipient> = match named {
         Ok(named) => named.into_iter().collect(),
         // An inactive entry is on a chain that the list no longer names.
-        Err(_) if chain.is_none() && !listed.is_empty() => BTreeSet::new(),
+        Err(_) if !has_chain && !listed.is_empty() => BTreeSet::new(),
         Err(error) => return Err(invalid_field(error)),
     };
     let chains: BTreeSet<Chain> = all.iter().map(|it| it.chain).collect();
-    all.extend(listed.into_iter().filter(|it| chain.is_none() || chains.contains(&it.chain)));
+    all.extend(listed.into_iter().filter(|it| !has_chain || chains.contains(&it.chain)));
     Ok(all)
 }
 
@@ -159,8 +165,8 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
         additions: args.addition.iter().copied().collect(),
         recipients: BTreeSet::new(),
     };
-    for address in &addresses {
-        removal.recipients.extend(recipients(args, list, *address, &in_list)?);
+    for pasted in &args.addresses {
+        removal.recipients.extend(recipients(args, list, pasted, &in_list)?);
     }
     let (covered, others): (Vec<_>, Vec<_>) = found.iter().partition(|it| covers(&removal, it));
     let mut warnings = remaining(&session, &addresses, &others);

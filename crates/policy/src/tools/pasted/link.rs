@@ -5,6 +5,10 @@ use super::{PastedAddress, networks, read_address};
 use crate::base::amount::Amount;
 use crate::chains::types::{Chain, Family, Network};
 
+/// Parts of the names that wallets give to unofficial parameters which change a payment.
+const ESSENTIAL_WORDS: [&str; 10] =
+    ["address", "amount", "asset", "chain", "memo", "network", "return", "sat", "token", "value"];
+
 /// Parses the part of a link after its scheme and colon.
 pub(super) fn parse(family: Family, text: &str) -> Result<PastedAddress, PasteError> {
     // No standard has the slashes, but programs that expect a host write them.
@@ -64,16 +68,17 @@ fn requested_amount(family: Family, query: &str) -> Result<Option<Amount>, Paste
 fn check_ignorable(family: Family, key: &str) -> Result<(), PasteError> {
     // An escape such as `%61mount` or `amp;amount` could hide a known name.
     let is_plain = key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+    let is_essential =
+        key.starts_with("req-") || ESSENTIAL_WORDS.iter().any(|word| key.contains(word));
     match (family, key) {
         (_, "label" | "message") | (Family::Ethereum, "gas" | "gaslimit" | "gasprice") => Ok(()),
         (_, "spl-token" | "token" | "asset") => Err(PasteError::Token),
-        (_, "memo" | "tag") => Err(PasteError::Memo),
+        (_, "memo" | "tag" | "dt" | "op_return") => Err(PasteError::Memo),
         (_, "reference") => Err(PasteError::Reference),
         // In BIP 72, the request at the URL `r` replaces the link's address and amount.
         (_, "data") | (Family::Bitcoin, "r") => Err(PasteError::Call),
-        (_, "value" | "address" | "chain" | "network") => Err(PasteError::Parameter(excerpt(key))),
         // Only BIP 21 says that unknown parameters may be ignored.
-        (Family::Bitcoin, _) if is_plain && !key.starts_with("req-") => Ok(()),
+        (Family::Bitcoin, _) if is_plain && !is_essential => Ok(()),
         _ => Err(PasteError::Parameter(excerpt(key))),
     }
 }

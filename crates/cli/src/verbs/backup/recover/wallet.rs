@@ -3,7 +3,7 @@
 use std::iter;
 
 use quorate_core::hd::DerivationPath;
-use quorate_policy::{address, transaction::Scheme};
+use quorate_policy::{address, chain::Chain, transaction::Scheme};
 
 use super::{key::RecoveredKey, location::WalletLocation};
 use crate::{fail::Fail, output::Output};
@@ -22,6 +22,7 @@ pub(super) struct WalletAccount {
 
 /// A wallet's main address, and the selected deposit addresses.
 pub(super) struct RecoveredWallet {
+    pub(super) chain: Chain,
     pub(super) main: WalletAccount,
     pub(super) deposits: Vec<WalletAccount>,
 }
@@ -55,7 +56,7 @@ impl RecoveredWallet {
                 progress.step();
             }
         }
-        Ok(Self { main, deposits })
+        Ok(Self { chain, main, deposits })
     }
 
     pub(super) fn accounts(&self) -> impl Iterator<Item = &WalletAccount> {

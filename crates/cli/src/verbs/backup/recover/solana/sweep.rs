@@ -21,7 +21,9 @@ use super::{
     message,
 };
 use crate::{
-    args::recover::SolanaSigningArgs, fail::Fail, verbs::backup::recover::wallet::RecoveredWallet,
+    args::recover::SolanaSigningArgs,
+    fail::Fail,
+    verbs::{backup::recover::wallet::RecoveredWallet, request::recipient},
 };
 
 /// The least balance with which an account can pay a fee: it must keep the rent-exempt balance of
@@ -59,7 +61,7 @@ pub(super) fn plan<'a>(
     let nonce_account = args.nonce_account.as_deref();
     let terms = SweepTerms {
         main: address("the main address", Some(&wallet.main.address))?,
-        to: address("--to", args.to.as_deref())?,
+        to: recipient(args.to.as_deref().unwrap_or_default(), wallet.chain, None)?,
         blockhash: parse("--blockhash", args.blockhash.as_deref())?,
         nonce_account: nonce_account.map(|it| address("--nonce-account", Some(it))).transpose()?,
     };
