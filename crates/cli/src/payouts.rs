@@ -1,21 +1,26 @@
 //! Reads payout files: CSV with one payment per row. One problem refuses the whole file.
 
 pub(crate) mod amounts;
+mod assets;
 mod columns;
 #[cfg(test)]
 mod tests;
+mod unread;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_client::{Transfer, TransferStatus};
-use quorate_coordinator::internal::{Row, Table, read_address};
+use quorate_coordinator::internal::{Row, Table, read_recipient};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
     document::Document,
+    id::WalletId,
     intent::{MAX_IDEMPOTENCY_KEY, MAX_NOTE},
     internal::{
-        implementation,
+        WrittenAmount,
+        deposit::{SenderError, wallet_id},
+        implementation, network_unit,
         transfers::{Prepared, TransferIntent, prepare},
     },
     text::{check_line, composed},
@@ -119,16 +124,16 @@ pub(crate) fn read(
     initiator: &str,
 ) -> Result<PayoutFile, String> {
     let table = Table::read(bytes, MAX_ROWS).map_err(|error| error.to_string())?;
-    let columns = Columns::of(&table)?;
+    let columns = Columns::of(&table, &args.ignore_column)?;
     let (rows, mut notes) = columns.payment_rows(&table);
     notes.extend(columns.ignored());
     if rows.is_empty() || rows.len() > MAX_PAYOUTS {
         return Err(format!("the file has {} payments; it needs 1 to {MAX_PAYOUTS}", rows.len()));
     }
     check_batch(columns.has(Column::Reference), args.batch.as_deref())?;
-    let cells =
-        rows.iter().filter_map(|row| AmountCell::parse(columns.cell(row, Column::Amount)).ok());
-    let mark = args.decimal_mark.or_else(|| amounts::detect_mark(cells));
+    unread::check_columns(&columns, &rows, policy, args.asset.as_deref())?;
+
+    let mark = args.decimal_mark.or_else(|| decimal_mark(&columns, &rows));
     if args.decimal_mark.is_none() {
         let note = rows.iter().find_map(|row| inferred_amount(&columns, row, mark));
         notes.splice(..0, note);
@@ -173,7 +178,17 @@ fn equal_rows(payouts: &[Payout]) -> Option<String> {
     (!pairs.is_empty()).then(|| format!("{pairs}: same recipient and amount; each row is paid"))
 }
 
-/// Describes the reading of an amount that only the other rows make unambiguous.
+/// Returns the decimal mark that the file's format or its amounts show.
+fn decimal_mark(columns: &Columns<'_>, rows: &[Row<'_>]) -> Option<DecimalMark> {
+    let cells = rows.iter().map(|row| columns.cell(row, Column::Amount));
+    // CSV Airdrop has only decimal points, so a comma shows that another program wrote the file.
+    if columns.is_airdrop() && !cells.clone().any(|cell| cell.contains(',')) {
+        return Some(DecimalMark::Point);
+    }
+    amounts::detect_mark(cells.filter_map(|cell| AmountCell::parse(cell).ok()))
+}
+
+/// Describes the reading of an amount that only the rest of the file makes unambiguous.
 fn inferred_amount(
     columns: &Columns<'_>,
     row: &Row<'_>,
@@ -182,7 +197,7 @@ fn inferred_amount(
     let text = columns.cell(row, Column::Amount);
     let cell = AmountCell::parse(text).ok().filter(|cell| cell.number(None).is_err())?;
     Some(format!(
-        "line {}: amount {} is read as {}, with the decimal mark of the other rows; --decimal-mark overrides it",
+        "line {}: amount {} is read as {}, with the file's decimal mark; --decimal-mark overrides it",
         row.line,
         quoted(text),
         cell.number(mark).ok()?
@@ -206,6 +221,14 @@ fn check_batch(has_references: bool, batch: Option<&str>) -> Result<(), String> 
     }
 }
 
+/// The asset and the amount of a row.
+struct RowAmount {
+    asset: Asset,
+    amount: Amount,
+    /// The amount with its symbol, in the notation of the policy.
+    stated: String,
+}
+
 struct RowReader<'a> {
     columns: &'a Columns<'a>,
     policy: &'a Document,
@@ -216,18 +239,14 @@ struct RowReader<'a> {
 
 impl RowReader<'_> {
     fn read(&self, row: &Row<'_>) -> Result<Payout, String> {
+        assets::refuse_nft(self.columns, row)?;
         self.columns.check(row)?;
         let cell = |column| self.columns.cell(row, column);
 
         let wallet = Some(cell(Column::Wallet)).filter(|cell| !cell.is_empty());
         let wallet = wallet.or(self.args.wallet.as_deref());
         let wallet = wallet.ok_or("no wallet given; pass --wallet, or add a column `wallet`")?;
-        let recipient = read_address(cell(Column::Recipient)).map_err(|error| error.message)?;
-        let fee_cap = self.args.options.fee_cap.as_deref().unwrap_or_default();
-        let stated = self.amount(row)?;
-        let prepared = prepare(self.policy, wallet, &stated, &recipient.to_string(), fee_cap);
-        let Prepared { chain, transfer: intent, .. } =
-            prepared.map_err(|error| error.to_string())?;
+        let chain = self.chain(wallet)?;
 
         let named = cell(Column::Chain);
         if !named.is_empty() && !named.eq_ignore_ascii_case(&chain.to_string()) {
@@ -237,7 +256,14 @@ impl RowReader<'_> {
             ));
         }
 
-        let (asset, amount) = (intent.asset, intent.amount);
+        let RowAmount { asset, amount, stated } = self.amount(row, chain)?;
+        unread::check_tokens(self.columns, row, self.policy, chain, asset)?;
+        let recipient = read_recipient(cell(Column::Recipient), chain, Some((asset, amount)))
+            .map_err(|error| error.message)?;
+        let fee_cap = self.args.options.fee_cap.as_deref().unwrap_or_default();
+        let prepared = prepare(self.policy, wallet, &stated, &recipient.to_string(), fee_cap);
+        let Prepared { transfer: intent, .. } = prepared.map_err(|error| error.to_string())?;
+
         let payment = Payment {
             chain: chain.to_string(),
             asset: asset.to_string(),
@@ -263,23 +289,32 @@ impl RowReader<'_> {
         Ok(Payout { line: row.line, transfer, payment, chain, asset, amount })
     }
 
-    /// Returns the row's amount with its unit, in the notation of the policy.
-    fn amount(&self, row: &Row<'_>) -> Result<String, String> {
+    fn chain(&self, selector: &str) -> Result<Chain, String> {
+        let id = wallet_id(selector);
+        let wallet = WalletId::parse(id).ok().and_then(|id| self.policy.wallets().get(&id));
+        let unknown = || SenderError::UnknownWallet(id.to_owned()).to_string();
+        wallet.map(|wallet| wallet.chain).ok_or_else(unknown)
+    }
+
+    fn amount(&self, row: &Row<'_>, chain: Chain) -> Result<RowAmount, String> {
         let text = self.columns.cell(row, Column::Amount);
         let invalid = |cause: &str| format!("amount {} {cause}", quoted(text));
         let cell = AmountCell::parse(text).map_err(invalid)?;
         let number = cell.number(self.mark).map_err(invalid)?;
-        let named = [cell.symbol, self.columns.cell(row, Column::Asset), self.columns.unit()];
-        let mut named = named.into_iter().filter(|symbol| !symbol.is_empty());
-        let symbol = named.next().or(self.args.asset.as_deref());
-        let symbol =
-            symbol.ok_or_else(|| invalid("has no asset; pass --asset, or add a column `asset`"))?;
-        match named.find(|other| !other.eq_ignore_ascii_case(symbol)) {
-            Some(other) => {
-                Err(format!("the row names both {} and {}", quoted(symbol), quoted(other)))
-            }
-            None => Ok(format!("{number} {symbol}")),
-        }
+
+        let names = assets::names(self.columns, row, cell.symbol, self.args.asset.as_deref())?;
+        let asset = assets::resolve(self.policy, chain, &names)?;
+        let (symbol, decimals) = network_unit(self.policy, chain, asset).ok_or_else(|| {
+            format!(
+                "the policy does not name token {asset} on {chain}, so its decimals are unknown; check the address, or add the token with `quorate wallet asset add`"
+            )
+        })?;
+
+        let stated = format!("{number} {symbol}");
+        let amount = WrittenAmount::parse(&stated)
+            .and_then(|written| written.in_unit(symbol, decimals))
+            .map_err(|error| format!("invalid amount: {error}"))?;
+        Ok(RowAmount { asset, amount, stated })
     }
 }
 

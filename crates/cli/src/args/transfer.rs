@@ -54,7 +54,7 @@ pub(crate) enum TransferCommand {
     Retry(TransferRetryArgs),
     /// Pay the rows of a CSV file; running it again never pays a row twice
     #[command(
-        after_help = "Examples:\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\n  quorate transfer import payroll.csv --wallet eth-hot --asset USDC --batch payroll-2026-12 --out results.csv\nThe columns are recipient and amount, and optionally asset, reference, memo, name, note, wallet and chain."
+        after_help = "Examples:\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\n  quorate transfer import payroll.csv --wallet eth-hot --asset USDC --batch payroll-2026-12 --out results.csv\nThe columns are recipient and amount, and optionally asset, reference, memo, name, note, wallet and chain. The asset is a symbol or a token's address. Files of Safe's CSV Airdrop also work."
     )]
     Import(TransferImportArgs),
     /// Move deposits above a threshold to their wallet's main address; needs a watcher's books
@@ -215,6 +215,9 @@ pub(crate) struct TransferImportArgs {
     /// The asset of rows that name none, such as USDC
     #[arg(long, value_name = "SYMBOL")]
     pub(crate) asset: Option<String>,
+    /// Skip a column that is not understood, even if it holds addresses or symbols; can be repeated
+    #[arg(long, value_name = "NAME")]
+    pub(crate) ignore_column: Vec<String>,
     /// The name of this payout, for a file without a `reference` column; always use the same name
     /// for the same payout
     #[arg(long, value_name = "NAME")]

@@ -1,10 +1,10 @@
 //! The heading of a payout file, and the rows that are not payments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_coordinator::internal::{Row, Table, read_address};
 
-use super::quoted;
+use super::{quoted, unread::ignore_flag};
 
 /// The number of rows among which the heading is sought.
 const HEADING_ROWS: usize = 100;
@@ -19,12 +19,14 @@ pub(super) enum Column {
     Note,
     Recipient,
     Reference,
+    TokenAddress,
+    TokenType,
     Wallet,
 }
 
 /// The accepted headings, in lower case and without spaces or punctuation. Those of the reference
 /// decide idempotency keys, so a later release must neither add nor remove one.
-const HEADINGS: [(Column, &str); 9] = [
+const HEADINGS: [(Column, &str); 11] = [
     (Column::Amount, "amount value quantity betrag montant importe 金额 数量"),
     (Column::Asset, "asset token coin currency symbol währung 资产 币种"),
     (Column::Chain, "chain network blockchain 链 网络"),
@@ -36,6 +38,8 @@ const HEADINGS: [(Column, &str); 9] = [
         "address recipientaddress destinationaddress toaddress walletaddress adresse 地址 收款地址",
     ),
     (Column::Reference, "reference ref idempotencykey paymentid payoutid"),
+    (Column::TokenAddress, "tokenaddress"),
+    (Column::TokenType, "tokentype"),
     (Column::Wallet, "wallet from fromwallet sourcewallet"),
 ];
 
@@ -44,7 +48,7 @@ const RECIPIENT_OR_NAME: &str = "recipient to destination receiver payee benefic
 
 /// Words that mark an unknown heading as a column that changes a payment.
 const ESSENTIAL: [(Column, &str, &str); 3] = [
-    (Column::Asset, "asset", "asset token coin currency"),
+    (Column::Asset, "asset", "asset token coin currency ccy cryptocurrency symbol ticker"),
     (Column::Chain, "chain", "chain chainid network"),
     (Column::Memo, "memo", "memo tag"),
 ];
@@ -53,9 +57,14 @@ const ESSENTIAL: [(Column, &str, &str); 3] = [
 const TOTALS: &str =
     "total totals subtotal grandtotal totalamount totaldue sum summe gesamt gesamtsumme 合计 总计";
 
-fn is_among(cell: &str, names: &str) -> bool {
+/// Returns the start of a cell in lower case, without spaces or punctuation.
+pub(super) fn letters(cell: &str) -> String {
     let letters: String = cell.chars().take(64).filter(|c| c.is_alphanumeric()).collect();
-    let letters = letters.to_lowercase();
+    letters.to_lowercase()
+}
+
+pub(super) fn is_among(cell: &str, names: &str) -> bool {
+    let letters = letters(cell);
     names.split(' ').any(|name| name == letters)
 }
 
@@ -74,11 +83,13 @@ fn column_of(cell: &str) -> Option<Column> {
 #[derive(Debug)]
 pub(super) struct Columns<'t> {
     positions: BTreeMap<Column, usize>,
+    /// The columns that are neither read nor named by `--ignore-column`.
+    unread: BTreeSet<usize>,
     heading: Row<'t>,
 }
 
 impl<'t> Columns<'t> {
-    pub(super) fn of(table: &'t Table) -> Result<Self, String> {
+    pub(super) fn of(table: &'t Table, ignored: &[String]) -> Result<Self, String> {
         let is_heading = |row: &Row<'_>| {
             let has = |column| row.cells.iter().any(|cell| column_of(cell) == Some(column));
             let has_either = row.cells.iter().any(|cell| is_among(cell, RECIPIENT_OR_NAME));
@@ -100,7 +111,21 @@ impl<'t> Columns<'t> {
             cells.filter(|(_, it)| is_among(it, RECIPIENT_OR_NAME)).map(|(at, _)| (at, either)),
         );
 
+        // The asset column decides, and exports put placeholders for the coin's address beside it.
+        if named.iter().any(|(_, column)| *column == Column::Asset) {
+            named.retain(|(_, column)| *column != Column::TokenAddress);
+        }
+
+        let ignored = BTreeSet::from_iter(ignored.iter().map(|name| letters(name)));
+        let is_ignored = |index: usize| ignored.contains(&letters(heading.cell(index)));
         for (index, column) in named {
+            // Otherwise a forgotten flag would change idempotency keys, and pay rows again.
+            if is_ignored(index) {
+                return Err(format!(
+                    "line {line}: column {} is part of the payments, so --ignore-column cannot skip it; omit the option",
+                    quoted(heading.cell(index))
+                ));
+            }
             if let Some(earlier) = positions.insert(column, index) {
                 let (one, other) = (quoted(heading.cell(earlier)), quoted(heading.cell(index)));
                 return Err(format!(
@@ -109,18 +134,49 @@ impl<'t> Columns<'t> {
             }
         }
 
-        let columns = Self { positions, heading };
-        for (_, name, words) in ESSENTIAL.iter().filter(|(column, ..)| !columns.has(*column)) {
+        let is_unread =
+            |index: &usize| !is_ignored(*index) && !positions.values().any(|at| at == index);
+        let unread = (0..heading.cells.len()).filter(is_unread).collect();
+        let columns = Self { positions, unread, heading };
+        columns.check_headings()?;
+        Ok(columns)
+    }
+
+    /// Refuses an unread column whose heading suggests that it changes a payment.
+    fn check_headings(&self) -> Result<(), String> {
+        let is_present = |column: Column| {
+            self.has(column) || (column == Column::Asset && self.has(Column::TokenAddress))
+        };
+        for (_, name, words) in ESSENTIAL.iter().filter(|(column, ..)| !is_present(*column)) {
             let has_word = |cell: &&str| {
                 cell.split(|c: char| !c.is_alphanumeric()).any(|it| is_among(it, words))
             };
-            if let Some(cell) = columns.unused().find(has_word).map(quoted) {
+            if let Some(cell) = self.unread.iter().map(|at| self.heading.cell(*at)).find(has_word) {
                 return Err(format!(
-                    "line {line}: column {cell} may hold the {name}; rename it to `{name}`, or delete it"
+                    "line {}: column {} may hold the {name}; if it does, rename it to `{name}`, otherwise pass {}",
+                    self.heading.line,
+                    quoted(cell),
+                    ignore_flag(cell)
                 ));
             }
         }
-        Ok(columns)
+        Ok(())
+    }
+
+    /// Returns whether the file has the format of Safe's CSV Airdrop.
+    pub(super) fn is_airdrop(&self) -> bool {
+        self.has(Column::TokenAddress)
+            && self.cell(&self.heading, Column::Recipient) == "receiver"
+            && self.heading.text.contains(',')
+    }
+
+    /// Returns the heading and the value of each filled cell in an unread column.
+    pub(super) fn unread<'r>(
+        &'r self,
+        row: &'r Row<'r>,
+    ) -> impl Iterator<Item = (&'r str, &'r str)> {
+        let cells = self.unread.iter().map(|at| (self.heading.cell(*at), row.cell(*at)));
+        cells.filter(|(_, cell)| !cell.is_empty())
     }
 
     pub(super) fn has(&self, column: Column) -> bool {
@@ -199,7 +255,24 @@ impl<'t> Columns<'t> {
                 );
             }
         }
+        self.check_second_recipient(row)?;
         self.check_split_amount(row)
+    }
+
+    /// In `receiver,address,amount`, the receiver is read as a name, and the address may be a token.
+    fn check_second_recipient(&self, row: &Row<'_>) -> Result<(), String> {
+        let heading = self.cell(&self.heading, Column::Name);
+        let address = |column| read_address(self.cell(row, column)).ok();
+        if is_among(heading, RECIPIENT_OR_NAME)
+            && address(Column::Name).is_some_and(|it| Some(it) != address(Column::Recipient))
+        {
+            return Err(format!(
+                "columns {} and {} have different addresses; keep one recipient, and name a token's column `asset`",
+                quoted(heading),
+                quoted(self.cell(&self.heading, Column::Recipient))
+            ));
+        }
+        Ok(())
     }
 
     /// An unquoted `1,234.50` is two cells, and would pay 1 if the next column takes any text.

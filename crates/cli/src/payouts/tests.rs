@@ -1,4 +1,6 @@
-//! The readings of amounts, and the derivation of keys. The end-to-end tests read whole files.
+//! The readings of amounts and assets, and the derivation of keys.
+
+mod files;
 
 use super::{amounts::detect_mark, *};
 

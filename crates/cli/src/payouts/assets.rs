@@ -1,0 +1,119 @@
+//! The asset of a row. Every cell that names an asset must name the same one.
+
+use quorate_coordinator::internal::{Row, read_recipient};
+use quorate_policy::{
+    chain::{Asset, Chain, Misspelt},
+    document::Document,
+    internal::{Units, network_unit, token_at},
+};
+
+use super::{
+    columns::{Column, Columns, is_among},
+    quoted,
+    unread::ignore_flag,
+};
+
+/// The policy's spelling of a chain's coin, which is also its `token_type` in Safe's CSV Airdrop.
+const NATIVE: &str = "native";
+/// The values of `token_type` for which CSV Airdrop sends an NFT.
+const NFT_TYPES: &str = "nft erc721 erc1155";
+/// The longest symbol that a policy accepts. Longer text is read as an address.
+const MAX_SYMBOL: usize = 16;
+
+/// Returns the texts by which a row names its asset: at least one. `in_amount` is the symbol after
+/// the amount, and `default` the value of `--asset`.
+pub(super) fn names<'a>(
+    columns: &'a Columns<'_>,
+    row: &'a Row<'_>,
+    in_amount: &'a str,
+    default: Option<&'a str>,
+) -> Result<Vec<&'a str>, String> {
+    let asset = columns.cell(row, Column::Asset);
+    let token = columns.cell(row, Column::TokenAddress);
+    let mut names = vec![in_amount, asset, columns.unit(), token];
+
+    let token_type = columns.cell(row, Column::TokenType);
+    if asset.is_empty() && is_among(token_type, NATIVE) {
+        names.push(NATIVE);
+    } else if columns.has(Column::TokenAddress) && token.is_empty() {
+        if !token_type.is_empty() {
+            return Err(format!(
+                "token type {} has no token address; add it, or write `native` for the coin",
+                quoted(token_type)
+            ));
+        }
+        // An empty token is the coin, but a user who passes --asset may expect that asset.
+        names.push(NATIVE);
+        names.extend(default);
+    }
+
+    names.retain(|name| !name.is_empty());
+    if names.is_empty() && !token_type.is_empty() {
+        return Err(format!(
+            "the row has token type {}, but no asset; name it in a column `asset`",
+            quoted(token_type)
+        ));
+    }
+    if names.is_empty() {
+        names.push(default.ok_or("the row has no asset; pass --asset, or add a column `asset`")?);
+    }
+    Ok(names)
+}
+
+/// Refuses a row that is for an NFT, whose amount would be paid in another asset or not at all.
+pub(super) fn refuse_nft(columns: &Columns<'_>, row: &Row<'_>) -> Result<(), String> {
+    if is_among(columns.cell(row, Column::TokenType), NFT_TYPES) {
+        return Err("the row is for an NFT, which a transfer cannot send; remove it".to_owned());
+    }
+
+    let id = columns.unread(row).find(|(heading, _)| is_among(heading, "id tokenid"));
+    match id {
+        Some((heading, id)) if columns.has(Column::TokenAddress) => Err(format!(
+            "id {} names an NFT, which a transfer cannot send; remove the row, or pass {} if the column means something else",
+            quoted(id),
+            ignore_flag(heading)
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the one asset that all `names` stand for.
+pub(super) fn resolve(policy: &Document, chain: Chain, names: &[&str]) -> Result<Asset, String> {
+    let (first, others) = names.split_first().ok_or("the row has no asset")?;
+    let asset = resolve_name(policy, chain, first)?;
+    for other in others {
+        if resolve_name(policy, chain, other)? != asset {
+            let describe = |name: &str| match name {
+                NATIVE => "the chain's coin (`native`, or an empty token address)".to_owned(),
+                _ => quoted(name),
+            };
+            return Err(format!("the row names both {} and {}", describe(first), describe(other)));
+        }
+    }
+    Ok(asset)
+}
+
+/// Reads a symbol, a token's address, or an asset as the policy spells it.
+fn resolve_name(policy: &Document, chain: Chain, name: &str) -> Result<Asset, String> {
+    let units = Units::of_chain(policy, chain);
+    if let Ok(asset) | Err(Misspelt::Case(asset)) = Asset::read(name) {
+        if units.asset_named(name).is_ok_and(|named| named != asset) {
+            return Err(format!(
+                "{} is both the coin and a token of the policy; write the coin's symbol or the token's address",
+                quoted(name)
+            ));
+        }
+        return Ok(asset);
+    }
+    if name.len() > MAX_SYMBOL {
+        let address = read_recipient(name, chain, None)
+            .map_err(|error| format!("invalid token: {}", error.message))?;
+        return token_at(address).ok_or_else(|| format!("{chain} has no tokens; name its coin"));
+    }
+
+    let coin = network_unit(policy, chain, Asset::Native);
+    if coin.is_some_and(|(symbol, _)| symbol.eq_ignore_ascii_case(name)) {
+        return Ok(Asset::Native);
+    }
+    units.asset_named(name).map_err(|error| error.to_string())
+}
