@@ -7,7 +7,7 @@ mod columns;
 mod tests;
 mod unread;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use quorate_client::{Transfer, TransferStatus};
 use quorate_coordinator::internal::{Row, Table, read_recipient};
@@ -285,7 +285,6 @@ impl RowReader<'_> {
         transfer.memo.clone_from(&payment.memo);
         transfer.note = checked_note([cell(Column::Name), cell(Column::Note)])?;
         transfer.fee_cap = fee_cap.to_owned();
-        transfer.lifetime = Duration::from_secs(self.args.options.valid_for);
         Ok(Payout { line: row.line, transfer, payment, chain, asset, amount })
     }
 
