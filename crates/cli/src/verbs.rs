@@ -23,6 +23,7 @@ mod login;
 pub mod node;
 pub mod nonce_account;
 mod offline;
+mod older_hosts;
 pub mod order;
 pub mod pair;
 mod person;

@@ -6,7 +6,10 @@ use clap::{Arg, Args, Subcommand, builder::ArgPredicate};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
-    internal::{WrittenAmount, deposit::ChildRange},
+    internal::{
+        WrittenAmount,
+        deposit::{CHANGE_BOUNDS, ChildRange},
+    },
     time::Period,
 };
 
@@ -152,6 +155,10 @@ pub(crate) struct WalletAddArgs {
     /// Give the wallet deposit addresses: the children PATH/0/*
     #[arg(long, conflicts_with = "children")]
     pub(crate) deposit_addresses: bool,
+    /// Bitcoin: the highest index of a change address, from 19 to 999999. Older backends cannot
+    /// parse a policy that has it [default: 19999 in a first policy or one that has it already]
+    #[arg(long, value_name = "N", value_parser = change_bound)]
+    pub(crate) max_change_index: Option<u32>,
     /// Let the initiators pay any address, within the limit and approvals, instead of an address
     /// list; needs --initiator
     #[arg(long, requires = "initiators", conflicts_with_all = ["list", "list_approvals", "list_delay"])]
@@ -168,7 +175,7 @@ pub(crate) struct WalletAddArgs {
     /// 24 hours. Each needs --approvals and waits for --delay
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = [
         "daily_limit", "approve_above", "coin", "children", "deposit_addresses", "any_recipient",
-        "max_fee", "list", "list_approvals", "list_delay", "widen_existing_rules",
+        "max_change_index", "max_fee", "list", "list_approvals", "list_delay", "widen_existing_rules",
     ])]
     pub(crate) daily_count: Option<u32>,
     /// The address list of its recipients, created if it is missing [default: NAME-recipients]
@@ -182,6 +189,13 @@ pub(crate) struct WalletAddArgs {
     pub(crate) list_delay: Option<Period>,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
+}
+
+/// Parses a value of `max_change_index`.
+pub(super) fn change_bound(text: &str) -> Result<u32, String> {
+    let (lowest, highest) = CHANGE_BOUNDS.into_inner();
+    let index = text.parse().ok().filter(|index| CHANGE_BOUNDS.contains(index));
+    index.ok_or_else(|| format!("expected a number from {lowest} to {highest}"))
 }
 
 /// `quorate wallet asset`.

@@ -64,6 +64,10 @@ pub(crate) struct BackupRecoverArgs {
     /// Also these deposit addresses, such as m/0/0-99999; at most 100,000 in one run. With --wallet: the part of its range to recover
     #[arg(long, value_name = "RANGE", value_parser = ChildRange::parse)]
     pub(crate) children: Option<ChildRange>,
+    /// Bitcoin: cover change up to this index, if it is above 49999 [default: the highest
+    /// `max_change_index` that --wallet ever had]
+    #[arg(long, value_name = "N", value_parser = super::change::change_bound)]
+    pub(crate) max_change_index: Option<u32>,
     /// Write nothing unless this is the main address or one of the deposit addresses
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) expect_address: Option<String>,

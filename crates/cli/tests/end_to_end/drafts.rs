@@ -8,7 +8,8 @@ use std::fs;
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
-    document::{Document, PolicyHash, Rule},
+    document::{Document, PolicyHash, Rule, draft::successor},
+    internal::deposit::max_change_index_of,
     lint::{Level, lint},
     time::Period,
 };
@@ -114,6 +115,35 @@ fn an_opaque_wallet_gets_approvals_and_a_count_but_no_amount() {
     draft.refuses("limit set 5 --wallet release", 3, "is opaque");
     draft.refuses(&add_usdc("release"), 3, "is opaque");
     draft.change(&add_wallet("second", 7));
+}
+
+#[test]
+fn a_bitcoin_wallet_gets_a_change_bound_only_where_no_backend_can_break() {
+    let add = |name: &str, path| {
+        add_wallet(name, path).replace("solana:mainnet", "bitcoin:mainnet").replace("SOL", "BTC")
+    };
+    let bound = |draft: &DraftFile, name: &str| {
+        max_change_index_of(&draft.document(), &name.parse().expect("an id"))
+    };
+
+    let first = DraftFile::new(&policy(SECTIONS));
+    first.change(&add("a", 1));
+    assert_eq!(bound(&first, "a"), Some(19_999));
+
+    let later = DraftFile::new(&successor(policy(SECTIONS).as_bytes()).expect("a successor"));
+    let notes = later.change(&add("a", 1))["notes"].to_string();
+    assert!(notes.contains("--max-change-index"), "{notes}");
+    assert_eq!(bound(&later, "a"), None);
+
+    later.refuses(&format!("{} --max-change-index 18", add("b", 2)), 2, "from 19 to 999999");
+    later.refuses(&format!("{} --max-change-index 19", add_wallet("b", 2)), 2, "only for Bitcoin");
+    let reply = later.change(&format!("{} --max-change-index 19", add("b", 2)));
+    assert!(reply["warnings"].to_string().contains("older backends"), "{reply}");
+    later.change(&add("c", 3));
+    assert_eq!(["a", "b", "c"].map(|name| bound(&later, name)), [None, Some(19), Some(19_999)]);
+
+    let reply = later.change(&format!("{} --max-change-index 100000", add("d", 4)));
+    assert!(reply["warnings"].to_string().contains("up to index 100000"), "{reply}");
 }
 
 #[test]

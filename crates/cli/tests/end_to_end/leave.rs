@@ -279,18 +279,46 @@ fn deposit_addresses_never_narrow_the_range_of_the_change_branch() {
     let dir = released_backups();
     let backups = "backups/tap-e0.0-node1.backup backups/tap-e0.0-node2.backup";
     let line = format!("backup recover {backups} {ARCHIVED_KEYS} --chain bitcoin:mainnet --path m");
-    for (children, range) in
-        [("20-29", [0, 999]), ("5000-5009", [0, 5009]), ("1000000-1000009", [10, 1_000_009])]
-    {
-        let line = format!("{line} --children m/1/{children} --out {children}");
+    for (children, range) in [
+        ("20-29", [0, 49_999]),
+        ("30-39 --max-change-index 70000", [0, 70_000]),
+        ("50000-50009", [0, 50_009]),
+        ("1000000-1000009", [10, 1_000_009]),
+    ] {
+        let line = format!("{line} --children m/1/{children} --out out-{}", range[1]);
         let output = quorate(dir.path(), &Vec::from_iter(line.split_whitespace()));
         let is_partial = String::from_utf8_lossy(&output.stdout).contains("in another run");
         assert!(output.status.success() && is_partial == (range[0] > 0), "{output:?}");
-        let text = fs::read(dir.path().join(children).join("descriptors.json")).expect("a file");
+        let text = fs::read(dir.path().join(format!("out-{}/descriptors.json", range[1])))
+            .expect("a file");
         let requests: Vec<Value> = serde_json::from_slice(&text).expect("JSON");
         let is_change = |it: &&Value| it["desc"].as_str().is_some_and(|it| it.contains("/1/*"));
         let ranges: Vec<_> = requests.iter().filter(is_change).map(|it| &it["range"]).collect();
         assert_eq!(ranges, [&json!(range)], "{children}");
+    }
+}
+
+#[test]
+#[ignore = "slow: decrypts backups many times"]
+fn the_highest_change_bound_recovers_all_change_of_a_wallet_without_one() {
+    let dir = released_backups();
+    let backups = "backups/tap-e0.0-node1.backup backups/tap-e0.0-node2.backup";
+    let line = format!(
+        "backup recover {backups} {ARCHIVED_KEYS} --chain bitcoin:mainnet --path m/5 \
+         --max-change-index 999999 --out out"
+    );
+    let output = quorate(dir.path(), &Vec::from_iter(line.split_whitespace()));
+    assert!(output.status.success(), "{output:?}");
+
+    let text = fs::read_to_string(dir.path().join("out/descriptors.json")).expect("a file");
+    let requests: Vec<Value> = serde_json::from_str(&text).expect("JSON");
+    let range_of = |end: String| {
+        let has_end = |it: &&Value| it["desc"].as_str().is_some_and(|it| it.contains(&end));
+        requests.iter().find(has_end).map(|it| it["range"].clone())
+    };
+    for branch in ["/5", "/5/0", "/5/1"] {
+        assert_eq!(range_of(format!("{branch}/*)")), Some(json!([0, 999_999])), "{branch}");
+        assert_eq!(range_of(format!("{branch}/1000000)")), Some(Value::Null), "{branch}");
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{
     context::Context,
     fail::Fail,
     output::Reply,
-    verbs::order,
+    verbs::{older_hosts, order},
 };
 
 /// Drafts the key operation, and has it signed and submitted. Without `members` and `threshold`,
@@ -53,7 +53,7 @@ fn keep_bans(plan: &mut Plan, cluster: &ClusterInfo) -> Option<String> {
         return None;
     }
 
-    let older = older_hosts(plan, cluster);
+    let older = hosts_without_renewal(plan, cluster);
     if older.is_empty() {
         plan.request = PairSetups::renewed_request(plan.request);
         return None;
@@ -70,25 +70,11 @@ fn keep_bans(plan: &mut Plan, cluster: &ClusterInfo) -> Option<String> {
 
 /// Names the hosts that must read the plan and cannot read [`PairSetups::Renewed`]. A node whose
 /// version is unknown is not among them, so that an outage does not weaken the plan.
-fn older_hosts(plan: &Plan, cluster: &ClusterInfo) -> Vec<String> {
+fn hosts_without_renewal(plan: &Plan, cluster: &ClusterInfo) -> Vec<String> {
     let members = plan.members.iter().map(|seat| seat.node);
     let participants: Vec<u32> =
         members.chain(plan.dealers.iter().copied()).map(u32::from).collect();
-    let mut older: Vec<String> = cluster
-        .nodes
-        .iter()
-        .filter(|node| participants.contains(&node.index))
-        .filter(|node| (1..PAIR_RENEWAL).contains(&node.highest_version))
-        .map(|node| format!("node {}", node.index))
-        .collect();
-
-    // A coordinator reports its protocol version only as the build metadata of its software.
-    let metadata = cluster.software.rsplit_once("+frames.");
-    let version = metadata.and_then(|(_, version)| version.parse::<u32>().ok());
-    if version.is_none_or(|version| version < PAIR_RENEWAL) {
-        older.push("the coordinator".to_owned());
-    }
-    older
+    older_hosts::below(PAIR_RENEWAL, cluster, |node| participants.contains(&node))
 }
 
 #[cfg(test)]

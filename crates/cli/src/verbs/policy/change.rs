@@ -6,6 +6,7 @@
 
 pub(in crate::verbs) mod approver;
 pub(in crate::verbs) mod asset;
+mod change_bound;
 mod coin;
 mod editor;
 mod grants;

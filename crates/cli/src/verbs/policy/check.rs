@@ -7,8 +7,8 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},
     internal::{
-        governor_mismatches, lint_change_branches, lint_defaults, lint_semantics,
-        transfers::lint_transfers,
+        governor_mismatches, lint_change_bounds, lint_change_branches, lint_defaults,
+        lint_limit_chains, lint_semantics, transfers::lint_transfers,
     },
     lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
@@ -34,7 +34,9 @@ pub(super) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Repl
     found.extend(lint_transfers(&document, nodes));
     found.extend(lint_semantics(&document));
     found.extend(lint_defaults(&document));
+    found.extend(lint_change_bounds(&document));
     found.extend(lint_change_branches(&document));
+    found.extend(lint_limit_chains(&document));
     let (shared_keys, are_keys_compared) = networks::lint(context, &document).await;
     found.extend(shared_keys);
     found.sort_by_key(|one| std::cmp::Reverse(one.level));

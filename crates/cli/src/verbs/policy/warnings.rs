@@ -8,15 +8,24 @@ use quorate_policy::{
         compare::{NewKey, cautions},
     },
     id::{CredentialId, PrincipalId},
-    internal::{check_senders_kept, check_tightening, governor_mismatches},
+    internal::{
+        check_senders_kept, check_tightening, deposit::max_change_index_of, governor_mismatches,
+        spending_control_in,
+    },
     records::RecordId,
 };
-use quorate_proto::v1::{ClusterInfo, Suspended};
+use quorate_proto::{
+    internal::SPENDING_CONTROLS,
+    v1::{ClusterInfo, Suspended},
+};
 
 use super::{check, networks, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
-use crate::context::Context;
+use crate::{context::Context, verbs::older_hosts};
 
 const QUOTA_HOLDERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
+
+/// The highest `max_change_index` that needs no warning.
+const LARGE_CHANGE_BOUND: u32 = 99_999;
 
 const UNCHECKED_GOVERNORS: &str =
     "cannot check the first governors' keys; pass the agreed cluster file with --cluster FILE";
@@ -29,6 +38,17 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all.extend(old.and_then(|old| check_tightening(old, new).err()).map(|it| it.to_string()));
     all.extend(old.and_then(|old| new.check_schema_kept(old).err()).map(|it| it.to_string()));
     all.extend(old.and_then(|old| check_senders_kept(old, new).err()).map(|it| it.to_string()));
+
+    if let Some(key) = spending_control_in(new)
+        && old.and_then(spending_control_in).is_none()
+    {
+        all.extend(unable_to_read(key, cluster_info(context).await.as_ref()));
+        all.extend(new.prev_hash().is_some().then(|| {
+            format!("older backends, relayers and watchers cannot parse a policy with {key}; upgrade them before you sign")
+        }));
+    }
+
+    all.extend(large_change_bounds(old, new));
 
     if !cautions.reinstated.is_empty() {
         let info = cluster_info(context).await.unwrap_or_default();
@@ -63,6 +83,38 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all.extend(of_keys);
     all.extend(of_networks);
     all
+}
+
+/// Warns of each large bound that is new or raised, because no later version undoes its cost.
+fn large_change_bounds(old: Option<&Document>, new: &Document) -> Vec<String> {
+    let warning = |wallet| {
+        let bound = max_change_index_of(new, wallet).filter(|it| *it > LARGE_CHANGE_BOUND)?;
+        let before = old.and_then(|old| max_change_index_of(old, wallet));
+        (before < Some(bound)).then(|| {
+            format!(
+                "watchers will keep three change branches of wallet {wallet} up to index {bound}, even if max_change_index is lowered again; check that it needs so many"
+            )
+        })
+    };
+    new.wallets().keys().filter_map(warning).collect()
+}
+
+/// Names the hosts that cannot read a policy with this key, or may be unable to.
+fn unable_to_read(key: &str, cluster: Option<&ClusterInfo>) -> Vec<String> {
+    let remedy = "run `quorate cluster upgrade-check` before you sign";
+    let Some(cluster) = cluster else {
+        return vec![format!("cannot check that all hosts can read a policy with {key}; {remedy}")];
+    };
+
+    let older = older_hosts::below(SPENDING_CONTROLS, cluster, |_| true).into_iter();
+    let older = older.map(|host| {
+        format!("the build of {host} cannot read a policy with {key}; upgrade it before you sign")
+    });
+    let unknown = cluster.nodes.iter().filter(|node| node.highest_version == 0);
+    let unknown = unknown.map(|node| {
+        format!("cannot check that node {} can read a policy with {key}; {remedy}", node.index)
+    });
+    older.chain(unknown).collect()
 }
 
 /// Warns the signers of a first policy about nodes that may never have started. A store is dated at
@@ -125,4 +177,32 @@ fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
     named().unwrap_or_else(|| {
         format!("a suspended key of unknown owner becomes valid again; find out whose before you sign: record {record}")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::{v1::NodeInfo, versions::SOFTWARE};
+
+    use super::*;
+
+    #[test]
+    fn signers_are_told_which_hosts_cannot_read_a_new_key() {
+        let warnings = |software: &str, versions: [u32; 2]| {
+            let node = |(index, highest_version)| NodeInfo {
+                index,
+                highest_version,
+                ..NodeInfo::default()
+            };
+            let nodes = (1..).zip(versions).map(node).collect();
+            let cluster =
+                ClusterInfo { software: software.to_owned(), nodes, ..ClusterInfo::default() };
+            unable_to_read("max_change_index", Some(&cluster)).join("\n")
+        };
+
+        assert_eq!(warnings(SOFTWARE, [15, 15]), "");
+        assert!(warnings(SOFTWARE, [15, 14]).starts_with("the build of node 2 cannot read"));
+        assert!(warnings(SOFTWARE, [0, 15]).starts_with("cannot check that node 1 can read"));
+        assert!(warnings("quorate/0.1.6+frames.14", [15, 15]).contains("the coordinator cannot"));
+        assert_eq!(unable_to_read("max_change_index", None).len(), 1);
+    }
 }

@@ -6,7 +6,7 @@ use super::units::Units;
 use super::{Advice, Level, Lint, Nodes, Warning, entries_for, undecoded_wallets, wallets_of};
 use crate::base::amount::Amount;
 use crate::base::quota_share::QuotaShare;
-use crate::chains::types::{Asset, Kind};
+use crate::chains::types::{Asset, Chain, Kind};
 use crate::governance::classify::rule_contains;
 use crate::rules::document::{Document, Effect, Limit, PolicyRule, Recipients, Scope};
 
@@ -121,24 +121,29 @@ pub fn lint_limit_chains(document: &Document) -> Vec<Advice> {
     for rule in document.policy_rules() {
         let wallets = document.wallets_matching(&rule.matches);
         let decoded = wallets.filter(|wallet| wallet.chain.decodes_effects());
-        let chains: BTreeSet<String> = decoded.map(|wallet| wallet.chain.to_string()).collect();
-        if chains.len() < 2 {
-            continue;
-        }
-
-        let chains = Vec::from_iter(chains).join(", ");
+        let chains: BTreeSet<Chain> = decoded.map(|wallet| wallet.chain).collect();
         for limit in &rule.limits {
-            if matches!(limit.scope, Scope::Asset | Scope::Destination) {
-                let message = format!(
-                    "its {} limit applies in full on each chain: {chains}",
-                    describe(limit)
-                );
+            let counted = chains_counted_apart(limit, &chains);
+            if counted.len() > 1 {
+                let (limit, chains) = (describe(limit), counted.join(", "));
+                let message = format!("its {limit} limit applies in full on each chain: {chains}");
                 let advice = Advice::new(Level::Warning, message, &[remedy]);
                 found.push(Advice { rule: Some(rule.id.clone()), ..advice });
             }
         }
     }
     found
+}
+
+/// Names the chains that each have a counter for what a limit describes as one thing.
+fn chains_counted_apart(limit: &Limit, chains: &BTreeSet<Chain>) -> Vec<String> {
+    let is_counted_apart = |chain: &&Chain| match (limit.scope, limit.asset) {
+        (Scope::Tx | Scope::Wallet, _) => false,
+        (Scope::Asset, Some(Asset::Native)) => true,
+        // A token or a recipient has the same address only within one chain family.
+        _ => chains.iter().any(|other| other != *chain && other.family() == chain.family()),
+    };
+    chains.iter().filter(is_counted_apart).map(ToString::to_string).collect()
 }
 
 fn describe(limit: &Limit) -> String {

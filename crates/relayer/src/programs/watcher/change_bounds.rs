@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Client, Error, Fix, admin::Wallet};
-use quorate_policy::{document::Document, internal::deposit::max_change_index_of};
+use quorate_policy::{
+    document::Document,
+    internal::{deposit::max_change_index_of, policy_needs_closing},
+};
 
-use crate::{chains::driver::Digest, programs::cluster::parse_policy};
+use crate::chains::driver::Digest;
 
 /// The highest bounds in the policy versions that have been read.
 #[derive(Default)]
@@ -24,23 +27,33 @@ impl ChangeBounds {
         self.highest.get(&(wallet.key_id, wallet.path.indices().to_vec())).copied()
     }
 
-    /// Reads the active policy and its unread predecessors. After an error, the next call resumes.
+    /// Reads the active policy, its unread predecessors and a pending successor. After an error, the
+    /// next call resumes.
     pub(super) async fn update(&mut self, client: &Client, active: &Document) -> Result<(), Error> {
+        // The key needs schema 3, and no later version can lower the schema.
+        if !policy_needs_closing(active) {
+            return Ok(());
+        }
+
         self.add(active);
         for version in self.read_version.saturating_add(1)..active.version() {
-            match client.policy(version).await {
-                Ok(earlier) => self.add(&parse_policy(&earlier.document)?),
-                Err(Error::Fix(Fix::Unknown { .. })) => {
-                    tracing::warn!(
-                        version,
-                        "the coordinator lacks a policy version; its max_change_index is ignored"
-                    );
-                }
-                Err(error) => return Err(error),
+            match fetch(client, version).await? {
+                Some(earlier) => self.add(&earlier),
+                None => tracing::warn!(
+                    version,
+                    "cannot read an earlier policy version; if it had a higher max_change_index, set that value again"
+                ),
             }
             self.read_version = version;
         }
         self.read_version = active.version();
+
+        // A higher bound is watched during its delay, before any change can go there.
+        if !self.highest.is_empty()
+            && let Some(pending) = fetch(client, active.version().saturating_add(1)).await?
+        {
+            self.add(&pending);
+        }
         Ok(())
     }
 
@@ -51,5 +64,14 @@ impl ChangeBounds {
                 *highest = bound.max(*highest);
             }
         }
+    }
+}
+
+/// Returns a policy version, unless the coordinator lacks it or this build cannot parse it.
+async fn fetch(client: &Client, version: u64) -> Result<Option<Document>, Error> {
+    match client.policy(version).await {
+        Ok(info) => Ok(Document::parse(&info.document).ok()),
+        Err(Error::Fix(Fix::Unknown { .. })) => Ok(None),
+        Err(error) => Err(error),
     }
 }

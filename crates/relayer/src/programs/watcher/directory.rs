@@ -13,7 +13,7 @@ use quorate_policy::{
     chain::{Address, Chain},
     document::Document,
     id::WalletId,
-    internal::deposit::{ChildRange, children_of},
+    internal::deposit::children_of,
 };
 use quorate_proto::keys::DerivationPath;
 
@@ -76,25 +76,18 @@ struct AddressRange {
     minimum: u32,
 }
 
-/// Returns how many children of `parent`, from index 0, a wallet's change bound requires.
-///
-/// Deposit addresses among them are included, so that none is taken for a change address. A branch
-/// that has only deposit addresses up to the bound takes no change, and requires none.
-fn bounded_count(parent: &[u32], main: &[u32], children: Option<&ChildRange>, bound: u32) -> u32 {
-    let is_branch = parent.strip_prefix(main).is_some_and(|it| CHANGE_BRANCHES.contains(&it));
-    let has_only_deposits = children.is_some_and(|it| {
-        it.parent() == parent && it.indices().contains(&0) && it.indices().contains(&bound)
-    });
-    if is_branch && !has_only_deposits { bound.saturating_add(1) } else { 0 }
-}
-
 impl AddressRange {
     fn all_of(policy: &Document, wallet: &Wallet, chain: Chain, bound: Option<u32>) -> Vec<Self> {
         let Some(key) = &wallet.key else { return Vec::new() };
         let path = wallet.path.indices();
         let children = WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id));
-        let count =
-            |parent: &[u32]| bound.map_or(0, |it| bounded_count(parent, path, children, it));
+        // The bound also covers the deposit addresses on a change branch, so that none of them is
+        // taken for a change address.
+        let count = |parent: &[u32]| {
+            let is_branch =
+                parent.strip_prefix(path).is_some_and(|it| CHANGE_BRANCHES.contains(&it));
+            bound.filter(|_| is_branch).map_or(0, |bound| bound.saturating_add(1))
+        };
         let range = |kind, parent: &[u32], indices: RangeInclusive<u32>| Self {
             kind,
             wallet: wallet.clone(),
@@ -329,25 +322,5 @@ impl Task for Refresher {
         let unwatched = self.wallets.iter().filter(|wallet| !is_watched(wallet));
         watcher.metrics.set_unwatched(unwatched.map(|wallet| wallet.id.clone()).collect());
         Ok(Wait::For(REFRESH_INTERVAL))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_bound_covers_each_change_branch_unless_it_has_only_deposit_addresses() {
-        let counts = |children: &str| {
-            let children = ChildRange::parse(children).expect("a range");
-            let parents: [&[u32]; 4] = [&[3], &[3, 0], &[3, 1], &[3, 2]];
-            parents.map(|parent| bounded_count(parent, &[3], Some(&children), 4_999))
-        };
-
-        assert_eq!(counts("m/3/0/*"), [5_000, 0, 5_000, 0]);
-        assert_eq!(counts("m/3/0/0-4999"), [5_000, 0, 5_000, 0]);
-        for children in ["m/3/0/0-4998", "m/3/0/1-9999", "m/3/2/*"] {
-            assert_eq!(counts(children), [5_000, 5_000, 5_000, 0], "{children}");
-        }
     }
 }

@@ -20,8 +20,9 @@ use crate::fail::Fail;
 /// The branches below a wallet's path to which nodes allow change.
 const BRANCHES: [&[u32]; 3] = [&[], &[0], &[1]];
 
-/// The index up to which every branch is scanned. Bitcoin Core looks further as it finds coins.
-const MIN_LAST_INDEX: u32 = 999;
+/// The index up to which every branch is scanned, unless `max_change_index` was ever higher.
+/// Bitcoin Core looks further as it finds coins.
+const MIN_LAST_INDEX: u32 = 49_999;
 
 /// The most indices that Bitcoin Core imports with one descriptor.
 const MAX_RANGE: u32 = 1_000_000;
@@ -72,10 +73,11 @@ pub(super) fn write(
     };
 
     let path = location.path.indices();
-    let mut branches = BRANCHES.map(|branch| ([path, branch].concat(), MIN_LAST_INDEX)).to_vec();
+    let last_change = MIN_LAST_INDEX.max(location.max_change_index.unwrap_or(0));
+    let mut branches = BRANCHES.map(|branch| ([path, branch].concat(), last_change)).to_vec();
     if let Some(children) = &location.children {
         branches.retain(|(parent, _)| parent != children.parent());
-        branches.push((children.parent().to_vec(), MIN_LAST_INDEX.max(*children.indices().end())));
+        branches.push((children.parent().to_vec(), last_change.max(*children.indices().end())));
     }
     // Timestamp 0 scans the whole chain. No descriptor is active, so that the wallet hands out no
     // new address of an exposed key.
@@ -93,6 +95,14 @@ pub(super) fn write(
         )
         .map_err(Fail::failed)?;
     }
+    // Without `max_change_index`, nodes also allow the first index that a full range lacks.
+    if last_change == MAX_RANGE - 1 {
+        for branch in BRANCHES {
+            let text = descriptor(&[path, branch, &[MAX_RANGE]].concat(), "")?;
+            write!(requests, ", {{\"desc\": \"{}\", \"timestamp\": 0}}", *text)
+                .map_err(Fail::failed)?;
+        }
+    }
     // One line, because `bitcoin-cli -stdin` reads one argument per line.
     requests.push_str("]\n");
     directory.write("descriptors.json", requests.as_bytes())?;
@@ -108,8 +118,12 @@ pub(super) fn write(
         description!(
             "WITHOUT the indices more than a million below them; recover those in another run"
         )
+    } else if last_change > MIN_LAST_INDEX {
+        description!("and receiving and change addresses up to the highest max_change_index")
     } else {
-        description!("and receiving and change addresses up to index 999; raise `range` for more")
+        description!(
+            "and receiving and change addresses up to index 49,999; --max-change-index adds more"
+        )
     })
 }
 

@@ -9,7 +9,10 @@ use quorate_core::{hd::DerivationPath, id::NodeId, keys::PublicKeyPackage};
 use quorate_policy::{
     chain::Chain,
     document::Document,
-    internal::deposit::{ChildRange, children_of},
+    internal::{
+        deposit::{CHANGE_BOUNDS, ChildRange, children_of, max_change_index_of},
+        implementation,
+    },
 };
 
 use super::{policies, wallet::MAX_DEPOSITS};
@@ -30,6 +33,8 @@ pub(super) struct WalletLocation {
     pub(super) chain: Chain,
     pub(super) path: DerivationPath,
     pub(super) children: Option<ChildRange>,
+    /// The highest `max_change_index` that these addresses ever had.
+    pub(super) max_change_index: Option<u32>,
     /// The nodes that attest the policy from which these values come; `None` for flags.
     attesters: Option<BTreeSet<NodeId>>,
 }
@@ -37,6 +42,7 @@ pub(super) struct WalletLocation {
 impl WalletLocation {
     pub(super) fn resolve(output: Output, args: &BackupRecoverArgs) -> Result<Self, Fail> {
         let children = args.children.clone();
+        let max_change_index = args.max_change_index;
         match (&args.wallet, args.chain, args.path.clone()) {
             (Some(name), ..) => {
                 let (versions, attesters): (Vec<_>, Vec<_>) =
@@ -46,6 +52,8 @@ impl WalletLocation {
                     wallet.check_only_key(&versions, name)?;
                 }
 
+                wallet.max_change_index = wallet.max_change_index.max(max_change_index);
+
                 let mut attested = versions.iter().zip(attesters);
                 let source = attested.find(|(it, _)| Self::in_policy(it, name).is_some());
                 wallet.attesters = Some(source.map(|(_, nodes)| nodes).unwrap_or_default());
@@ -54,11 +62,19 @@ impl WalletLocation {
                 for warning in &warnings {
                     output.must_see(warning);
                 }
+                if let Some(warning) = wallet.unbounded_change(&versions, name) {
+                    output.must_see(&warning);
+                }
                 wallet.select_children(output, children)
             }
-            (None, Some(chain), Some(path)) => {
-                Ok(Self { key: args.key.clone(), chain, path, children, attesters: None })
-            }
+            (None, Some(chain), Some(path)) => Ok(Self {
+                key: args.key.clone(),
+                chain,
+                path,
+                children,
+                max_change_index,
+                attesters: None,
+            }),
             (None, ..) => Err(Fail::new(Exit::Usage, "no wallet was named")
                 .hint("pass --wallet, or --chain and --path")),
         }
@@ -94,8 +110,42 @@ impl WalletLocation {
             chain: wallet.chain,
             path: DerivationPath::new(wallet.path.as_slice()).ok()?,
             children: children_of(policy, &wallet.id).cloned(),
+            max_change_index: None,
             attesters: None,
         })
+    }
+
+    /// Warns if nodes once allowed this wallet's change beyond the indices of this run.
+    fn unbounded_change(&self, versions: &[Document], name: &str) -> Option<String> {
+        let highest = *CHANGE_BOUNDS.end();
+        let has_change = implementation(self.chain.family()).info().owns_child_keys;
+        if !has_change || self.max_change_index == Some(highest) {
+            return None;
+        }
+
+        let unbounded =
+            versions.iter().find(|policy| self.change_bounds_in(policy).contains(&None))?;
+        Some(format!(
+            "WARNING: wallet {name} had no max_change_index in policy version {}; if coins are missing, run again with --max-change-index {highest}",
+            unbounded.version()
+        ))
+    }
+
+    /// Adds the highest change bound that these addresses ever had.
+    fn with_change_bound(self, versions: &[Document]) -> Self {
+        let bounds = versions.iter().flat_map(|policy| self.change_bounds_in(policy));
+        let max_change_index = bounds.flatten().max();
+        Self { max_change_index, ..self }
+    }
+
+    /// Returns the change bound of each wallet with this key, chain and path, whatever its name.
+    fn change_bounds_in(&self, policy: &Document) -> Vec<Option<u32>> {
+        let same = policy.wallets().values().filter(|wallet| {
+            wallet.chain == self.chain
+                && wallet.path == self.path.indices()
+                && self.key == Some(hex::encode(wallet.key_id))
+        });
+        same.map(|wallet| max_change_index_of(policy, &wallet.id)).collect()
     }
 
     /// Finds a wallet in policy versions that are sorted from the newest to the oldest. Also
@@ -104,6 +154,7 @@ impl WalletLocation {
         let mut found =
             versions.iter().filter_map(|it| Some((it.version(), Self::in_policy(it, name)?)));
         let (version, newest) = found.next().ok_or_else(|| unknown_wallet(versions, name))?;
+        let newest = newest.with_change_bound(versions);
 
         let mut warnings = Vec::new();
         if let Some(last) = versions.first().map(Document::version).filter(|it| *it > version) {
@@ -115,6 +166,7 @@ impl WalletLocation {
             if reported.iter().any(|it| it.covers(&other)) {
                 continue;
             }
+            let other = other.with_change_bound(versions);
             if other_version == version {
                 let message = format!(
                     "the nodes attest two policies of version {version}, in which wallet {name} differs"
@@ -208,6 +260,9 @@ impl fmt::Display for WalletLocation {
             write!(f, "--key {key} ")?;
         }
         write!(f, "--chain {} --path {}", self.chain, self.path)?;
+        if let Some(index) = self.max_change_index {
+            write!(f, " --max-change-index {index}")?;
+        }
         self.children.iter().try_for_each(|children| write!(f, " --children {children}"))
     }
 }
@@ -230,6 +285,11 @@ mod tests {
     }
 
     fn policy_with_key(version: u64, wallet: &str, lines: &str, key_id: [u8; 32]) -> Document {
+        let text = policy_text(version, wallet, lines, key_id);
+        Document::parse(text.as_bytes()).expect("a valid policy")
+    }
+
+    fn policy_text(version: u64, wallet: &str, lines: &str, key_id: [u8; 32]) -> String {
         let key =
             |seed| ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes();
         let person = |id: &str, seed| SamplePerson {
@@ -249,8 +309,7 @@ mod tests {
             wallets: vec![SampleWallet::solana(wallet, key_id, ("payee", key(4)), (9, 5), "1s")],
         };
         let version = format!("version = {version}\nprev_hash = \"{}\"", "11".repeat(32));
-        let text = sample.render().replace("version = 1", &version).replace("path = \"m\"", lines);
-        Document::parse(text.as_bytes()).expect("a valid policy")
+        sample.render().replace("version = 1", &version).replace("path = \"m\"", lines)
     }
 
     #[test]
@@ -271,6 +330,37 @@ mod tests {
         let [removed, moved] = warnings.as_slice() else { panic!("{warnings:?}") };
         assert!(removed.contains("version 7 no longer has"), "{removed}");
         assert!(moved.contains("version 3") && moved.ends_with("--path m/5`"), "{moved}");
+    }
+
+    #[test]
+    fn the_highest_change_bound_counts_even_under_an_earlier_name() {
+        let bitcoin = |version, name, lines: &str| {
+            let text = format!(
+                "{}\n[[wallet]]\nid = '{name}'\nkey_id = '{}'\nchain = 'bitcoin:mainnet'\n\
+                 kinds = ['transfer']\nmax_fee = '9000'\n{lines}\n",
+                policy_text(version, "hot", "", [7; 32]),
+                "08".repeat(32)
+            );
+            Document::parse(text.as_bytes()).expect("a valid policy")
+        };
+        let versions = [
+            bitcoin(6, "btc", ""),
+            bitcoin(5, "btc", "max_change_index = 99"),
+            bitcoin(4, "old", "max_change_index = 70000"),
+            bitcoin(3, "btc", "max_change_index = 80000\npath = 'm/5'"),
+        ];
+
+        let (found, warnings) = WalletLocation::newest(&versions, "btc").expect("the wallet");
+        assert_eq!(found.max_change_index, Some(70_000));
+        assert!(
+            found.unbounded_change(&versions, "btc").is_some_and(|it| it.contains("version 6"))
+        );
+        assert_eq!(found.unbounded_change(&versions[1..], "btc"), None);
+        assert!(warnings[0].ends_with("--path m/5 --max-change-index 80000`"), "{warnings:?}");
+
+        let renamed = [bitcoin(3, "btc", "max_change_index = 99"), bitcoin(2, "old", "")];
+        let warning = found.unbounded_change(&renamed, "btc");
+        assert!(warning.is_some_and(|it| it.contains("version 2")));
     }
 
     #[test]

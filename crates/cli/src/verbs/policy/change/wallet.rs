@@ -6,13 +6,16 @@ use quorate_client::{PublicKey, keys};
 use quorate_policy::{
     chain::{Asset, Chain, Kind},
     document::{Document, Scope},
-    internal::{Units, address_book::ListId, implementation, transfers::is_top_up_machine},
+    internal::{
+        Units, address_book::ListId, implementation, policy_needs_closing,
+        transfers::is_top_up_machine,
+    },
 };
 use quorate_proto::internal::states::{KeyStatus, Stateful as _};
 use serde_json::Value;
 
 use super::{
-    Draft, coin,
+    Draft, change_bound, coin,
     editor::{Editor, NewTable, array, string, strings},
     grants, listed, quorums,
     spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
@@ -83,16 +86,22 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
     let rules = payments.rules(document, &units, &args.spending)?;
 
     let max_fee = max_fee(&units, args)?;
+    let (max_change_index, change_note) = change_bound::choose(document, args)?;
     let wallet = NewTable::default()
         .with("id", string(name))
         .with("key_id", string(key_id(context, args).await?))
         .with_optional("path", args.path.as_ref().map(string))
         .with_optional("children", children(args).map(string))
+        .with_optional("max_change_index", max_change_index.map(|index| index.to_string()))
         .with("chain", string(args.chain))
         .with("kinds", strings([Kind::Transfer]))
         .with("max_fee", max_fee);
 
     let edited = named.edit(|editor| {
+        // The key needs schema 3.
+        if max_change_index.is_some() && !policy_needs_closing(document) {
+            editor.set(editor.root(), "schema", "3")?;
+        }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
         list.iter().try_for_each(|list| add_list(editor, document, list, args))?;
         editor.add_tables(editor.root(), "rule", &rules)
@@ -109,7 +118,8 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
     let unscreened =
         gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
     let delay_note = spending::delay_note(document, &edited.document);
-    let notes = coin_note.into_iter().chain([note]).chain(delay_note).chain(unscreened).collect();
+    let notes = [coin_note, Some(note), change_note, delay_note, unscreened];
+    let notes = notes.into_iter().flatten().collect();
 
     let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
