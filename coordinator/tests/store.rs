@@ -171,6 +171,7 @@ suite! {
         payments_are_found_by_every_search_field
         the_index_tracks_added_and_removed_requests
         spam_tokens_hide_no_payment
+        only_a_payment_makes_an_address_known
     }
     sign_counts {
         a_sign_counter_only_rises

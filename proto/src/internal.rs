@@ -21,6 +21,8 @@ pub mod quotes;
 #[cfg(not(quorate_node_only))]
 pub mod receipts;
 #[cfg(not(quorate_node_only))]
+pub mod recipients;
+#[cfg(not(quorate_node_only))]
 pub mod renewals;
 pub mod states;
 pub mod summary_version;
@@ -30,6 +32,10 @@ pub mod text;
 /// The request id for which each log proves its oldest entry, and so how far back it reaches. No
 /// intent has this hash. Logs of older builds prove nothing for it.
 pub const OLDEST_ENTRY: [u8; 32] = *b"quorate/audit/v1/oldest-entry\0\0\0";
+
+/// The most addresses in one [`recipients::KnownAddressQuery`].
+#[cfg(not(quorate_node_only))]
+pub const MAX_COMPARED_ADDRESSES: usize = 500;
 
 /// The metadata key in a readiness report. Each of its values names a stalled wallet.
 #[cfg(not(quorate_node_only))]

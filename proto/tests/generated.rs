@@ -17,7 +17,7 @@ use prost_types::FileDescriptorSet;
 const HASHED: [&str; 6] =
     ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
 
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "link.proto",
     "api.proto",
     "readings.proto",
@@ -35,11 +35,12 @@ const FILES: [&str; 17] = [
     "books.proto",
     "quotes.proto",
     "renewals.proto",
+    "recipients.proto",
 ];
 
 /// The modules of `internal` that each have one whole file, which `v1` omits.
-const INTERNAL_FILES: [&str; 6] =
-    ["receipts", "closings", "members", "books", "quotes", "renewals"];
+const INTERNAL_FILES: [&str; 7] =
+    ["receipts", "closings", "members", "books", "quotes", "renewals", "recipients"];
 
 /// The items of `link.proto` that both `v1` and `internal::link` have.
 const LINK_COPIES: [&str; 3] = ["NodeLink", "CoordinatorFrame", "NodeFrame"];

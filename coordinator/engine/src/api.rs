@@ -49,6 +49,7 @@ mod operator;
 mod proposals;
 mod quorate;
 mod receipts;
+mod recipients;
 mod renewals;
 mod restrictions;
 mod signatures;

@@ -17,7 +17,7 @@ use quorate_proto::{
         books::books_server::BooksServer, closings::closings_server::ClosingsServer,
         link::node_link_server::NodeLinkServer, members::members_server::MembersServer,
         quotes::quotes_server::QuotesServer, receipts::receipts_server::ReceiptsServer,
-        renewals::renewals_server::RenewalsServer,
+        recipients::recipients_server::RecipientsServer, renewals::renewals_server::RenewalsServer,
     },
     limits,
     v1::{
@@ -137,6 +137,11 @@ pub(super) async fn start(
         .add_service(
             QuotesServer::new(api.clone())
                 .max_decoding_message_size(limits::SMALL)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
+            RecipientsServer::new(api.clone())
+                .max_decoding_message_size(limits::REQUEST)
                 .max_encoding_message_size(limits::ANSWER),
         )
         .add_service(

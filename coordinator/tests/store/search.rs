@@ -92,6 +92,11 @@ async fn open(backend: &impl Backend) -> Arc<dyn Store> {
 /// Opens a store whose policy has these further tables.
 async fn open_with(backend: &impl Backend, tables: &str) -> Arc<dyn Store> {
     let store = backend.open();
+    add_policy(&*store, tables).await;
+    store
+}
+
+async fn add_policy(store: &dyn Store, tables: &str) {
     let document = include_str!("../../../crates/policy/tests/data/full.toml");
     let policy = PolicyRow {
         version: 42,
@@ -101,7 +106,6 @@ async fn open_with(backend: &impl Backend, tables: &str) -> Arc<dyn Store> {
         installed_ms: 0,
     };
     store.add_policy(policy).await.expect("stored");
-    store
 }
 
 async fn submit(store: &dyn Store, request: NewRequest, judge: Judge, at_ms: u64) {
@@ -199,6 +203,40 @@ pub(super) async fn payments_are_found_by_every_search_field(backend: &impl Back
         moved,
         [(10, 70_000), (11, 5), (11, 6)].map(|(to, amount)| (payee(to), amount.into()))
     );
+}
+
+pub(super) async fn only_a_payment_makes_an_address_known(backend: &impl Backend) {
+    let (store, transfers) = backend.open_with_transfers();
+    add_policy(&*store, "").await;
+
+    // Adding a multiple of 58^4 keeps the last four digits of base58.
+    let plus = |added: u64| {
+        let mut bytes = [10; 32];
+        bytes[24..].copy_from_slice(&(u64::from_be_bytes([10; 8]) + added).to_be_bytes());
+        Address::from_bytes(bytes)
+    };
+    let [asked, paid, waiting, unsigned, got_nothing] =
+        [0, 1, 2, 3, 4].map(|times| plus(times * 58_u64.pow(4)));
+
+    let cases = [
+        (paid, 5, approve(1)),
+        (paid, 6, approve(1)),
+        (got_nothing, 0, approve(1)),
+        (plus(1), 5, approve(1)),
+        (unsigned, 5, approve(1)),
+        (waiting, 5, wait()),
+    ];
+    for (number, (to, lamports, judge)) in (0..).zip(cases) {
+        let instruction = Instruction::transfer(Address::from_bytes(WALLET), to, lamports);
+        submit(&*store, request(number, "hot-sol", "", &[instruction]), judge, 100).await;
+    }
+    for number in 0..4 {
+        store.advance(id(number), release(200)).await.expect("stored");
+    }
+    index(&*store).await;
+
+    let found = transfers.paid_resembling(vec![asked, payee(11)]).await.expect("read");
+    assert_eq!(found, [paid]);
 }
 
 pub(super) async fn the_index_tracks_added_and_removed_requests(backend: &impl Backend) {

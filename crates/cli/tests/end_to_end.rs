@@ -66,6 +66,7 @@ mod providers;
 mod quickstart;
 mod readings;
 mod receipts;
+mod recipient_warnings;
 mod record;
 mod relayed_chains;
 mod relayer;

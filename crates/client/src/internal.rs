@@ -3,10 +3,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use quorate_policy::{chain::Address, transaction::Transfer};
 use quorate_proto::internal::books::books_client::BooksClient;
 use quorate_proto::internal::members::FormerMembers;
 use quorate_proto::internal::quotes::quotes_client::QuotesClient;
 use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
+use quorate_proto::internal::recipients::KnownAddressList;
 use quorate_proto::internal::renewals::renewals_client::RenewalsClient;
 use quorate_proto::v1::{allowances_client::AllowancesClient, transfers_client::TransfersClient};
 use tonic::transport::Channel;
@@ -15,6 +17,7 @@ use crate::{
     connect::{Client, ClusterState},
     error::Error,
     requests::deadline_after,
+    review::Review,
     status::{RequestId, Status},
 };
 
@@ -88,6 +91,23 @@ pub async fn request_state(
     recipients: &BTreeSet<String>,
 ) -> Result<ClusterState, Error> {
     client.request_state(id, recipients).await
+}
+
+/// Returns the transfers of a reviewed request, as decoded locally.
+#[must_use]
+pub fn reviewed_transfers(review: &Review) -> &[Transfer] {
+    review.transfers()
+}
+
+/// Returns the addresses that the coordinator knows, and that equal or resemble one of these.
+///
+/// # Errors
+/// There are too many addresses, or the coordinator is unavailable or older.
+pub async fn find_known_addresses(
+    client: &Client,
+    addresses: &[Address],
+) -> Result<KnownAddressList, Error> {
+    client.find_known_addresses(addresses).await
 }
 
 /// Returns the ids of the requests in a saved state.

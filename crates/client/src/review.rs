@@ -14,6 +14,7 @@ use quorate_policy::{
     },
     reading::{Lines, Readings, SignedReading},
     statement::{Common, Statement},
+    transaction::Transfer,
 };
 
 use crate::{
@@ -77,6 +78,11 @@ impl Review {
             let culprits = readings.differing().into_iter().map(u32::from).collect();
             Err(Stop::Security { message, culprits }.into())
         })
+    }
+
+    /// The transfers, as decoded locally.
+    pub(crate) fn transfers(&self) -> &[Transfer] {
+        &self.summaries.v2.transaction.transfers
     }
 
     /// The intent.

@@ -170,6 +170,15 @@ pub mod passkeys {
     };
 }
 
+/// Lookalike addresses, and the warnings that approvers get about recipients.
+#[cfg(not(quorate_node_only))]
+pub mod recipients {
+    pub use crate::base::text::appearance::{MarkedAddress, appearance, lookalike_starts};
+    pub use crate::tools::recipients::{
+        AddressSource, KnownAddress, KnownAddresses, Payee, RecipientWarning,
+    };
+}
+
 /// Transfers, their attempts and their rounds.
 pub mod transfers {
     #[cfg(feature = "ethereum")]

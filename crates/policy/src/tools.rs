@@ -7,6 +7,7 @@ pub(crate) mod labels;
 pub mod lint;
 pub(crate) mod pasted;
 pub(crate) mod prepare;
+pub(crate) mod recipients;
 pub(crate) mod report;
 mod round_key;
 #[cfg(feature = "ethereum")]

@@ -42,7 +42,7 @@ mod refunds;
 pub(super) mod requests;
 mod reservations;
 mod rows;
-mod search;
+pub(super) mod search;
 mod sign_counts;
 pub(super) mod transfers;
 

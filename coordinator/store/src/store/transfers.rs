@@ -11,7 +11,9 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_policy::{intent::SignedIntent, internal::transfers::SignedObservation};
+use quorate_policy::{
+    chain::Address, intent::SignedIntent, internal::transfers::SignedObservation,
+};
 use quorate_proto::{
     internal::{
         link::CopyCursor,
@@ -24,7 +26,9 @@ use super::{
     Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,
     runner::{AnyDatabase, Runs},
     steps::{
-        requests, transfers as steps,
+        requests,
+        search::paid,
+        transfers as steps,
         transfers::{
             balances, catch_up, lists, quotes, recall,
             reports::{self, LeaseState},
@@ -274,6 +278,14 @@ impl TransferStore {
         now_ms: u64,
     ) -> Answer<'_, Vec<QuoteQuery>> {
         self.runner().read(move |db| quotes::wanted(db, &wallets, now_ms))
+    }
+
+    /// Returns the addresses that equal or resemble one of these, and that an indexed payment has
+    /// paid.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn paid_resembling(&self, addresses: Vec<Address>) -> Answer<'_, Vec<Address>> {
+        self.runner().read(move |db| paid::resembling(db, &addresses))
     }
 
     /// Stores a verified observation, and ends its round if `is_enough` says so. `is_valid` selects

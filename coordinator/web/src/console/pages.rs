@@ -19,6 +19,7 @@ pub(super) mod payments;
 pub(super) mod policy;
 pub(super) mod proposal;
 mod recipient_history;
+mod recipient_warnings;
 pub(super) mod request;
 mod review;
 mod signed_summary;

@@ -5,11 +5,13 @@ pub(super) mod names;
 pub(super) mod opaque;
 mod readings;
 
-use quorate_client::{Client, RequestId, Review, State, status::Reason};
+use quorate_client::{
+    Client, RequestId, Review, State, internal::reviewed_transfers, status::Reason,
+};
 use quorate_policy::{
     approval::Decision,
     evaluate::Code,
-    internal::{outlast_delay, transfers::RetryIntent},
+    internal::{outlast_delay, recipients::Payee, transfers::RetryIntent},
     reading::Readings,
     statement::{SignedStatement, Statement},
 };
@@ -24,6 +26,7 @@ use crate::{
     output::{Reply, printable, shell_word},
     payload::transfer_of,
     people::{self, Signing},
+    recipient_warnings::RecipientWarnings,
     terminal,
 };
 
@@ -76,13 +79,26 @@ async fn decide(
     {
         show_retried_transfer(context, &client, &retry).await?;
     }
+    let mut warnings = json!([]);
     if decision == Decision::Approve {
         opaque::check(context.output, review.intent(), expected)?;
+        let found = Box::pin(check_recipients(&client, &review)).await?;
+        found.show(context.output);
+        warnings = found.to_json();
     }
 
     confirm(args, decision)?;
     let reply = sign(&client, &review, args, decision).await?;
-    Ok(reply.field("readings", json!(review.readings().map(readings::object))))
+    let reply = reply.field("readings", json!(review.readings().map(readings::object)));
+    Ok(reply.field("recipient_warnings", warnings))
+}
+
+async fn check_recipients(client: &Client, review: &Review) -> Result<RecipientWarnings, Fail> {
+    let transfers = reviewed_transfers(review).iter().map(|it| (it.kind, it.to));
+    let payees = Payee::of_request(review.intent(), transfers);
+    let payees = payees.into_iter().map(|payee| (None, payee)).collect();
+    let policy = names::confirmed_policy(client, review).await;
+    RecipientWarnings::find(client, policy.as_ref(), payees).await
 }
 
 async fn sign(

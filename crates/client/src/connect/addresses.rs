@@ -1,7 +1,12 @@
-//! Calls to the address book service.
+//! Calls about the address book and other known addresses.
 
-use quorate_policy::statement::SignedStatement;
-use quorate_proto::v1::{self, address_book_client::AddressBookClient};
+use quorate_policy::{chain::Address, statement::SignedStatement};
+use quorate_proto::{
+    internal::recipients::{
+        KnownAddressList, KnownAddressQuery, recipients_client::RecipientsClient,
+    },
+    v1::{self, address_book_client::AddressBookClient},
+};
 use tonic::transport::Channel;
 
 use super::{Client, MAX_RESPONSE_BYTES};
@@ -29,6 +34,16 @@ impl Client {
     pub async fn review_addition(&self, document: &[u8]) -> Result<v1::AdditionReview, Error> {
         let text = v1::AdditionText { document: document.to_vec().into() };
         self.with_timeout(self.address_book().review_addition(text)).await
+    }
+
+    pub(crate) async fn find_known_addresses(
+        &self,
+        addresses: &[Address],
+    ) -> Result<KnownAddressList, Error> {
+        let query =
+            KnownAddressQuery { addresses: addresses.iter().map(ToString::to_string).collect() };
+        let mut service = RecipientsClient::new(self.channel.clone());
+        self.with_timeout(service.find_known_addresses(query)).await
     }
 
     /// Submits an addition or a removal with all its signatures. A client certificate is

@@ -4,6 +4,7 @@ mod definition;
 mod format;
 mod pages;
 mod payments;
+mod recipients;
 mod stops;
 
 use quorate_policy::approval::{Approval, Decision};

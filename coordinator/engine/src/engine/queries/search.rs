@@ -16,7 +16,7 @@ use quorate_coordinator_store::{
     },
 };
 use quorate_policy::{
-    chain::Asset,
+    chain::{Address, Asset},
     document::Document,
     transaction::{Scheme, WalletKeys},
 };
@@ -64,6 +64,15 @@ impl Queries {
         while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
         let known = self.governance.policy().map(|policy| assets(policy.document()));
         self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
+    }
+
+    /// Returns the paid addresses that equal or resemble one of these.
+    pub(crate) async fn paid_resembling(
+        &self,
+        addresses: Vec<Address>,
+    ) -> Result<Vec<Address>, Failure> {
+        while self.index_batch().await.map_err(from_store)? == Indexed::Behind {}
+        self.transfers.paid_resembling(addresses).await.map_err(from_store)
     }
 
     /// Keeps the index of payments up to date until shutdown.

@@ -20,6 +20,7 @@ mod entry;
 mod groups;
 pub(super) mod index;
 mod member;
+pub(in crate::store) mod paid;
 mod shown;
 mod ways;
 

@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use quorate_coordinator_store::state::State;
 use quorate_proto::internal::states::{Stateful as _, TransferState};
 
-use super::{inbox::Item, review::Review};
+use super::{inbox::Item, recipient_warnings, review::Review};
 use crate::{
     console::{
         approvals,
@@ -68,6 +68,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         items.push(item);
     }
 
+    recipient_warnings::add_to(&visit, &mut reviews).await;
     let totals =
         display::totals(visit.document(), reviews.iter().filter_map(|it| it.payment.as_ref()));
     visit.show("inbox", t.say("batch.title"), &Page { t, reviews, totals, items }).await

@@ -1,6 +1,6 @@
 //! The page of one request: its content, its status, and the buttons to approve or reject it.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, slice, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_engine::clock;
@@ -32,6 +32,7 @@ use super::{
     funds::Funds,
     inbox::deadline_ms,
     recipient_history::RecipientHistory,
+    recipient_warnings,
     review::Review,
     versions::{self, VersionRow},
 };
@@ -301,13 +302,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, calls, document) = (visit.guest.t, &visit.calls, visit.document());
     let id = RequestId::from_bytes(visit.id()?);
     let record = calls.record(id).await?;
-    let review = Review::load(&visit, &record).await?;
+    let mut review = Review::load(&visit, &record).await?;
     let transfer = match review.payload {
         Some(Payload::Transfer(_)) => calls.transfers_by_id(vec![id]).await?.remove(&id),
         _ => None,
     };
     let mut received = calls.received_amounts(transfer.iter().map(|_| id).collect()).await?;
-    let (transfer, payment) = (transfer.as_ref(), review.payment.as_ref());
+    let transfer = transfer.as_ref();
 
     let waiting = calls.waiting_requests();
     let is_open = record.state == State::Announced;
@@ -316,6 +317,11 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         is_open && review.retry().is_some() && waiting.iter().all(|other| other.id != id);
     let is_asked = is_open && visit.is_asked(&record.status);
     let waits = is_open && !is_approved_retry && transfer.is_none_or(transfer_status::is_unsigned);
+
+    if waits || is_asked {
+        recipient_warnings::add_to(&visit, slice::from_mut(&mut review)).await;
+    }
+    let payment = review.payment.as_ref();
 
     let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
     // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.

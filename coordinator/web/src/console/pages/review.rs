@@ -1,5 +1,7 @@
 //! The content of a request as an approver reviews it, on its own page or in a batch.
 
+use std::collections::BTreeSet;
+
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::{Record, RequestId, search::Payment};
 use quorate_policy::{
@@ -8,6 +10,7 @@ use quorate_policy::{
     intent::{Intent, SignedIntent},
     internal::{
         SummaryVersion, format_amount,
+        recipients::Payee,
         summary::version_of,
         transfers::{Payload, RetryIntent, TransferIntent},
     },
@@ -17,7 +20,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use super::{headline::Headline, signed_summary::SignedSummary};
+use super::{headline::Headline, recipient_warnings::RecipientNote, signed_summary::SignedSummary};
 use crate::{
     console::{
         display::{self, Summary},
@@ -52,6 +55,11 @@ pub(super) struct Review {
     /// Whether the headline and the rows describe the whole effect, so that the signed details can
     /// be folded away.
     pub(super) is_plain: bool,
+    pub(super) payees: BTreeSet<Payee>,
+    /// The warnings about the payees, once they are [added](super::recipient_warnings::add_to).
+    pub(super) warnings: Vec<RecipientNote>,
+    /// Whether warnings may be missing.
+    pub(super) is_unchecked: bool,
 }
 
 pub(super) struct Row {
@@ -150,6 +158,9 @@ impl Review {
             (it.to.to_string(), Labels::new(document).of(chain, it.asset, it.to).map(str::to_owned))
         });
 
+        let transfers = payment.iter().flat_map(|it| &it.transfers);
+        let payees = Payee::of_request(intent, transfers.map(|it| (it.kind, it.to)));
+
         Ok(Self {
             id: record.id,
             created_ms: record.status.created_ms,
@@ -171,6 +182,9 @@ impl Review {
             payload,
             reading,
             is_plain,
+            payees,
+            warnings: Vec::new(),
+            is_unchecked: false,
         })
     }
 

@@ -10,7 +10,9 @@ use quorate_client::{
     internal::{awaits_repetition, without_node_pins},
     transfer::{CLOSING_UNVERIFIED, TransferQuery},
 };
-use quorate_policy::initiator::InitiatorKey;
+use quorate_policy::{
+    chain::Address, document::Document, initiator::InitiatorKey, internal::recipients::Payee,
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -29,7 +31,9 @@ use crate::{
     fail::{Exit, Fail},
     lifetime::Lifetime,
     output::{Progress, Reply},
-    payouts, terminal,
+    payouts,
+    recipient_warnings::RecipientWarnings,
+    terminal,
 };
 
 /// The size limit of a payout file.
@@ -78,10 +82,16 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }
     let totals = results::totals(&policy, &rows);
+    let warnings = Box::pin(check_recipients(&client, &policy, &rows)).await?;
+    let annotate = |reply: Reply| {
+        reply.field("notes", file.notes.into()).field("recipient_warnings", warnings.to_json())
+    };
     if args.dry_run {
-        return Ok(results::preview(&totals, &rows).field("notes", file.notes.into()));
+        warnings.show(context.output);
+        return Ok(annotate(results::preview(&totals, &rows)));
     }
     totals.lines().iter().for_each(|line| context.output.must_see(line));
+    warnings.show(context.output);
     let save = |rows: &[PayoutRow]| match &args.out {
         Some(path) => results::save(path, &policy, rows),
         None => Ok(()),
@@ -121,7 +131,21 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         let hint = fail.hint.filter(|_| fail.exit != Exit::Unavailable);
         Fail::new(fail.exit, message).hint(hint.as_deref().unwrap_or(REPEAT_HINT))
     })?;
-    Ok(results::reply(&totals, &rows, args.options.until).field("notes", file.notes.into()))
+    Ok(annotate(results::reply(&totals, &rows, args.options.until)))
+}
+
+/// Finds the warnings about the rows that this run would send.
+async fn check_recipients(
+    client: &Client,
+    policy: &Document,
+    rows: &[PayoutRow],
+) -> Result<RecipientWarnings, Fail> {
+    let mut payees = Vec::new();
+    for row in rows.iter().filter(|row| row.is_unsent()) {
+        let address = Address::parse(&row.payout.payment.recipient).map_err(Fail::invalid)?;
+        payees.push((Some(row.payout.line), Payee::of_transfer(address)));
+    }
+    RecipientWarnings::find(client, Some(policy), payees).await
 }
 
 /// Replaces each row by the result of `work`. After the first error no further row is started.

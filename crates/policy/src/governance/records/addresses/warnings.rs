@@ -3,17 +3,15 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
+use crate::base::text::appearance::appearance;
 use crate::base::text::skeleton::label_skeleton;
 use crate::chains::types::Address;
 use crate::rules::document::address_book::entry::{AddressListEntry, Quoted};
 
-/// The number of characters that wallets and explorers show at each end of a shortened address.
-const SHOWN_CHARS: usize = 4;
-
 /// The way in which two entries look alike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WarningKind {
-    /// The addresses have the same first and last four characters.
+    /// The addresses begin and end alike.
     SimilarAddress,
     /// The labels look the same.
     SimilarLabel,
@@ -55,11 +53,9 @@ impl fmt::Display for EntryWarning {
 }
 
 /// Returns the values that are equal for entries that look alike.
-fn appearance(address: Address, label: &str) -> [(WarningKind, String); 2] {
-    let text = address.to_string().to_ascii_lowercase();
-    let ends = text.chars().take(SHOWN_CHARS).chain(text.chars().rev().take(SHOWN_CHARS));
+fn appearances(address: Address, label: &str) -> [(WarningKind, String); 2] {
     [
-        (WarningKind::SimilarAddress, ends.collect()),
+        (WarningKind::SimilarAddress, appearance(&address.to_string())),
         (WarningKind::SimilarLabel, label_skeleton(label)),
     ]
 }
@@ -72,10 +68,10 @@ pub fn warnings<'a>(
     known: impl IntoIterator<Item = (Address, &'a str)>,
 ) -> Vec<EntryWarning> {
     let own = || new.iter().map(|entry| (entry.recipient.address, entry.label.as_str()));
-    let keys = own().flat_map(|(address, label)| appearance(address, label));
+    let keys = own().flat_map(|(address, label)| appearances(address, label));
     let mut alike: BTreeMap<_, Vec<(Address, &str)>> = keys.map(|key| (key, Vec::new())).collect();
     for (address, label) in known.into_iter().chain(own()) {
-        for key in appearance(address, label) {
+        for key in appearances(address, label) {
             // Of two different addresses, one differs from any given address.
             if let Some(found) = alike.get_mut(&key)
                 && found.len() < 2
@@ -88,7 +84,7 @@ pub fn warnings<'a>(
 
     let mut warnings = Vec::new();
     for (index, (address, label)) in own().enumerate() {
-        for key in appearance(address, label) {
+        for key in appearances(address, label) {
             let other = alike.get(&key).into_iter().flatten().find(|(other, _)| *other != address);
             warnings.extend(other.map(|(other_address, other_label)| EntryWarning {
                 index,

@@ -16,6 +16,8 @@ use crate::base::digest::{self, Tag};
 use crate::base::id::PersonId;
 use crate::base::moment::Moment;
 use crate::base::record_id::RecordId;
+#[cfg(not(quorate_node_only))]
+use crate::base::text::appearance::appearance;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::chains::{token_accounts, token_address};
 use crate::rules::document::address_list::{AddressList, ListId};
@@ -148,6 +150,10 @@ pub(crate) struct AddressIndex {
     /// The owners of token accounts, by the account's fingerprint. `None` is never stored; it is
     /// the lower bound of range queries.
     owners: BTreeSet<([u8; 8], Option<Address>)>,
+    /// The [`appearance`] of each entry's address, then the positions of its addition and of the
+    /// entry in it.
+    #[cfg(not(quorate_node_only))]
+    appearances: BTreeSet<(String, usize, usize)>,
 }
 
 impl AddressIndex {
@@ -166,6 +172,8 @@ impl AddressIndex {
             for asset in assets {
                 list.entries.entry((recipient.chain, *asset)).or_default().insert(key.clone());
             }
+            #[cfg(not(quorate_node_only))]
+            self.appearances.insert((appearance(&recipient.address.to_string()), position, index));
         }
 
         self.owners.extend(accounts.iter().filter_map(|account| {
@@ -325,6 +333,18 @@ impl AddressIndex {
         let same =
             keys.range((address, tag.clone(), 0, 0)..=(address, tag, usize::MAX, usize::MAX));
         same.filter_map(|key| self.entry_at(key)).filter(|found| self.is_live(*found))
+    }
+
+    /// Returns the entries, in force or waiting, whose address has this [`appearance`].
+    #[cfg(not(quorate_node_only))]
+    pub(crate) fn live_with_appearance(&self, wanted: &str) -> Vec<FoundEntry<'_>> {
+        let from = self.appearances.range((wanted.to_owned(), 0, 0)..);
+        let alike = from.take_while(|(own, ..)| own == wanted);
+        let entries = alike.filter_map(|(_, position, index)| {
+            let accepted = self.additions.get(*position)?;
+            Some(FoundEntry { accepted, entry: accepted.addition.entries.get(*index)? })
+        });
+        entries.filter(|found| self.is_live(*found)).collect()
     }
 
     /// Returns the listed addresses that own this token account of a mint.

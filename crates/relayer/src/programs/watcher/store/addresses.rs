@@ -5,16 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     document::Document,
-    internal::deposit::wallet_id,
+    internal::{deposit::wallet_id, recipients::appearance},
 };
 use rusqlite::params;
 
 use super::{Stored, Tx, checks, execute, row, rows, unsigned};
 use crate::{chains::driver::Digest, programs::journal::storage};
 
-/// The characters that a look-alike copies at least, after the prefix and at the end.
-const LEADING_CHARS: usize = 3;
-const TRAILING_CHARS: usize = 4;
 /// The most wallets of one chain whose watched range each page repeats.
 const MAX_PAGED_RANGES: u32 = 200;
 
@@ -175,15 +172,6 @@ pub(crate) fn tokens(tx: &Tx<'_>, chain: Chain, new: &BTreeSet<Asset>) -> Stored
     let chain = chain.to_string();
     let all: Vec<(String,)> = rows(tx, "SELECT asset FROM token WHERE chain = ?1", [chain])?;
     all.iter().map(|(asset,)| Asset::parse(asset).map_err(storage)).collect()
-}
-
-/// Returns the part of an address that people compare. The prefix that all addresses of a kind
-/// share is not counted.
-fn appearance(address: &str) -> String {
-    let lower = address.to_ascii_lowercase();
-    let prefixes = ["0x", "bc1q", "bc1p", "tb1q", "tb1p", "bcrt1q", "bcrt1p"];
-    let rest = prefixes.iter().find_map(|prefix| lower.strip_prefix(prefix)).unwrap_or(&lower);
-    rest.chars().take(LEADING_CHARS).chain(rest.chars().rev().take(TRAILING_CHARS)).collect()
 }
 
 pub(super) fn add_recipient(tx: &Tx<'_>, chain: Chain, address: &str) -> Stored<()> {

@@ -1,0 +1,82 @@
+//! The known addresses with which the console and the CLI compare a payment's recipients.
+
+use futures_util::future::BoxFuture;
+use quorate_policy::{
+    chain::Address,
+    internal::recipients::{AddressSource, KnownAddress, KnownAddresses},
+};
+use quorate_proto::{
+    internal::{
+        MAX_COMPARED_ADDRESSES,
+        recipients::{
+            KnownAddressEntry, KnownAddressList, KnownAddressQuery, recipients_server::Recipients,
+        },
+    },
+    v1::{Failure, FailureCode},
+};
+use tonic::{Request, Response, Status};
+
+use super::{Api, Calls};
+use crate::clock;
+
+impl Calls {
+    /// Finds the wallets, listed addresses and paid addresses that equal or resemble recipients.
+    #[must_use]
+    pub fn known_addresses(
+        &self,
+        recipients: Vec<Address>,
+    ) -> BoxFuture<'_, Result<KnownAddresses, Failure>> {
+        Box::pin(async move {
+            let policy = self.api.active_policy()?;
+            let mut known = KnownAddresses::new(&recipients);
+            known.add_policy(policy.document(), clock::now_ms());
+
+            for wallet in policy.document().wallets().values() {
+                if recipients.iter().any(|recipient| recipient.is_on(wallet.chain))
+                    && let Some(address) = self.wallet_address(wallet, &wallet.path)
+                {
+                    known.add(AddressSource::Wallet, address, wallet.id.as_str());
+                }
+            }
+
+            for address in self.api.engine.queries.paid_resembling(recipients).await? {
+                known.add(AddressSource::Paid, address, "");
+            }
+            Ok(known)
+        })
+    }
+}
+
+fn read_query(query: &KnownAddressQuery) -> Result<Vec<Address>, Failure> {
+    if query.addresses.len() > MAX_COMPARED_ADDRESSES {
+        let message = format!("the query has more than {MAX_COMPARED_ADDRESSES} addresses");
+        return Err(
+            Failure::new(FailureCode::Malformed, message).hint("send them in several calls")
+        );
+    }
+
+    let read = |(index, text): (usize, &String)| {
+        Address::parse(text).map_err(|_| {
+            Failure::new(FailureCode::Malformed, format!("addresses[{index}] is not an address"))
+                .hint("send each address in its canonical spelling")
+        })
+    };
+    query.addresses.iter().enumerate().map(read).collect()
+}
+
+#[tonic::async_trait]
+impl Recipients for Api {
+    async fn find_known_addresses(
+        &self,
+        request: Request<KnownAddressQuery>,
+    ) -> Result<Response<KnownAddressList>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let known = calls.known_addresses(read_query(request.get_ref())?).await?;
+        let show = |known: &KnownAddress| KnownAddressEntry {
+            address: known.address.to_string(),
+            source: known.source.as_str().to_owned(),
+            name: known.name.clone(),
+        };
+        Ok(Response::new(KnownAddressList { entries: known.iter().map(show).collect() }))
+    }
+}
