@@ -4,6 +4,8 @@ Generates sequences of two to four requests, by every key of a policy that the C
 `quorate policy eval` does not deny is executed, as if it had its approvals, and must keep sequences/invariants.py.
 `policy eval` has an empty ledger, so rolling sums and replacements are not covered.
 
+A further sample on Bitcoin runs with a real watcher, whose books must then have the balance that the chain has.
+
 QUORATE_ANVIL names anvil, and QUORATE_BITCOIND a Bitcoin node to use in place of litecoind.
 """
 
@@ -30,6 +32,7 @@ from sequences.invariants import violations
 from sequences.model import LAYOUTS, Request, Runtime, balances
 from sequences.policies import SECRET, Cluster, Policy
 from sequences.solana import SolanaRuntime
+from sequences.watcher import compare_books
 
 # The signature scheme of each target. Sequences take turns among the targets, and then among the layouts.
 TARGETS = {"P2TR": "bip340", "P2WPKH": "ecdsa", "EVM": "ecdsa", "Solana": "ed25519"}
@@ -118,23 +121,42 @@ def run_target(program: Path, target: str, seed: int, numbers: list[int]) -> Cou
     return totals
 
 
+def run_watcher(program: Path, seed: int) -> bool:
+    """Runs the sample with a real watcher, and returns whether its books match the chain."""
+    with tempfile.TemporaryDirectory(prefix="quorate-watcher-") as home, chdir(home), bitcoin_node() as url:
+        cluster = Cluster(program)
+        with cluster.running(TARGETS["P2TR"]) as chain_code:
+            runtime = BitcoinRuntime(url, HDKey(PrivateKey(SECRET), chain_code), is_taproot=True)
+            executed, report = compare_books(cluster, runtime, random.Random(f"{seed}/watcher"))
+
+    if report:
+        print("watcher: the sample failed", *report, f"replay it with: --seed {seed} --only-watcher", sep="\n  ", flush=True)
+    else:
+        print(f"watcher, seed {seed}: the books match the chain after {executed} requests", flush=True)
+    return not report
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("quorate", type=Path)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=SAMPLE, help="the number of sequences on all chains together")
     parser.add_argument("--only", type=int, metavar="NUMBER", help="run only this sequence")
+    parser.add_argument("--only-watcher", action="store_true", help="run only the sample with a watcher")
     args = parser.parse_args()
+    if args.only_watcher:
+        return 0 if run_watcher(args.quorate.resolve(), args.seed) else 1
     if args.count < SAMPLE:
         parser.error(f"--count is too low to try every honest request; pass at least {SAMPLE}")
 
     numbers: dict[str, list[int]] = {}
     for number in range(args.count) if args.only is None else [args.only]:
         numbers.setdefault(list(TARGETS)[number % len(TARGETS)], []).append(number)
-    with ProcessPoolExecutor(len(numbers)) as pool:
+    with ProcessPoolExecutor(len(numbers) + 1) as pool:
+        watcher = pool.submit(run_watcher, args.quorate.resolve(), args.seed) if args.only is None else None
         runs = {target: pool.submit(run_target, args.quorate.resolve(), target, args.seed, numbers[target]) for target in numbers}
 
-    has_failed = False
+    has_failed = watcher is not None and not watcher.result()
     for target, run in runs.items():
         totals = run.result()
         print(f"{target}, seed {args.seed}: {len(numbers[target])} sequences, {dict(sorted(totals.items()))}")

@@ -23,7 +23,7 @@ class Generator:
 
     def boundary_paths(self, role: Role, count: int) -> list[KeyPath]:
         layout = self.layout
-        edges = (1, GAP_LIMIT, LAST_CHANGE_INDEX + 1, LAST_INDEX + 1, layout.children.start, layout.children.stop)
+        edges = (1, GAP_LIMIT, layout.last_change + 1, LAST_CHANGE_INDEX + 1, LAST_INDEX + 1, layout.children.start, layout.children.stop)
         indices = sorted({index for edge in edges for index in (edge - 1, edge) if 0 <= index <= LAST_INDEX})
         branches = [*layout.change_branches(), (*layout.main, self.rng.choice([2, layout.children.start, LAST_INDEX]))]
         paths = dict.fromkeys((*branch, index) for branch in branches for index in indices)

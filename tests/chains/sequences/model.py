@@ -29,6 +29,8 @@ class Layout:
     main: KeyPath
     parent: KeyPath
     children: range
+    # The wallet's `max_change_index` on Bitcoin; LAST_CHANGE_INDEX stands for none.
+    last_change: int
 
     @property
     def pays_anyone(self) -> bool:
@@ -45,7 +47,7 @@ class Layout:
             return "main"
         if (child := self.child(owner)) is not None and child in self.children:
             return "deposit"
-        if has_change and owner[:-1] in self.change_branches() and owner[-1] <= LAST_CHANGE_INDEX:
+        if has_change and owner[:-1] in self.change_branches() and owner[-1] <= self.last_change:
             return "change"
         return "hidden"
 
@@ -59,10 +61,10 @@ class Layout:
 
 
 LAYOUTS = (
-    Layout("--deposit-addresses", (), (0,), range(LAST_INDEX + 1)),
-    Layout("--path m/5 --deposit-addresses --any-recipient", (5,), (5, 0), range(LAST_INDEX + 1)),
-    Layout("--path m/5 --children m/5/1/19-2000000", (5,), (5, 1), range(19, 2_000_001)),
-    Layout("--children m/7-1000 --any-recipient", (), (), range(7, 1_001)),
+    Layout("--deposit-addresses", (), (0,), range(LAST_INDEX + 1), LAST_CHANGE_INDEX),
+    Layout("--path m/5 --deposit-addresses --any-recipient", (5,), (5, 0), range(LAST_INDEX + 1), GAP_LIMIT - 1),
+    Layout("--path m/5 --children m/5/1/19-2000000", (5,), (5, 1), range(19, 2_000_001), LAST_CHANGE_INDEX),
+    Layout("--children m/7-1000 --any-recipient", (), (), range(7, 1_001), 2_499),
 )
 
 

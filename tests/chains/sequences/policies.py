@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -18,7 +19,7 @@ from json_server import Json
 from policy_eval import Intent, fields, run_eval
 from solders.keypair import Keypair
 
-from .model import LIMIT_FACTOR, AssetEntry, Layout, Request, Runtime, UnsignedTransaction
+from .model import LAST_CHANGE_INDEX, LIMIT_FACTOR, AssetEntry, Layout, Request, Runtime, UnsignedTransaction
 
 # A valid scalar of both curves, in either byte order.
 SECRET = b"\x07" * 32
@@ -35,7 +36,7 @@ EXIT_UNAVAILABLE = 6
 
 
 class Cluster:
-    """A trial cluster in the current directory. It runs only because `relayer add` asks the nodes for the main address."""
+    """A trial cluster in the current directory. It signs nothing, but `relayer add` and the watcher need it."""
 
     def __init__(self, program: Path) -> None:
         self.program = program
@@ -43,12 +44,16 @@ class Cluster:
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
         self.environment |= {"XDG_CONFIG_HOME": str(Path.cwd()), "QUORATE_CLUSTER": "custody/cluster.toml"}
 
-    def cli(self, line: str) -> Json:
+    def run(self, line: str, profile: str | None = None) -> subprocess.CompletedProcess[str]:
+        """Runs a subcommand with a person's or backend's profile, or as the operator."""
+        environment = self.environment | ({"QUORATE_PROFILE": f"custody/profiles/{profile}.toml"} if profile else {})
+        return subprocess.run([self.program, *shlex.split(line)], env=environment, capture_output=True, text=True, timeout=300, check=False)
+
+    def cli(self, line: str, profile: str | None = None) -> Json:
         """Runs a subcommand, and repeats it while the cluster is not ready."""
         deadline = time.monotonic() + 120
         while True:
-            command = [str(self.program), *shlex.split(line), "--json"]
-            done = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=300, check=False)
+            done = self.run(f"{line} --json", profile)
             if done.returncode == 0:
                 return json.loads(done.stdout)
             if done.returncode != EXIT_UNAVAILABLE or time.monotonic() > deadline:
@@ -58,7 +63,7 @@ class Cluster:
     @contextmanager
     def running(self, scheme: str) -> Iterator[bytes]:
         """Starts the cluster, imports SECRET, and yields the key's chain code."""
-        self.cli(f"cluster init --dir custody --nodes 2 --listen {self.address}")
+        self.cli(f"cluster init --dir custody --nodes 2 --loosen-delay 0s --listen {self.address}")
         Path("secret").touch(0o600)
         Path("secret").write_text(SECRET.hex())
         import_key = f"key import hot --scheme {scheme} --secret-file secret"
@@ -76,16 +81,18 @@ class Cluster:
             finally:
                 process.terminate()
 
-    def init_services(self, runtime: Runtime) -> None:
-        # The services never run, so nothing connects to the endpoint.
-        for role in ("relayer", "watcher"):
-            self.cli(f"relayer init --ca custody --role {role} --endpoint {runtime.chain}=http://{self.address}")
+    def init_services(self, runtime: Runtime, url: str | None = None) -> None:
+        """Creates the keys and settings of the services. Only those that will run need the chain's URL."""
+        endpoint = f"--endpoint {runtime.chain}={url or f'http://{self.address}'}"
+        self.cli(f"relayer init --ca custody --role relayer {endpoint}")
+        self.cli(f"relayer init --ca custody --role watcher {endpoint} --start-block 1")
         self.cli(f"relayer init --ca custody --role sweeper --over '1 {runtime.assets['coin'].symbol}'")
 
     def write_policy(self, file: Path, runtime: Runtime, layout: Layout) -> "Policy":
         file.write_text(Path("custody/policy.toml").read_text())
         coin, *tokens = runtime.assets.values()
         self.cli(f"wallet add hot --chain {runtime.chain} {layout.options} --initiator backend {limit_options(coin)} --draft {file}")
+        file.write_text(with_change_bound(file.read_text(), layout.last_change))
         for token in tokens:
             contract = f"--token {token.policy_name.split(':')[1]} --decimals {token.decimals}"
             self.cli(f"wallet asset add {token.symbol} --wallet hot {contract} {limit_options(token)} --draft {file}")
@@ -93,6 +100,12 @@ class Cluster:
         fragments = " ".join(sorted(map(str, Path("custody/clients").glob("*/policy-fragment.toml"))))
         self.cli(f"relayer add {fragments} --draft {file}")
         return Policy(self.program, file, runtime, layout)
+
+
+def with_change_bound(policy: str, last_change: int) -> str:
+    """Replaces or removes the `max_change_index` that `wallet add` gives a Bitcoin wallet."""
+    line = "" if last_change == LAST_CHANGE_INDEX else f"max_change_index = {last_change}\n"
+    return re.sub(r"max_change_index = \d+\n", line, policy)
 
 
 def limit_options(asset: AssetEntry) -> str:
