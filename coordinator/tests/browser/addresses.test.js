@@ -6,6 +6,7 @@ import { Person, launch } from "./person.js";
 
 // Solana's Vote program stands in for a supplier.
 const SUPPLIER = "Vote111111111111111111111111111111111111111";
+const LOOKALIKE = "Vote11111111111111111x711111111111111111111";
 const LABEL = "<b>Société</b> 供应商";
 
 /** @param {number} number */
@@ -36,6 +37,12 @@ match = { wallet = "settlement", to = { list = "suppliers" } }
 id = "large-to-suppliers"
 effect = "allow"
 match = { wallet = "settlement", to = { list = "suppliers" }, asset = "native", amount_over = "1 SOL" }
+require = [{ group = "treasury", min = 2 }]
+
+[[rule]]
+id = "large-to-anybody"
+effect = "allow"
+match = { wallet = "settlement", asset = "native", amount_over = "2.5 SOL" }
 require = [{ group = "treasury", min = 2 }]
 `;
 
@@ -124,6 +131,32 @@ test("the address book", async (t) => {
     }
     assert.equal(bob.assertions, prompts);
     await bob.page.reload();
+    await bob.press("Approve");
+    await bob.sees("You have approved it");
+  });
+
+  await t.test("a lookalike and the zero address get a warning, alone and in a batch, and can still be approved", async () => {
+    /** @param {string} to @returns {Promise<string>} */
+    const request = async (to) => {
+      const words =
+        `request submit --wallet settlement --to ${to} --lamports 3000000000 --blockhash ${SUPPLIER} --idempotency-key to-${to}` +
+        " --initiator backend --initiator-key c/client/initiator.key";
+      return (await cluster.run(words)).request_id;
+    };
+    const [genuine, lookalike, zero] = [await request(SUPPLIER), await request(LOOKALIKE), await request("1".repeat(32))];
+    const warnings = bob.page.locator(".recipient-warning");
+
+    await bob.page.goto(`/console/approvals?id=${genuine}&id=${lookalike}&id=${zero}`);
+    await bob.sees("is the zero address");
+    assert.equal(await warnings.count(), 2);
+    assert.equal(await bob.page.locator(`#review-${genuine} .note`).count(), 0);
+    await bob.inspect("batch-warnings");
+
+    await bob.page.goto(`/console/requests/${lookalike}`);
+    await bob.sees(`Listed address · ${LABEL}`);
+    assert.deepEqual(await warnings.locator("code").allTextContents(), [LOOKALIKE, SUPPLIER]);
+    assert.deepEqual(await warnings.locator("mark").allTextContents(), ["x7", "11"]);
+    await bob.inspect("request-lookalike");
     await bob.press("Approve");
     await bob.sees("You have approved it");
   });
