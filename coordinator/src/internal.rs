@@ -9,7 +9,10 @@ pub use quorate_coordinator_store::{
     },
 };
 pub use quorate_coordinator_web::address_book::{
-    entry::{EntryFields, FieldError, read_address, read_recipient, read_recipients, select_list},
+    entry::{
+        EntryFields, FieldError, read_address, read_recipient, read_recipients, search_text,
+        select_list,
+    },
     import::{Import, ImportError, LineNote, read_entries, write_entries},
     table::{Row, Table, TableError},
 };

@@ -1,7 +1,8 @@
 //! CSV files of recipients, as people save them.
 
 use coordinator::internal::{
-    EntryFields, Import, ImportError, Table, TableError, read_entries, select_list, write_entries,
+    EntryFields, Import, ImportError, Table, TableError, read_entries, search_text, select_list,
+    write_entries,
 };
 use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{document::Document, internal::address_book::AddressList};
@@ -182,6 +183,17 @@ fn a_pasted_address_is_listed_bare_on_the_chain_of_its_prefix() {
 
     assert!(refusal(format!("example.eth,a\n{BITCOIN},b")).contains("is a name"));
     assert!(refusal(format!("solana:{SOLANA}?memo=7,a")).contains("asks for a memo"));
+}
+
+#[test]
+fn a_search_is_for_the_bare_address() {
+    assert_eq!(search_text(&format!("eth:{ETHEREUM}\u{200b}")), ETHEREUM);
+    assert_eq!(search_text(" Acme: Paris\u{200b}"), "Acme: Paris");
+}
+
+#[test]
+fn a_heading_in_camel_case_does_not_hide_a_memo() {
+    assert!(refusal(format!("address,label,memoText\n{SOLANA},a,7")).contains("may hold the"));
 }
 
 #[test]

@@ -116,6 +116,17 @@ pub fn read_recipient(
     read_pasted(text)?.recipient(chain, payment).map_err(|cause| invalid_address(text, &cause))
 }
 
+/// Returns the text to search for: the address in a link or after a prefix, or else the text itself.
+#[must_use]
+pub fn search_text(text: &str) -> String {
+    let text = trim(text);
+    match PastedAddress::parse(text) {
+        // A bare address keeps its case, because it may also be a reference.
+        Ok(pasted) if parse_bare(text).is_err() => pasted.address().to_string(),
+        _ => text.to_owned(),
+    }
+}
+
 /// Refuses links and prefixes, which the API does not read.
 pub(crate) fn check_bare(text: &str) -> Result<(), FieldError> {
     parse_bare(text.trim()).map(drop).map_err(|cause| invalid_address(text, &cause))

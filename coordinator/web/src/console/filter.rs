@@ -7,16 +7,16 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
     document::Document,
-    internal::{
-        UnitError, WrittenAmount, network_unit,
-        pasted::{PastedAddress, parse_bare},
-    },
+    internal::{UnitError, WrittenAmount, network_unit, pasted::PastedAddress},
     text::composed,
     time::parse_utc,
 };
 
 use super::{text::Text, timeline::ListPosition};
-use crate::http::{Problem, input::Query};
+use crate::{
+    address_book::entry::search_text,
+    http::{Problem, input::Query},
+};
 
 const FIELDS: [&str; 12] = [
     "text",
@@ -159,11 +159,7 @@ impl Filter {
             |label: &str| labelled(document, chain.or_else(|| Some(wallet?.chain)), label);
 
         let mut search = Search::default();
-        search.text = self.0.get("text").map(|text| match PastedAddress::parse(text) {
-            // A bare address stays as it is, because it may also be a reference or a hash.
-            Ok(pasted) if parse_bare(text).is_err() => pasted.address().to_string(),
-            _ => text.clone(),
-        });
+        search.text = self.0.get("text").map(|text| search_text(text));
         search.from_ms = day("from")?;
         search.until_ms = day("until")?.map(|ms| ms.saturating_add(DAY_MS));
         search.wallet = self.0.get("wallet").cloned();

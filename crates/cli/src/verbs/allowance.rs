@@ -10,7 +10,11 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Chain},
     document::Document,
-    internal::{format_amount, network_unit, token_at},
+    internal::{
+        format_amount, network_unit,
+        pasted::{PastedAddress, trim},
+        token_at,
+    },
     time::format_utc,
 };
 use quorate_relayer::internal::{Allowance, AllowanceList, Allowances, Initiator};
@@ -123,24 +127,26 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
 }
 
 /// Parses an address in any case. A wrong one matches no allowance, so it needs no checksum.
-fn address(flag: &str, text: Option<&str>) -> Result<Option<Address>, Fail> {
+fn address(flag: &str, text: Option<&str>, chain: Chain) -> Result<Option<Address>, Fail> {
     let parse = |text: &str| {
-        let bytes = text.trim().parse::<alloy_primitives::Address>();
-        let invalid =
-            |_| Fail::invalid(format_args!("{flag} must be 0x and 40 hexadecimal digits"));
-        bytes.map(|it| Address::Ethereum(it.into_array())).map_err(invalid)
+        if let Ok(bytes) = trim(text).parse::<alloy_primitives::Address>() {
+            return Ok(Address::Ethereum(bytes.into_array()));
+        }
+        PastedAddress::parse(text)
+            .and_then(|pasted| pasted.recipient(chain, None))
+            .map_err(|cause| Fail::invalid(format_args!("{flag} {cause}")))
     };
     text.map(parse).transpose()
 }
 
 async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, Fail> {
-    let spender = address("--spender", args.spender.as_deref())?;
-    let token = address("--token", args.token.as_deref())?;
-
     let (id, key) = open_initiator(&args.initiator)?;
     let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
     let (policy, wallet) = (active_policy(&client).await?, client.wallet(&args.wallet).await?);
     let chain = evm_chain(&wallet)?;
+    let spender = address("--spender", args.spender.as_deref(), chain)?;
+    let token = address("--token", args.token.as_deref(), chain)?;
+
     let mut source = open(chain, std::slice::from_ref(&wallet), &args.search)?;
     let found = search(context, &mut source, &policy, &wallet).await?;
 

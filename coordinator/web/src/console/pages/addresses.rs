@@ -11,6 +11,7 @@ use quorate_policy::{
 
 use super::inbox::Item;
 use crate::{
+    address_book::entry::search_text,
     console::{
         addresses::MAX_FILE,
         display::{self, Fact, Mark, Time, Tone},
@@ -81,7 +82,7 @@ impl Search {
             list: read("list", &self.list, |id| ListId::parse(id).ok())?,
             chain: None,
             states: read("state", &self.state, EntryState::parse)?.map_or(current, |it| vec![it]),
-            search: self.text.trim().to_owned(),
+            search: search_text(&self.text),
             after: read("after", &self.after, EntryId::parse)?,
             limit: ROWS,
         })

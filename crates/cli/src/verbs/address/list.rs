@@ -1,7 +1,7 @@
 //! `quorate address list`.
 
 use quorate_client::Client;
-use quorate_coordinator::internal::write_entries;
+use quorate_coordinator::internal::{search_text, write_entries};
 use quorate_policy::internal::address_book::EntryState;
 use quorate_policy::{internal::address_book::MAX_BOOK_ENTRIES, time::format_utc};
 use quorate_proto::v1;
@@ -48,7 +48,7 @@ pub(super) async fn run(context: &Context, args: &ListArgs) -> Result<Reply, Fai
         list: args.list.clone().unwrap_or_default(),
         chain: args.chain.clone().unwrap_or_default(),
         states: if is_all { Vec::new() } else { args.state.clone() },
-        search: args.search.clone().unwrap_or_default(),
+        search: search_text(args.search.as_deref().unwrap_or_default()),
         ..Default::default()
     };
     let (entries, total) = fetch(&context.connect("client").await?, query, args.limit).await?;
