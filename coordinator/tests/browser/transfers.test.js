@@ -5,6 +5,7 @@ import { concat, fields, hex, unhex } from "../../web/src/console/assets/encodin
 import { Cluster, until } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
+const DAY_MS = 86_400_000;
 const OTHER_PAYEE = `0x${"1".repeat(40)}`;
 const EXPLORER = "https://explorer.example/tx/";
 /** Contract code that reverts every call. */
@@ -291,6 +292,23 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await Promise.all([alice.page.waitForEvent("load"), alice.page.getByRole("row").filter({ hasText: "100 ETH in 1 day" }).getByRole("link").click()]);
     await alice.page.getByRole("img", { name: /The highest bar is [\d.]+ ETH/ }).waitFor();
     assert.equal(await alice.page.locator(".chart").count(), 1);
+  });
+
+  await t.test("the default lifetime outlasts a delay, and a chosen one is kept", async () => {
+    await cluster.as("alice", "tighten delay 48h --wallet eth-hot");
+    /** Sends a transfer from the form, and returns its state and lifetime. @param {string} days */
+    async function sendValidFor(days) {
+      await alice.page.goto("/console/transfer");
+      await fillIn("4");
+      await alice.page.locator("#options summary").press("Enter");
+      if (days) await alice.page.locator("[name=days]").selectOption(days);
+      await alice.press("Review");
+      await alice.open("Send with", "button");
+      const { state, created_ms, expires_ms } = await cluster.run(`transfer status ${alice.page.url().slice(-64)}`);
+      return [state, Math.round((expires_ms - created_ms) / DAY_MS)];
+    }
+    assert.deepEqual(await sendValidFor(""), ["waiting", 3]);
+    assert.deepEqual(await sendValidFor("7"), ["waiting", 7]);
   });
 
   assert.deepEqual([...alice.faults, ...bob.faults], []);

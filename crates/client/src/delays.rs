@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use quorate_policy::{
     document::{Document, Rule},
-    intent::MAX_LIFETIME_MS,
-    internal::deposit::wallet_id,
+    internal::lifetime_with_delay,
 };
 
 use crate::{connect::Client, error::Error, requests::with_retries};
@@ -31,21 +30,10 @@ impl Delays {
         Ok(Self(delaying.cloned().collect()))
     }
 
-    /// Adds the longest delay that can apply to this initiator's requests from a wallet or one of
-    /// its deposit addresses. The result is at most the longest valid lifetime.
+    /// Returns the result of [`lifetime_with_delay`] for these rules.
     #[must_use]
     pub fn extend(&self, lifetime: Duration, wallet: &str, initiator: &str) -> Duration {
-        let wallet = wallet_id(wallet);
-        let applies = |rule: &&Rule| {
-            let wallets = rule.matches.wallets.as_ref();
-            let initiators = rule.matches.initiators.as_ref();
-            wallets.is_none_or(|ids| ids.iter().any(|id| id.as_str() == wallet))
-                && initiators.is_none_or(|ids| ids.iter().any(|id| id.as_str() == initiator))
-        };
-
-        let longest_ms = self.0.iter().filter(applies).map(|rule| rule.delay.as_ms()).max();
-        let extended = lifetime.saturating_add(Duration::from_millis(longest_ms.unwrap_or(0)));
-        extended.min(Duration::from_millis(MAX_LIFETIME_MS))
+        lifetime_with_delay(lifetime, &self.0, wallet, initiator)
     }
 }
 

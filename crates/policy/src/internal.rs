@@ -78,6 +78,8 @@ pub use crate::rules::statement::pair_setups::PairSetups;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::compare::first_governors::{GovernorMismatch, governor_mismatches};
 #[cfg(not(quorate_node_only))]
+pub use crate::tools::lifetime::lifetime_with_delay;
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::defaults::lint_defaults;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::limits::lint_limit_chains;

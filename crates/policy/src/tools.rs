@@ -4,6 +4,7 @@
 pub mod compare;
 pub mod draft;
 pub(crate) mod labels;
+pub(crate) mod lifetime;
 pub mod lint;
 pub(crate) mod pasted;
 pub(crate) mod prepare;

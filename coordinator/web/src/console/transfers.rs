@@ -3,7 +3,7 @@
 //! The page's script encodes the intent itself. The server only converts amounts into base units,
 //! and the nodes check that conversion against the amount as it was typed.
 
-use std::fmt::Display;
+use std::{fmt::Display, time::Duration};
 
 use quorate_coordinator_engine::clock;
 use quorate_policy::{
@@ -13,7 +13,7 @@ use quorate_policy::{
     intent::Intent,
     internal::{
         deposit::wallet_id,
-        format_amount,
+        format_amount, lifetime_with_delay,
         passkeys::{authorize, transfer_challenge},
         pasted::{PastedAddress, pasted_recipient},
         transfers::{self, PrepareError, TransferIntent},
@@ -30,6 +30,9 @@ use super::{
     visit::{Outcome, Visit, json},
 };
 use crate::http::{Problem, hexadecimal::Hex, input};
+
+/// The default lifetime of a transfer, apart from the policy's delay.
+const LIFETIME: Duration = Duration::from_secs(86_400);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -130,6 +133,9 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     let intent = Intent { note, ..intent };
     intent.check().map_err(|error| invalid("note", error))?;
 
+    let rules = document.rules().iter().chain(document.bounds());
+    let lifetime = lifetime_with_delay(LIFETIME, rules, &intent.wallet, &intent.initiator);
+
     let wallet = display::wallet(document, &intent.wallet);
     let fee_cap = wallet.map(|wallet| transfers::fee_cap(wallet, &transfer));
     let labels = Labels::new(document).with_address_book(created_ms);
@@ -139,6 +145,7 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
         "chain": intent.chain,
         "recipient": transfer.recipient.to_string(),
         "created_ms": created_ms.to_string(),
+        "default_lifetime_ms": lifetime.as_millis().to_string(),
         "network": display::network(chain),
         "label": labels.of(chain, transfer.asset, transfer.recipient).unwrap_or_default(),
         "fee_cap": fee_cap.map(|cap| format_amount(document, chain, Asset::Native, cap)),

@@ -50,6 +50,11 @@ struct Fixture {
 
 impl Fixture {
     async fn create(spec: &WalletSpec<'_>) -> Self {
+        Self::create_with(spec, "").await
+    }
+
+    /// Like [`Self::create`], with more tables in the policy.
+    async fn create_with(spec: &WalletSpec<'_>, more_tables: &str) -> Self {
         let WalletSpec { chain, scheme, max_fee, tokens, top_up_limit } = spec;
         let (cluster, dir) = start_cluster_with(COORDINATOR).await;
         let key = cluster.create_key_of("deposits", scheme).await.expect("a key");
@@ -84,6 +89,7 @@ impl Fixture {
                 "[[asset]]\nchain = '{chain}'\nasset = 'native'\nname = 'ETH'\ndecimals = 18\n"
             );
         }
+        policy += more_tables;
         let policy =
             cluster.made().sample.render() + &watcher.guardian() + &policy.replace('\'', "\"");
         install_policy(&cluster, &policy).await.expect("the policy");

@@ -74,7 +74,8 @@ export async function reviewTransfer() {
     fields(amount, prepared.recipient, memo, fee_cap && integer(baseUnits(fee_cap, coin, Number(coinDecimals)), 32), ""),
   );
   const created = Number(prepared.created_ms);
-  const expires = created + Number(typed.days) * DAY_MS;
+  const lifetime = typed.days ? Number(typed.days) * DAY_MS : Number(prepared.default_lifetime_ms);
+  const expires = created + lifetime;
   const intent = await concat(
     integer(INTENT_VERSION, 1),
     fields(prepared.cluster),

@@ -20,18 +20,17 @@ const MAX_FEE: u128 = ETHER / 20;
 
 /// Returns the fixture, its chain and the chain's tables; `None` if the test has to be skipped.
 pub(super) async fn create(top_up_limit: u64) -> Option<(Fixture, TestChain, String)> {
+    create_with(top_up_limit, "").await
+}
+
+/// Like [`create`], with more tables in the policy.
+async fn create_with(top_up_limit: u64, more_tables: &str) -> Option<(Fixture, TestChain, String)> {
     let tokens = [(&*format!("erc20:{ERC20}"), "USDC"), (&*format!("erc20:{TAXED}"), "TAX")];
     let dir = tempfile::tempdir().expect("a directory");
     let chain = TestChain::start(LOCAL, dir.path()).await?;
     let (max_fee, tokens) = (&MAX_FEE.to_string(), Some(("erc20_transfer", &tokens[..])));
-    let fixture = Fixture::create(&WalletSpec {
-        chain: LOCAL,
-        scheme: "ecdsa",
-        max_fee,
-        tokens,
-        top_up_limit,
-    })
-    .await;
+    let spec = WalletSpec { chain: LOCAL, scheme: "ecdsa", max_fee, tokens, top_up_limit };
+    let fixture = Fixture::create_with(&spec, more_tables).await;
     chain.anvil().set_coins(&fixture.main, ETHER).await.expect("anvil");
     let tables = chain_tables(LOCAL, &chain.url(), "replace_after = \"2s\"\ncancel_after = \"2s\"");
     Some((fixture, chain, tables))
@@ -122,6 +121,23 @@ async fn caps_follow_the_fee_and_a_repeat_finds_the_first_sweep() {
         String::from_utf8_lossy(&empty.stdout).contains("nothing is left to send"),
         "{empty:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a relayer"]
+async fn a_top_up_outlasts_its_delay() {
+    let delayed = "[[rule]]\nid = 'slow-gas'\neffect = 'allow'\ndelay = '48h'\n\
+        match = { wallet = 'deposits', kind = 'transfer', to = 'allowlist', initiator = 'gas' }\n";
+    let Some((mut fixture, chain, tables)) = create_with(10_u64.pow(16), delayed).await else {
+        return;
+    };
+    fixture.start_relayer(&tables);
+    chain.anvil().set_tokens(ERC20, &fixture.address(0).await, USDC).await.expect("anvil");
+
+    let sweep = fixture.send(0, "1 USDC", "delayed");
+    fixture.until(&sweep, |it| it.problem.as_deref() == Some("top_up_failed")).await;
+    let top_ups = fixture.transfers_of("gas").await;
+    assert_eq!(Vec::from_iter(top_ups.iter().map(|it| it.state)), [TransferState::Waiting]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
