@@ -71,6 +71,15 @@ fn the_examples_of_eip_681() {
 }
 
 #[test]
+fn a_chain_id_may_be_hexadecimal_as_metamask_writes_it() {
+    for (digits, id) in [("0xa", 10), ("0x89", 137), ("0xa4b1", 42_161)] {
+        let (text, own) = (format!("ethereum:{ETHEREUM}@{digits}"), format!("ethereum:{id}"));
+        assert_eq!(read(&text, &own, 1).as_deref(), Ok(ETHEREUM));
+        assert_eq!(read(&text, "ethereum:89", 1), other_network(&own, "ethereum:89"));
+    }
+}
+
+#[test]
 fn a_short_name_of_eip_3770_must_be_the_wallets() {
     for (name, id) in [("eth", 1), ("oeth", 10), ("gno", 100), ("matic", 137), ("arb1", 42_161)] {
         let (text, own) = (format!("{name}:{ETHEREUM}"), format!("ethereum:{id}"));

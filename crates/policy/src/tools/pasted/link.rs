@@ -40,8 +40,17 @@ fn split_ethereum_path(path: &str) -> Result<(&str, Option<Chain>), PasteError> 
     }
     let path = path.strip_prefix("pay-").unwrap_or(path);
     match path.split_once('@') {
-        Some((target, chain_id)) => Ok((target, Some(networks::by_caip_2("eip155", chain_id)?))),
+        Some((target, chain_id)) => Ok((target, Some(ethereum_chain(chain_id)?))),
         None => Ok((path, None)),
+    }
+}
+
+/// Parses a chain id. EIP-681 has it in decimal, but MetaMask's QR codes have it in hexadecimal.
+fn ethereum_chain(id: &str) -> Result<Chain, PasteError> {
+    let digits = id.strip_prefix("0x").filter(|digits| !digits.starts_with('+'));
+    match digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()) {
+        Some(number) => networks::by_caip_2("eip155", &number.to_string()),
+        None => networks::by_caip_2("eip155", id),
     }
 }
 
