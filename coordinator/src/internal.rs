@@ -14,7 +14,7 @@ pub use quorate_coordinator_web::address_book::{
         select_list,
     },
     import::{Import, ImportError, LineNote, read_entries, write_entries},
-    table::{Row, Table, TableError},
+    table::{Row, Table, TableError, heading_words},
 };
 pub use quorate_coordinator_web::statement::{
     AccountStatement, CsvEncoder, Period, PeriodInput, ScopeError, StatementLine, StatementScope,

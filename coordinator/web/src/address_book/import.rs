@@ -21,7 +21,7 @@ use quorate_proto::v1;
 
 use super::{
     entry::{EntryFields, quoted, read_address},
-    table::{Row, Table, TableError, long_words},
+    table::{Row, Table, TableError, heading_words, long_words},
 };
 
 /// The maximum number of rows: a full book, with room for titles and comments.
@@ -145,18 +145,6 @@ fn is_among(cell: &str, names: &str) -> bool {
     names.split(' ').any(|name| name == letters)
 }
 
-/// Splits a heading at punctuation, and where camel case starts a word.
-fn words_of(heading: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for c in heading.chars() {
-        if c.is_uppercase() && spaced.ends_with(char::is_lowercase) {
-            spaced.push(' ');
-        }
-        spaced.push(c);
-    }
-    spaced.split(|c: char| !c.is_alphanumeric()).map(str::to_owned).collect()
-}
-
 fn column_of(cell: &str) -> Option<Column> {
     HEADINGS.iter().find(|(_, names)| is_among(cell, names)).map(|(column, _)| *column)
 }
@@ -222,7 +210,8 @@ impl<'t> Layout<'t> {
         }
 
         for (_, name, words) in ESSENTIAL.iter().filter(|(it, ..)| !columns.contains_key(it)) {
-            let has_word = |cell: &str| words_of(cell).iter().any(|word| is_among(word, words));
+            let has_word =
+                |cell: &str| heading_words(cell).iter().any(|word| is_among(word, words));
             if let Some(cell) = heading.cells.iter().find(|cell| has_word(cell)) {
                 let cell = quoted(cell);
                 let message = format!(

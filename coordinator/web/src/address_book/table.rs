@@ -128,6 +128,19 @@ impl Row<'_> {
     }
 }
 
+/// Splits a heading at punctuation, and where camel case starts a word.
+#[must_use]
+pub fn heading_words(heading: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    for c in heading.chars() {
+        if c.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(c);
+    }
+    spaced.split(|c: char| !c.is_alphanumeric()).map(str::to_owned).collect()
+}
+
 /// Returns whether a cell is in scientific notation, such as `1.23457E+11`, to which spreadsheets
 /// round long numbers.
 pub(super) fn is_rounded_number(cell: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::internal::{Row, Table, read_address};
+use quorate_coordinator::internal::{Row, Table, heading_words, read_address};
 
 use super::{quoted, unread::ignore_flag};
 
@@ -48,7 +48,11 @@ const RECIPIENT_OR_NAME: &str = "recipient to destination receiver payee benefic
 
 /// Words that mark an unknown heading as a column that changes a payment.
 const ESSENTIAL: [(Column, &str, &str); 3] = [
-    (Column::Asset, "asset", "asset token coin currency ccy cryptocurrency symbol ticker"),
+    (
+        Column::Asset,
+        "asset",
+        "asset token coin currency ccy crypto cryptocurrency denomination mint symbol ticker",
+    ),
     (Column::Chain, "chain", "chain chainid network"),
     (Column::Memo, "memo", "memo tag"),
 ];
@@ -148,9 +152,7 @@ impl<'t> Columns<'t> {
             self.has(column) || (column == Column::Asset && self.has(Column::TokenAddress))
         };
         for (_, name, words) in ESSENTIAL.iter().filter(|(column, ..)| !is_present(*column)) {
-            let has_word = |cell: &&str| {
-                cell.split(|c: char| !c.is_alphanumeric()).any(|it| is_among(it, words))
-            };
+            let has_word = |cell: &&str| heading_words(cell).iter().any(|it| is_among(it, words));
             if let Some(cell) = self.unread.iter().map(|at| self.heading.cell(*at)).find(has_word) {
                 return Err(format!(
                     "line {}: column {} may hold the {name}; if it does, rename it to `{name}`, otherwise pass {}",

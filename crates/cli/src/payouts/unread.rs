@@ -11,13 +11,16 @@ use quorate_policy::{
 
 use super::{
     amounts::AmountCell,
-    columns::{Column, Columns, letters},
+    columns::{Column, Columns, is_among, letters},
     quoted, shortened,
 };
 
-/// Assets that are recognised even if the policy does not name them.
-const COMMON_ASSETS: &str =
-    "btc eth sol trx bnb usdc usdt dai eurc pyusd weth wbtc bitcoin ether tether usdcoin";
+/// Symbols and units that are recognised even if the policy does not name them. None of them is
+/// also a name or an ordinary word.
+const COMMON_SYMBOLS: &str =
+    "btc eth trx bnb usdc usdt eurc pyusd weth wbtc gwei lamports mbtc sats";
+/// Like [`COMMON_SYMBOLS`], but in a phrase they may mean something else.
+const COMMON_NAMES: &str = "sol dai bitcoin ether tether tetherusd usdcoin";
 
 /// Refuses a file in which an unread column may name the asset of a row with no asset cell.
 pub(super) fn check_columns(
@@ -47,8 +50,9 @@ pub(super) fn check_columns(
             }
 
             // In a phrase or an email address, "Sol" is a person and only "SOL" an asset.
-            let needs_capitals = is_phrase || cell.contains('@');
             let is_symbol = |word: &str| {
+                let needs_capitals =
+                    cell.contains('@') || (is_phrase && !is_among(word, COMMON_SYMBOLS));
                 (!needs_capitals || word.matches(char::is_uppercase).count() > 1)
                     && is_other_symbol(word)
             };
@@ -111,7 +115,8 @@ fn known_symbols(policy: &Document) -> BTreeSet<String> {
     let coins = wallets.filter_map(|wallet| network_unit(policy, wallet.chain, Asset::Native));
     named
         .chain(coins.map(|(symbol, _)| symbol))
-        .chain(COMMON_ASSETS.split(' '))
+        .chain(COMMON_SYMBOLS.split(' '))
+        .chain(COMMON_NAMES.split(' '))
         .map(letters)
         .collect()
 }

@@ -30,6 +30,17 @@ chain = "solana:mainnet"
 asset = "spl:{MINT}"
 name = "Dollar"
 decimals = 6
+[[wallet]]
+id = "polygon"
+key_id = "3333333333333333333333333333333333333333333333333333333333333333"
+chain = "ethereum:137"
+max_fee = "10000000000000000"
+kinds = ["transfer"]
+[[relayer]]
+id = "polygon-relayer"
+key = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
+wallets = ["polygon"]
+retry_approvals = [{{ group = "treasury", min = 2 }}]
 "#
     );
     Document::parse(policy.as_bytes()).expect("a valid policy")
@@ -74,6 +85,9 @@ fn an_unread_column_with_an_address_or_a_symbol_refuses_the_file() {
         "dollar",
         "usdt_erc20",
         "USD Coin (USDC)",
+        "Tether USD",
+        "usdc (erc20)",
+        "gwei",
     ];
     for cell in cells {
         let file = format!("Contract,to,amount\n,{ANN},0.5\n{cell},{BOB},20");
@@ -88,6 +102,10 @@ fn an_unread_column_with_an_address_or_a_symbol_refuses_the_file() {
         format!("contract,to,amount,asset\n{UNNAMED},{ANN},20,"),
         format!("contract,to,amount,asset\n{USDC},{ANN},20,ETH"),
         format!("ticker,to,amount\nPEPE,{ANN},20"),
+        format!("TokenSymbol,to,amount\nPEPE,{ANN},20"),
+        format!("crypto,to,amount\nPEPE,{ANN},20"),
+        format!("memoText,to,amount\n7,{ANN},20"),
+        format!("networkName,to,amount\nBase,{ANN},20"),
     ] {
         assert_refused(&file, "--asset ETH", &["line ", "--ignore-column"]);
     }
@@ -106,6 +124,15 @@ fn other_unread_columns_are_skipped() {
     assert_pays(&format!("to,amount,fee\n{ANN},2 USDC,0.001 ETH"), "", &["2 USDC"]);
     let file = format!("to,amount,asset,token_address,gas\n{ANN},2,ETH,{UNNAMED},SOL");
     assert_pays(&file, "", &["2 ETH"]);
+}
+
+#[test]
+fn ether_is_not_paid_in_the_coin_of_another_chain() {
+    let file = |asset: &str| format!("wallet,to,amount,asset\npolygon,{ANN},20,{asset}");
+    assert_refused(&file("ETH"), "", &["line 2", "ETH"]);
+    for asset in ["pol", "native"] {
+        assert_pays(&file(asset), "", &["20 POL"]);
+    }
 }
 
 #[test]
