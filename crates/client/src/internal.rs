@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_policy::{chain::Address, transaction::Transfer};
+use quorate_policy::{chain::Address, transaction::Transaction};
 use quorate_proto::internal::books::books_client::BooksClient;
 use quorate_proto::internal::members::FormerMembers;
 use quorate_proto::internal::quotes::quotes_client::QuotesClient;
@@ -93,10 +93,10 @@ pub async fn request_state(
     client.request_state(id, recipients).await
 }
 
-/// Returns the transfers of a reviewed request, as decoded locally.
+/// Returns the transaction of a reviewed request, as decoded locally.
 #[must_use]
-pub fn reviewed_transfers(review: &Review) -> &[Transfer] {
-    review.transfers()
+pub const fn reviewed_transaction(review: &Review) -> &Transaction {
+    review.transaction()
 }
 
 /// Returns the addresses that the coordinator knows, and that equal or resemble one of these.

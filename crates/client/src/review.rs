@@ -14,7 +14,7 @@ use quorate_policy::{
     },
     reading::{Lines, Readings, SignedReading},
     statement::{Common, Statement},
-    transaction::Transfer,
+    transaction::Transaction,
 };
 
 use crate::{
@@ -80,9 +80,9 @@ impl Review {
         })
     }
 
-    /// The transfers, as decoded locally.
-    pub(crate) fn transfers(&self) -> &[Transfer] {
-        &self.summaries.v2.transaction.transfers
+    /// The transaction, as decoded locally.
+    pub(crate) const fn transaction(&self) -> &Transaction {
+        &self.summaries.v2.transaction
     }
 
     /// The intent.

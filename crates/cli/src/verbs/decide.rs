@@ -6,7 +6,7 @@ pub(super) mod opaque;
 mod readings;
 
 use quorate_client::{
-    Client, RequestId, Review, State, internal::reviewed_transfers, status::Reason,
+    Client, RequestId, Review, State, internal::reviewed_transaction, status::Reason,
 };
 use quorate_policy::{
     approval::Decision,
@@ -94,8 +94,11 @@ async fn decide(
 }
 
 async fn check_recipients(client: &Client, review: &Review) -> Result<RecipientWarnings, Fail> {
-    let transfers = reviewed_transfers(review).iter().map(|it| (it.kind, it.to));
-    let payees = Payee::of_request(review.intent(), transfers);
+    let transaction = reviewed_transaction(review);
+    let transfers = transaction.transfers.iter().map(|it| (it.kind, it.to));
+    let mut payees = Payee::of_request(review.intent(), transfers);
+    payees.extend(Payee::token_owners(transaction));
+
     let payees = payees.into_iter().map(|payee| (None, payee)).collect();
     let policy = names::confirmed_policy(client, review).await;
     RecipientWarnings::find(client, policy.as_ref(), payees).await

@@ -177,6 +177,8 @@ pub(crate) struct Caveats {
     pub(crate) is_one_time: bool,
     /// The decimals that it states for tokens, which the chain verifies against their mints.
     pub(crate) decimals: BTreeSet<(Asset, u8)>,
+    /// The owners of the token accounts that it opens. Its transfers name only the accounts.
+    pub(crate) token_owners: BTreeSet<Address>,
     /// Whether it has a memo or a data output, by which a recipient may decide whom to credit.
     pub(crate) has_memo: bool,
     /// The destination tag or memo, on a chain that has them.

@@ -12,6 +12,7 @@ use crate::chains::bitcoin::address::BitcoinScript;
 use crate::chains::family_of_address;
 use crate::chains::intent::Intent;
 use crate::chains::payload::Payload;
+use crate::chains::transaction::Transaction;
 use crate::chains::types::{Address, Kind};
 use crate::rules::document::{Destinations, Document, Effect};
 
@@ -103,6 +104,12 @@ impl Payee {
             _ => None,
         };
         transfers.into_iter().filter_map(payee).collect()
+    }
+
+    /// Returns the owners of the token accounts that a raw transaction opens. A lookalike owner has
+    /// a token account that resembles nothing.
+    pub fn token_owners(transaction: &Transaction) -> impl Iterator<Item = Self> {
+        transaction.caveats.token_owners.iter().copied().map(Self::of_transfer)
     }
 }
 

@@ -147,6 +147,10 @@ impl Review {
             Row { name: t.say(key), value, is_quoted }
         });
 
+        let transfers = payment.iter().flat_map(|it| &it.transfers);
+        let mut payees = Payee::of_request(intent, transfers.map(|it| (it.kind, it.to)));
+        payees.extend(decoded.iter().flat_map(|(_, it)| Payee::token_owners(it)));
+
         // A semicolon in a headline starts a warning that the details explain.
         let is_plain = decoded.is_some_and(|(chain, it)| is_plain_payment(chain, intent, &it))
             && matches!(reading.headlines.as_slice(), [only] if !only.contains(';'))
@@ -157,9 +161,6 @@ impl Review {
         let recipient = chain.zip(paid).map(|(chain, it)| {
             (it.to.to_string(), Labels::new(document).of(chain, it.asset, it.to).map(str::to_owned))
         });
-
-        let transfers = payment.iter().flat_map(|it| &it.transfers);
-        let payees = Payee::of_request(intent, transfers.map(|it| (it.kind, it.to)));
 
         Ok(Self {
             id: record.id,

@@ -23,14 +23,20 @@ pub fn appearance(address: &str) -> String {
     rest.chars().take(LEADING_CHARS).chain(rest.chars().rev().take(TRAILING_CHARS)).collect()
 }
 
-/// Returns the texts with which a lookalike of the same kind can start, in every letter case that
-/// addresses of this kind have. An index of address texts can be searched for these.
+/// Returns the texts with which a lookalike on the same network can start, in every letter case
+/// that its addresses have. An index of address texts can be searched for these.
 #[must_use]
 pub fn lookalike_starts(address: &str) -> Vec<String> {
     let (prefix, rest) = split_prefix(address);
-    let is_mixed_case = !BECH32_PREFIXES.contains(&prefix);
 
-    let mut starts = vec![prefix.to_owned()];
+    // SegWit and Taproot addresses differ in the last letter of their prefix.
+    let bech32_network = prefix.strip_suffix(['q', 'p']);
+    let is_mixed_case = bech32_network.is_none();
+    let mut starts = bech32_network.map_or_else(
+        || vec![prefix.to_owned()],
+        |network| vec![format!("{network}q"), format!("{network}p")],
+    );
+
     for letter in rest.chars().take(LEADING_CHARS) {
         let mut cases = vec![letter.to_ascii_lowercase()];
         if is_mixed_case && letter.is_ascii_alphabetic() {

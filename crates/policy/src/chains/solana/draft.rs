@@ -41,6 +41,8 @@ pub(super) struct MessageEffects {
     pub(super) rent: u64,
     /// The instructions whose transfer is the rent of a new token account.
     pub(super) rent_transfers: BTreeSet<usize>,
+    /// The owners of the token accounts that it opens.
+    pub(super) token_owners: BTreeSet<Address>,
     /// The instructions that merge stake accounts.
     pub(super) stake_merges: BTreeSet<usize>,
     pub(super) memo: Option<String>,
@@ -181,6 +183,7 @@ impl Draft<'_> {
             }
             Action::OpenTokenAccount(opening) => {
                 self.effects.lines.push(render::open(&opening));
+                self.effects.token_owners.insert(opening.owner);
                 if self.openings.insert(opening.account, (instruction, opening)).is_some() {
                     return Err(repeated(instruction, Program::AssociatedToken).into());
                 }

@@ -141,6 +141,7 @@ impl ChainFamily for Solana {
             rendering: effects.lines,
             caveats: Caveats {
                 decimals: effects.decimals,
+                token_owners: effects.token_owners,
                 // A recipient may also decide by a reference whom to credit.
                 has_memo: effects.memo.is_some() || !effects.references.is_empty(),
                 memo: effects.memo,

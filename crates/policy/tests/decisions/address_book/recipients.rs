@@ -6,9 +6,12 @@ use quorate_policy::internal::recipients::{
     lookalike_starts,
 };
 use quorate_policy::internal::token_accounts;
+use quorate_policy::solana::build::{Instruction, TokenTransfer};
+use quorate_policy::solana::{TokenProgram, associated_token_account};
 use sha2::{Digest as _, Sha256};
 
 use super::*;
+use crate::decisions::readings::decoded;
 
 /// Two addresses that differ in one byte in the middle.
 fn pair() -> (Address, Address) {
@@ -98,11 +101,28 @@ fn an_unlisted_owner_off_the_curve_gets_a_warning() {
 }
 
 #[test]
+fn a_raw_token_transfer_that_opens_an_account_names_its_owner() {
+    let (wallet, owner, mint) = (Address::from_bytes(wallet_key()), place(1), place(9));
+    let to = associated_token_account(&owner, &mint, TokenProgram::Token);
+    let accounts =
+        TokenTransfer { from: place(8), mint, to: to.unwrap(), authority: wallet, decimals: 6 };
+    let instructions = [
+        Instruction::open_token_account(wallet, owner, mint, TokenProgram::Token).unwrap(),
+        Instruction::token_transfer(&accounts, 5),
+    ];
+
+    let intent = intent_of(message(&[], &instructions, 3), "svc:payout");
+    let transaction = decoded(&intent, &root(wallet_key()));
+    assert!(transaction.transfers.iter().all(|transfer| transfer.to != owner));
+    assert_eq!(Vec::from_iter(Payee::token_owners(&transaction)), [Payee::of_transfer(owner)]);
+}
+
+#[test]
 fn a_shared_prefix_and_letter_case_are_not_compared() {
     assert_eq!(appearance("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"), "5aadeae");
     assert_eq!(appearance("bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"), "w504t3f");
     assert_eq!(lookalike_starts("0x5aAeb6"), ["0x5aa", "0x5aA", "0x5Aa", "0x5AA"]);
-    assert_eq!(lookalike_starts("bc1qw508d6"), ["bc1qw50"]);
+    assert_eq!(lookalike_starts("bc1qw508d6"), ["bc1qw50", "bc1pw50"]);
 
     let parts = |address, other| {
         let marked = MarkedAddress::new(address, other);
