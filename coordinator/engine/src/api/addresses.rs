@@ -1,7 +1,11 @@
 //! The address book, for gRPC, HTTP and the console. Any admitted caller may read it and submit a
 //! record; the record's signatures authorise it.
 
-use std::{collections::BTreeMap, fmt::Display, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    sync::Arc,
+};
 
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
@@ -10,8 +14,9 @@ use quorate_policy::{
     governance::Installed,
     internal::address_book::{
         AcceptedAddition, Addition, AddressListEntry, AddressRecord, EntryId, EntryPage,
-        EntryQuery, EntryState, EntryWarning, ListId, ListedEntry,
+        EntryQuery, EntryState, EntryWarning, ListId, ListedEntry, WarningKind,
     },
+    internal::recipients::KnownAddresses,
     records::{Book, Moment, RecordId},
 };
 use quorate_proto::v1::{self, Failure, FailureCode, address_book_server::AddressBook};
@@ -82,8 +87,20 @@ fn already_listed(
 }
 
 /// Sorts by kind, so that truncating a long list drops lookalike labels before addresses.
-fn ranked_warnings(book: &Book, entries: &[AddressListEntry], now: &Moment) -> Vec<EntryWarning> {
+fn ranked_warnings(
+    book: &Book,
+    entries: &[AddressListEntry],
+    known: &KnownAddresses,
+    now: &Moment,
+) -> Vec<EntryWarning> {
     let mut warnings = book.address_warnings(entries, now);
+
+    let similar = warnings.iter().filter(|warning| warning.kind == WarningKind::SimilarAddress);
+    let warned: BTreeSet<usize> = similar.map(|warning| warning.index).collect();
+    for (index, entry) in entries.iter().enumerate().filter(|(index, _)| !warned.contains(index)) {
+        warnings.extend(known.entry_warning(index, entry.recipient.address));
+    }
+
     warnings.sort_by_key(|warning| warning.kind);
     warnings
 }
@@ -149,16 +166,18 @@ impl Calls {
         })
     }
 
-    /// Finds the entries that resemble another one, in the book, the policy or among themselves.
+    /// Finds the entries that resemble another entry, a wallet or an address that was paid.
     /// Lookalike addresses come first.
     #[must_use]
     pub fn address_warnings(
         &self,
         entries: Vec<AddressListEntry>,
     ) -> BoxFuture<'_, Result<Vec<EntryWarning>, Failure>> {
-        Box::pin(
-            async move { self.scan(move |book, now| ranked_warnings(book, &entries, now)).await },
-        )
+        Box::pin(async move {
+            let recipients = entries.iter().map(|entry| entry.recipient.address).collect();
+            let known = self.known_addresses(recipients).await?;
+            self.scan(move |book, now| ranked_warnings(book, &entries, &known, now)).await
+        })
     }
 
     /// Returns the additions that wait for their delay, oldest first.
@@ -245,15 +264,23 @@ fn show_page(page: &EntryPage) -> v1::AddressPage {
     v1::AddressPage { entries, next_cursor, total: count(page.total) }
 }
 
-fn review(book: &Book, text: &[u8], now: &Moment) -> Result<v1::AdditionReview, Failure> {
+fn read_addition(text: &[u8]) -> Result<Addition, Failure> {
     let AddressRecord::Addition(addition) =
         AddressRecord::parse(text).map_err(|error| Governance::address_failure(&error))?
     else {
         return Err(malformed("the document is a removal", "send an addition"));
     };
+    Ok(addition)
+}
+
+fn review(
+    book: &Book,
+    addition: Addition,
+    warnings: &[EntryWarning],
+    now: &Moment,
+) -> Result<v1::AdditionReview, Failure> {
     let (list, entries) = (addition.header.list, addition.entries);
     let listed = already_listed(book, &list, &entries, now).into_iter().enumerate();
-    let warnings = ranked_warnings(book, &entries, now);
     let drafts = book
         .draft_additions(&list, entries, now)
         .map_err(|error| Governance::address_failure(&error))?;
@@ -288,7 +315,11 @@ impl AddressBook for Api {
     ) -> Result<Response<v1::AdditionReview>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let text = request.into_inner().document;
-        Ok(Response::new(calls.scan(move |book, now| review(book, &text, now)).await??))
+        let addition = calls.run_address_work(move || read_addition(&text)).await??;
+        let warnings = calls.address_warnings(addition.entries.clone()).await?;
+        let reviewed =
+            calls.scan(move |book, now| review(book, addition, &warnings, now)).await??;
+        Ok(Response::new(reviewed))
     }
 
     async fn submit_address_record(

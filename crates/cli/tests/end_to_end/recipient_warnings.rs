@@ -9,6 +9,13 @@ use serde_json::{Value, json};
 use crate::end_to_end::transfer_commands::{Backend, text};
 
 const RULES: &str = r#"
+[[address_list]]
+id = "payees"
+chains = "ethereum:31337"
+assets = "native"
+add = { group = "treasury", min = 2 }
+delay = "0s"
+
 [[rule]]
 id = "anybody"
 effect = "allow"
@@ -84,4 +91,13 @@ async fn approvers_are_warned_of_dangerous_recipients() {
         json!({"address": own, "source": "wallet", "name": "eth-hot"})
     );
     assert_eq!((&warnings[2]["code"], &warnings[2]["line"]), (&json!("zero_address"), &json!(4)));
+
+    // Listing a lookalike would end the warnings about it, so its signers are warned.
+    for (file, real, told) in [("paid", &paid, "was paid before"), ("own", &own, "eth-hot")] {
+        backend.run(&format!("address add {} --label Acme --out {file}.txt", lookalike(real)), 0);
+        let warnings =
+            backend.run(&format!("policy sign {file}.txt {ALICE}"), 0)["warnings"].take();
+        let warning = text(&warnings[0]);
+        assert!(warning.contains(real.as_str()) && warning.contains(told), "{warning}");
+    }
 }

@@ -14,6 +14,7 @@ use crate::chains::intent::Intent;
 use crate::chains::payload::Payload;
 use crate::chains::transaction::Transaction;
 use crate::chains::types::{Address, Kind};
+use crate::governance::records::addresses::{EntryWarning, WarningKind};
 use crate::rules::document::{Destinations, Document, Effect};
 
 /// The reason for which an address is known, most trusted first.
@@ -202,10 +203,28 @@ impl KnownAddresses {
             return None;
         }
 
-        let others = alike.iter().filter(|known| known.address != address);
-        if let Some(other) = others.min_by_key(|known| (known.source, known.name.is_empty())) {
+        if let Some(other) = self.resembled_by(address) {
             return Some(RecipientWarning::Lookalike(other.clone()));
         }
         (!is_token_account && is_off_curve(&address)).then_some(RecipientWarning::OffCurve)
+    }
+
+    /// Returns the warning about a recipient that is about to be listed, at this position of an
+    /// addition. Listing clears a recipient, so its signers are the last to be warned.
+    #[must_use]
+    pub fn entry_warning(&self, index: usize, address: Address) -> Option<EntryWarning> {
+        self.resembled_by(address).map(|other| EntryWarning {
+            index,
+            kind: WarningKind::SimilarAddress,
+            other_address: other.address,
+            other_label: other.name.clone(),
+        })
+    }
+
+    /// Returns the most trusted of the different addresses that a recipient resembles.
+    fn resembled_by(&self, address: Address) -> Option<&KnownAddress> {
+        let alike = self.by_appearance.get(&appearance(&address.to_string()))?;
+        let others = alike.iter().filter(|known| known.address != address);
+        others.min_by_key(|known| (known.source, known.name.is_empty()))
     }
 }

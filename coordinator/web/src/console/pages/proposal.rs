@@ -86,17 +86,20 @@ fn entry_view(visit: &Visit, entry: &AddressListEntry) -> EntryView {
     }
 }
 
-fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Problem> {
+async fn addition_view(visit: &Visit, text: &str) -> Result<AdditionView, Problem> {
     let AddressRecord::Addition(addition) =
         AddressRecord::parse(text.as_bytes()).map_err(internal)?
     else {
         return Err(internal("a stored proposal is a removal"));
     };
-    let (t, now) = (visit.guest.t, Moment::of_wall(clock::now_ms()));
+    let t = visit.guest.t;
     let mut entries: Vec<_> = addition.entries.iter().map(|it| entry_view(visit, it)).collect();
-    for warning in visit.calls.governance_records().address_warnings(&addition.entries, &now) {
+    for warning in visit.calls.address_warnings(addition.entries).await? {
         let key = match warning.kind {
             WarningKind::SimilarLabel => "proposal.similar_label",
+            WarningKind::SimilarAddress if warning.other_label.is_empty() => {
+                "proposal.similar_known"
+            }
             WarningKind::SimilarAddress => "proposal.similar_address",
         };
         if let Some(entry) = entries.get_mut(warning.index) {
@@ -133,7 +136,6 @@ fn page(visit: &Visit, quorum: Quorum, text: String, others: usize) -> Result<Pa
         }
         Subject::Addition { size, .. } => {
             page.title = addition_title(t, size.entries, &size.list);
-            page.addition = Some(addition_view(visit, &page.text)?);
         }
         Subject::Unfreeze(_) => {}
     }
@@ -151,7 +153,11 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         return Ok(Redirect::to(next).into_response());
     };
     let (text, asking) = (visit.calls.proposal_text(id).await?, Arc::clone(&visit));
-    let page = run_blocking(move || page(&asking, quorum, text, others)).await??;
+    let mut page = run_blocking(move || page(&asking, quorum, text, others)).await??;
+    if matches!(page.quorum.collection.subject, Subject::Addition { .. }) {
+        page.addition = Some(addition_view(&visit, &page.text).await?);
+    }
+
     let section = if page.addition.is_some() { "addresses" } else { "policy" };
     visit.show(section, &page.title, &page).await
 }

@@ -46,7 +46,12 @@ pub(super) async fn warnings(
         |(&(is_label, index), (address, label)): (&(bool, usize), &(Address, String))| {
             let new = addition.entries.get(index)?.recipient.address;
             let how = if is_label { "has a label like that of" } else { "begins and ends like" };
-            Some(format!("{new} {how} the different address {address}, labelled {label:?}"))
+            let other = if label.is_empty() {
+                "which was paid before or is in the policy".to_owned()
+            } else {
+                format!("labelled {label:?}")
+            };
+            Some(format!("{new} {how} the different address {address}, {other}"))
         };
     let mut lines: Vec<String> = found.iter().take(MAX_SHOWN).filter_map(describe).collect();
 

@@ -27,7 +27,7 @@ pub struct EntryWarning {
     pub kind: WarningKind,
     /// The address of the other entry.
     pub other_address: Address,
-    /// The label of the other entry.
+    /// The label of the other entry, or the id of a wallet. Empty for another known address.
     pub other_label: String,
 }
 
