@@ -149,6 +149,7 @@ test("the address book", async (t) => {
     await bob.page.goto(`/console/approvals?id=${genuine}&id=${lookalike}&id=${zero}`);
     await bob.sees("is the zero address");
     assert.equal(await warnings.count(), 2);
+    assert.equal(await bob.page.locator("[data-request]").last().getAttribute("data-request"), genuine);
     assert.equal(await bob.page.locator(`#review-${genuine} .note`).count(), 0);
     await bob.inspect("batch-warnings");
 

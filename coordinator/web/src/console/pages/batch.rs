@@ -69,6 +69,9 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     }
 
     recipient_warnings::add_to(&visit, &mut reviews).await;
+    // The button is always in view, so a warning further down could be approved unseen.
+    reviews.sort_by_key(|review| review.warnings.is_empty());
+
     let totals =
         display::totals(visit.document(), reviews.iter().filter_map(|it| it.payment.as_ref()));
     visit.show("inbox", t.say("batch.title"), &Page { t, reviews, totals, items }).await
