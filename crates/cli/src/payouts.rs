@@ -260,6 +260,8 @@ impl RowReader<'_> {
         unread::check_tokens(self.columns, row, self.policy, chain, asset)?;
         let recipient = read_recipient(cell(Column::Recipient), chain, Some((asset, amount)))
             .map_err(|error| error.message)?;
+        assets::refuse_token_as_recipient(self.columns, self.policy, chain, recipient)?;
+
         let fee_cap = self.args.options.fee_cap.as_deref().unwrap_or_default();
         let prepared = prepare(self.policy, wallet, &stated, &recipient.to_string(), fee_cap);
         let Prepared { transfer: intent, .. } = prepared.map_err(|error| error.to_string())?;

@@ -2,7 +2,7 @@
 
 use quorate_coordinator::internal::{Row, read_recipient};
 use quorate_policy::{
-    chain::{Asset, Chain, Misspelt},
+    chain::{Address, Asset, Chain, Misspelt},
     document::Document,
     internal::{Units, network_unit, token_at},
 };
@@ -72,6 +72,23 @@ pub(super) fn refuse_nft(columns: &Columns<'_>, row: &Row<'_>) -> Result<(), Str
             "id {} names an NFT, which a transfer cannot send; remove the row, or pass {} if the column means something else",
             quoted(id),
             ignore_flag(heading)
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses a row of `receiver,address,amount` whose address is a token's. Its payee is then the
+/// receiver, which may be a name such as `example.eth`, or a mistyped address.
+pub(super) fn refuse_token_as_recipient(
+    columns: &Columns<'_>,
+    policy: &Document,
+    chain: Chain,
+    recipient: Address,
+) -> Result<(), String> {
+    let unit = token_at(recipient).and_then(|token| network_unit(policy, chain, token));
+    match unit {
+        Some((symbol, _)) if columns.has_ambiguous_name() => Err(format!(
+            "the recipient's address is that of the token {symbol}; if its column names the asset, rename it to `asset`"
         )),
         _ => Ok(()),
     }

@@ -261,11 +261,16 @@ impl<'t> Columns<'t> {
         self.check_split_amount(row)
     }
 
+    /// Returns whether the column of names has a heading that could also mean the address.
+    pub(super) fn has_ambiguous_name(&self) -> bool {
+        is_among(self.cell(&self.heading, Column::Name), RECIPIENT_OR_NAME)
+    }
+
     /// In `receiver,address,amount`, the receiver is read as a name, and the address may be a token.
     fn check_second_recipient(&self, row: &Row<'_>) -> Result<(), String> {
         let heading = self.cell(&self.heading, Column::Name);
         let address = |column| read_address(self.cell(row, column)).ok();
-        if is_among(heading, RECIPIENT_OR_NAME)
+        if self.has_ambiguous_name()
             && address(Column::Name).is_some_and(|it| Some(it) != address(Column::Recipient))
         {
             return Err(format!(

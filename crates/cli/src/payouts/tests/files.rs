@@ -112,6 +112,8 @@ fn an_unread_column_with_an_address_or_a_symbol_refuses_the_file() {
 
     let file = format!("receiver,address,amount\n{ANN},{UNNAMED},20");
     assert_refused(&file, "--asset ETH", &["line 2", "different addresses"]);
+    let file = format!("receiver,address,amount\nexample.eth,{USDC},20");
+    assert_refused(&file, "--asset ETH", &["line 2", "the token USDC"]);
 }
 
 #[test]
