@@ -27,6 +27,7 @@ use crate::{
     local::{LocalCluster, scrape},
     output::Reply,
     people,
+    recipient::read_recipient,
     sample::{self, SampleWallet},
     transactions::{TRANSFER_GAS, ethereum, solana::transfer},
 };
@@ -222,7 +223,7 @@ impl Load {
     ) -> Result<Self, Fail> {
         let own = client.wallet(wallet).await?;
         let chain = Chain::parse(&own.chain).map_err(Fail::invalid)?;
-        let to = crate::verbs::request::recipient(to, chain, None)?;
+        let to = read_recipient(to, chain, None)?;
 
         let kind = match (chain, to, own.ed25519()) {
             (Chain::Ethereum(chain_id), ChainAddress::Ethereum(to), _) => {

@@ -77,6 +77,7 @@ pub mod people;
 mod prices;
 mod profile;
 mod receipt;
+mod recipient;
 mod recipient_warnings;
 pub mod sample;
 mod service_files;

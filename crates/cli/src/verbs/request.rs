@@ -16,9 +16,9 @@ use quorate_client::{
 };
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset, Chain},
+    chain::{Address, Chain},
     intent::SignedIntent,
-    internal::{deposit::WalletSelector, pasted::PastedAddress},
+    internal::deposit::WalletSelector,
     solana::OPEN,
     statement::{Cancel, Statement},
     time::format_utc,
@@ -39,6 +39,7 @@ use crate::{
     output::Reply,
     payload::transfer_of,
     people::{self, Signing},
+    recipient::read_recipient,
     transactions::solana::durable_transfer,
 };
 
@@ -189,14 +190,6 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
     durable_transfer((from, to), lamports, account, address("--nonce", value)?)
 }
 
-/// Reads `--to` as it was pasted. `coins` is the amount of the native coin, if just one is paid.
-pub(crate) fn recipient(text: &str, chain: Chain, coins: Option<Amount>) -> Result<Address, Fail> {
-    let payment = coins.map(|amount| (Asset::Native, amount));
-    PastedAddress::parse(text)
-        .and_then(|pasted| pasted.recipient(chain, payment))
-        .map_err(|cause| Fail::invalid(format_args!("--to {cause}")))
-}
-
 async fn solana_recipient(
     client: &Client,
     wallet: &str,
@@ -204,7 +197,7 @@ async fn solana_recipient(
     lamports: u64,
 ) -> Result<[u8; 32], Fail> {
     let chain = Chain::parse(&client.wallet(wallet).await?.chain).map_err(Fail::invalid)?;
-    let to = recipient(text, chain, Some(Amount::from_u64(lamports)))?;
+    let to = read_recipient(text, chain, Some(Amount::from_u64(lamports)))?;
     let not_solana = || Fail::invalid(format_args!("wallet {wallet} is not on Solana; use --tx"));
     to.solana().copied().ok_or_else(not_solana)
 }

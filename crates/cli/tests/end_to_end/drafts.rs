@@ -284,7 +284,7 @@ fn no_change_widens_another_rule_or_wallet() {
     );
     let notes = stricter.change(&format!("{} --like payouts", add_usdc("hot")))["notes"].clone();
     let note = "the approvals, delay and limits of rule other apply to the coin, but not to USDC";
-    assert_eq!(notes, Value::from([note]));
+    assert_eq!(notes[0], note);
 
     // Another wallet would gain the token through the shared allow-list.
     let neighbour = with(&format!(

@@ -21,9 +21,8 @@ use super::{
     message,
 };
 use crate::{
-    args::recover::SolanaSigningArgs,
-    fail::Fail,
-    verbs::{backup::recover::wallet::RecoveredWallet, request::recipient},
+    args::recover::SolanaSigningArgs, fail::Fail, recipient::read_recipient,
+    verbs::backup::recover::wallet::RecoveredWallet,
 };
 
 /// The least balance with which an account can pay a fee: it must keep the rent-exempt balance of
@@ -61,7 +60,7 @@ pub(super) fn plan<'a>(
     let nonce_account = args.nonce_account.as_deref();
     let terms = SweepTerms {
         main: address("the main address", Some(&wallet.main.address))?,
-        to: recipient(args.to.as_deref().unwrap_or_default(), wallet.chain, None)?,
+        to: read_recipient(args.to.as_deref().unwrap_or_default(), wallet.chain, None)?,
         blockhash: parse("--blockhash", args.blockhash.as_deref())?,
         nonce_account: nonce_account.map(|it| address("--nonce-account", Some(it))).transpose()?,
     };
