@@ -27,6 +27,8 @@ pub struct Tag(&'static str);
 impl Tag {
     /// The special entry by which a governance attestation says that it lists only applied records.
     pub(crate) const APPLIED_ONLY: Self = Self("testimony/applied-only");
+    /// The key under which a party records when it first held an approval.
+    pub(crate) const APPROVAL_TIME: Self = Self("approval/time");
     /// The special entries that identify attestation pages, and the id of a page in a query.
     pub(crate) const ATTESTATION_PAGE: Self = Self("testimony/page");
     /// The message that a node signs to vote for a policy version.

@@ -51,7 +51,7 @@ pub use self::group::GroupOptions;
 use self::ledger::Ledger;
 use self::parse::{by_name, parse_toml, read, read_all};
 pub use self::people::{Machine, Person};
-pub(crate) use self::policy_rule::{CallKey, PolicyRule, Recipients, RuleCriteria};
+pub(crate) use self::policy_rule::{CallKey, DelayStart, PolicyRule, Recipients, RuleCriteria};
 pub use self::released::{Destinations, Match, Rule};
 use self::restriction::InForce;
 pub use self::rule::{Effect, Limit, Requirement, Scope};

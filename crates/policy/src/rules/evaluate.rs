@@ -28,6 +28,7 @@
 //! The *risk gate* is an external service that screens requests. A *conflict key* is something that
 //! only one transaction can use, such as a nonce or a coin.
 
+pub(crate) mod approval_times;
 pub(crate) mod attempt;
 mod blocked;
 mod calls;
@@ -46,6 +47,7 @@ mod limits;
 mod lists;
 mod mentions;
 mod messages;
+mod quorums;
 mod raw;
 mod reason;
 pub(super) mod recipients;
@@ -398,7 +400,7 @@ impl Pass {
 }
 
 /// Authenticates and decodes a request, and evaluates it according to the kind of its payload.
-fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent, first_seen: &FirstSeen) -> Decision {
+fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent) -> Decision {
     let request = match evaluation.request(signed) {
         Ok(request) => request,
         Err(reasons) => return Decision::Denied(reasons),
@@ -421,7 +423,7 @@ fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent, first_seen: &First
             transfers::decide_retry(evaluation, signed, &retry, &request, denials)
         }
         Ok(Some(Payload::Attempt(attempt))) => {
-            attempt::decide(evaluation, signed, &attempt, request, first_seen, denials)
+            attempt::decide(evaluation, signed, &attempt, request, evaluation.first_seen, denials)
         }
         Err(error) => Decision::Denied(vec![Reason::new(Code::Undecodable, error.to_string())]),
     }

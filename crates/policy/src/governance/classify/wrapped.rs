@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 
 use crate::base::id::WalletId;
-use crate::base::time::Period;
 use crate::chains::token_at;
 use crate::chains::types::{Asset, Kind};
 use crate::rules::document::semantics::Semantics;
@@ -20,11 +19,10 @@ pub(super) fn coin_limits(rule: &PolicyRule) -> PolicyRule {
     let limits: Vec<Limit> = limits.cloned().collect();
     PolicyRule {
         limits,
-        require: Vec::new(),
-        delay: Period::default(),
-        expires: None,
-        is_strict: false,
-        ..rule.clone()
+        effect: rule.effect,
+        matches: rule.matches.clone(),
+        target: rule.target.clone(),
+        ..PolicyRule::requiring(rule.id.clone(), Vec::new())
     }
 }
 

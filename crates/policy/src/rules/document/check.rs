@@ -237,8 +237,8 @@ fn check_rules(parts: &Parts, problems: &mut Problems<'_>) {
             let message = format!("there is no person or machine {initiator}");
             problems.add(*offset, &format!("{path}.match.initiator"), message);
         }
-        for requirement in value.require.iter().filter(|asked| !groups.contains(&asked.group)) {
-            let message = format!("nobody is in group {}", requirement.group);
+        for group in value.approver_groups().filter(|group| !groups.contains(group)) {
+            let message = format!("nobody is in group {group}");
             problems.add(*offset, &format!("{path}.require"), message);
         }
     }

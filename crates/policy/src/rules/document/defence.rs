@@ -10,8 +10,7 @@ use std::collections::BTreeSet;
 use super::authority::read_quorum;
 use super::check::{Parts, Placed, named_groups};
 use super::gate_answer::Answer;
-use super::target::RuleTarget;
-use super::{Document, Effect, PolicyRule, Requirement, RuleCriteria, read_all};
+use super::{Document, PolicyRule, Requirement, RuleCriteria, read_all};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{MachineId, RuleId, WalletId};
 use crate::base::problem::Problems;
@@ -248,15 +247,8 @@ fn read_gate(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Gate>
         timeout: timeout?,
         silence: silence?,
         rule: PolicyRule {
-            id: id?,
-            effect: Effect::Allow,
             matches: RuleCriteria { wallets: wallets?, ..RuleCriteria::default() },
-            limits: Vec::new(),
-            require: ask?,
-            delay: Period::ZERO,
-            expires: None,
-            target: RuleTarget::default(),
-            is_strict: false,
+            ..PolicyRule::requiring(id?, ask?)
         },
     })
 }

@@ -1,11 +1,18 @@
-//! Per-group requirements on the credentials with which members approve.
+//! Groups: the credentials with which their members approve, and their members as initiators.
 
-use super::Document;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::check::Placed;
+use super::{Document, Machine, Person};
 use crate::base::assurance::Assurance;
 use crate::base::credential::CredentialKey;
-use crate::base::id::GroupId;
+use crate::base::id::{GroupId, PrincipalId};
 use crate::base::problem::Problems;
 use crate::base::toml_reader::Value;
+
+/// The most members of a group that stands for initiators. Each rule that names the group holds a
+/// copy of their names.
+const MAX_GROUP_INITIATORS: usize = 1024;
 
 /// The options of one group. They apply wherever the group's approvals are counted, but never to a
 /// rejection, freeze or suspension.
@@ -28,6 +35,29 @@ pub(super) struct GroupTable {
     pub(super) options: GroupOptions,
     /// Whether it has the key `passkeys`, with either value.
     pub(super) has_passkeys_key: bool,
+}
+
+/// The people and machines of each group, while a document is read.
+#[derive(Debug)]
+pub(super) struct GroupMembers(BTreeMap<GroupId, BTreeSet<PrincipalId>>);
+
+impl GroupMembers {
+    pub(super) fn new(people: &[Placed<Person>], machines: &[Placed<Machine>]) -> Self {
+        let people = people
+            .iter()
+            .map(|Placed { value, .. }| (PrincipalId::from(value.id.clone()), &value.groups));
+        let machines = machines
+            .iter()
+            .map(|Placed { value, .. }| (PrincipalId::from(value.id.clone()), &value.groups));
+
+        let mut members: BTreeMap<GroupId, BTreeSet<PrincipalId>> = BTreeMap::new();
+        for (id, groups) in people.chain(machines) {
+            for group in groups {
+                members.entry(group.clone()).or_default().insert(id.clone());
+            }
+        }
+        Self(members)
+    }
 }
 
 impl Default for GroupOptions {
@@ -104,4 +134,41 @@ pub(super) fn read_group(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
         passkeys: passkeys?.unwrap_or(default.passkeys),
     };
     Some(GroupTable { id: id?, options, has_passkeys_key: passkeys?.is_some() })
+}
+
+/// Reads `match.initiator`: a name, a list of names, or `{ group = "..." }`, which stands for the
+/// names of that group's members. `members` is `None` in a restriction, which outlives policy
+/// versions and so must not depend on the groups of one.
+pub(super) fn read_initiators(
+    value: &Value<'_, '_>,
+    members: Option<&GroupMembers>,
+    problems: &mut Problems<'_>,
+) -> Option<BTreeSet<PrincipalId>> {
+    if !value.is_table() {
+        return value.one_or_more(problems, PrincipalId::parse);
+    }
+    let Some(GroupMembers(members)) = members else {
+        let message = "a restriction cannot name a group; list the people and machines";
+        return value.fault(message, problems);
+    };
+
+    problems.note_spending_control("initiator.group");
+    let mut table = value.table(problems)?;
+    let group = table.required("group", problems, |v, p| v.parsed(p, GroupId::parse));
+    table.finish(problems);
+
+    let group = group?;
+    let message = match members.get(&group) {
+        Some(names) if names.len() <= MAX_GROUP_INITIATORS => return Some(names.clone()),
+        Some(names) => format!(
+            "group {group} has {} members, and a group of initiators may have at most {MAX_GROUP_INITIATORS}; split it",
+            names.len()
+        ),
+        // This may only be the consequence of an invalid person or machine, which is reported.
+        None if !problems.is_empty() => return None,
+        None => format!(
+            "nobody is in group {group}; correct the name, or add it to the groups of a person or machine"
+        ),
+    };
+    value.fault(message, problems)
 }

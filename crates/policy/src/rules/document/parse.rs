@@ -120,12 +120,18 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     let fee_allowances =
         read_all(&mut table, "wallet", problems, |v, p| fee_allowance::read(v, &context, p));
     let change_bounds = read_all(&mut table, "wallet", problems, change_bound::read);
-    let rules = read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, p));
+
+    // People and machines define the groups that may stand for initiators.
+    let people = read_all(&mut table, "person", problems, people::read_person);
+    let machines = read_all(&mut table, "machine", problems, people::read_machine);
+    let members = group::GroupMembers::new(&people, &machines);
+    let rules =
+        read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, &members, p));
 
     let parts = Parts {
         authority,
-        people: read_all(&mut table, "person", problems, people::read_person),
-        machines: read_all(&mut table, "machine", problems, people::read_machine),
+        people,
+        machines,
         groups: read_all(&mut table, "group", problems, group::read_group),
         wallets,
         child_ranges: read_all(&mut table, "wallet", problems, children::read_children),

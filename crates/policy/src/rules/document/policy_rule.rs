@@ -10,7 +10,7 @@ use super::address_list::ListId;
 use super::target::RuleTarget;
 use super::{Allowed, Effect, Limit, Requirement};
 use crate::base::amount::Amount;
-use crate::base::id::{PrincipalId, RuleId, WalletId};
+use crate::base::id::{GroupId, PrincipalId, RuleId, WalletId};
 use crate::base::time::Period;
 use crate::chains::types::{Address, Asset, Kind, Selector};
 
@@ -26,13 +26,81 @@ pub(crate) struct PolicyRule {
     pub(crate) limits: Vec<Limit>,
     /// The required approvals; empty for a deny rule.
     pub(crate) require: Vec<Requirement>,
+    /// The `or` of each requirement that has one, by that requirement's group.
+    pub(crate) alternatives: BTreeMap<GroupId, Requirement>,
     /// The time that a node must wait after first seeing the request.
     pub(crate) delay: Period,
+    pub(crate) delay_from: DelayStart,
     /// The time after first seeing the request from which a node no longer signs.
     pub(crate) expires: Option<Period>,
     /// Whether the rule has `acknowledgements = "strict"`, which raises the number of nodes that
     /// must record a relayer's transaction before it is signed.
     pub(crate) is_strict: bool,
+}
+
+/// The event from which a rule's delay runs: its `delay_from` key. The later variant is stricter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DelayStart {
+    /// The node first sees the request.
+    #[default]
+    Submission,
+    /// In addition, an approval counts only once the node has held it for the delay.
+    Approval,
+}
+
+impl DelayStart {
+    /// The name in the document.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Submission => "submission",
+            Self::Approval => "approval",
+        }
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        [Self::Submission, Self::Approval]
+            .into_iter()
+            .find(|start| start.as_str() == text)
+            .ok_or("delay_from must be \"approval\" or \"submission\"")
+    }
+}
+
+impl PolicyRule {
+    /// Returns an allow rule that matches everything and has no condition but these approvals.
+    pub(crate) fn requiring(id: RuleId, require: Vec<Requirement>) -> Self {
+        Self {
+            id,
+            effect: Effect::Allow,
+            matches: RuleCriteria::default(),
+            target: RuleTarget::default(),
+            limits: Vec::new(),
+            require,
+            alternatives: BTreeMap::new(),
+            delay: Period::ZERO,
+            delay_from: DelayStart::Submission,
+            expires: None,
+            is_strict: false,
+        }
+    }
+
+    /// Iterates over the requirements, each with the alternative that also meets it.
+    pub(crate) fn requirements(
+        &self,
+    ) -> impl Iterator<Item = (&Requirement, Option<&Requirement>)> {
+        self.require.iter().map(|first| (first, self.alternatives.get(&first.group)))
+    }
+
+    /// Iterates over the groups of the requirements and of their alternatives.
+    pub(crate) fn approver_groups(&self) -> impl Iterator<Item = &GroupId> {
+        let all = self.require.iter().chain(self.alternatives.values());
+        all.map(|requirement| &requirement.group)
+    }
+
+    /// Returns the time for which a node must hold an approval before it counts, if there is one.
+    pub(crate) fn approval_delay(&self) -> Option<Period> {
+        let applies = self.delay_from == DelayStart::Approval && self.delay != Period::ZERO;
+        applies.then_some(self.delay)
+    }
 }
 
 /// The criteria by which a rule selects transfers. All must hold, and `None` sets no criterion.
@@ -42,6 +110,7 @@ pub(crate) struct RuleCriteria {
     /// The kinds of transfer, including those that the kind `transfer` stands for.
     pub(crate) kinds: Option<BTreeSet<Kind>>,
     pub(crate) to: Recipients,
+    /// The people and machines. A group in the text is replaced by its members.
     pub(crate) initiators: Option<BTreeSet<PrincipalId>>,
     /// The called contracts or, in a rule with `types`, the contracts that verify the message.
     pub(crate) contracts: CallKey<Address>,

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::target::RuleTarget;
 use super::{Allowed, CallKey, Effect, Limit, PolicyRule, Recipients, Requirement, RuleCriteria};
 use crate::base::amount::Amount;
 use crate::base::id::{PrincipalId, RuleId, WalletId};
@@ -23,7 +22,7 @@ pub struct Rule {
     pub matches: Match,
     /// The spending limits; empty for a deny rule.
     pub limits: Vec<Limit>,
-    /// The required approvals; empty for a deny rule.
+    /// The required approvals, without their alternatives (`or`); empty for a deny rule.
     pub require: Vec<Requirement>,
     /// The time that a signer must wait after first seeing the request.
     pub delay: Period,
@@ -41,7 +40,7 @@ pub struct Match {
     /// The destinations. A Solana token transfer goes to a token account; naming an owner also
     /// names its associated token account for each mint, in deny rules too.
     pub to: Destinations,
-    /// The people and machines that started the request.
+    /// The people and machines that started the request. A group is replaced by its members.
     pub initiators: Option<BTreeSet<PrincipalId>>,
     /// The called contracts. Together with [`selectors`](Self::selectors), this allows calls of
     /// these functions. The set is empty in a rule that names creation code, or only the domain of
@@ -111,8 +110,7 @@ impl PolicyRule {
             amount_over: matches.amount_over,
         };
 
-        let target = RuleTarget::default();
-        Self { id, effect, matches, target, limits, require, delay, expires, is_strict: false }
+        Self { effect, matches, limits, delay, expires, ..Self::requiring(id, require) }
     }
 }
 

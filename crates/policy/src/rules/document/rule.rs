@@ -3,16 +3,17 @@
 //! A reader records each problem in `problems` and then returns `None`. It reads every key before it
 //! applies `?`, so that one pass reports all problems.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::address_list::read_reference;
+use super::group::{GroupMembers, read_initiators};
 use super::notation::{AmountContext, only, read_amount};
 use super::target::{RuleTarget, add_transfers};
 use super::typed::{parse_type, read_fields};
 use super::units::Units;
-use super::{CallKey, PolicyRule, Recipients, RuleCriteria};
+use super::{CallKey, DelayStart, PolicyRule, Recipients, RuleCriteria};
 use crate::base::amount::Amount;
-use crate::base::id::{GroupId, PrincipalId, RuleId, WalletId};
+use crate::base::id::{GroupId, RuleId, WalletId};
 use crate::base::problem::Problems;
 use crate::base::time::Period;
 use crate::base::toml_reader::{Table, Value};
@@ -65,6 +66,13 @@ pub struct Requirement {
     pub min: u32,
 }
 
+/// The `require` key of a rule or of a budget's `above`.
+#[derive(Default)]
+struct RequiredApprovals {
+    require: Vec<Requirement>,
+    alternatives: BTreeMap<GroupId, Requirement>,
+}
+
 impl Scope {
     /// The name in the document.
     #[must_use]
@@ -88,6 +96,7 @@ impl Scope {
 pub(super) fn read_rule(
     value: &Value<'_, '_>,
     context: &AmountContext,
+    members: &GroupMembers,
     problems: &mut Problems<'_>,
 ) -> Option<PolicyRule> {
     let mut table = value.table(problems)?;
@@ -100,7 +109,8 @@ pub(super) fn read_rule(
         })
     });
 
-    let mut matches = table.required("match", problems, |v, p| read_rule_match(v, context, p));
+    let mut matches =
+        table.required("match", problems, |v, p| read_rule_match(v, context, members, p));
     let units = matches
         .as_ref()
         .map_or_else(|| context.on([]), |(criteria, _)| context.of(criteria.wallets.as_ref()));
@@ -108,7 +118,7 @@ pub(super) fn read_rule(
         table.optional("transfers", problems, |v, p| add_transfers(v, matches.as_mut()?, p));
 
     let denies = effect == Some(Effect::Deny);
-    for key in ["limits", "require", "delay", "expires", "acknowledgements"] {
+    for key in ["limits", "require", "delay", "delay_from", "expires", "acknowledgements"] {
         if denies && let Some(found) = table.take(key) {
             found.fault::<()>(
                 "a deny rule always denies; this key belongs to allow rules",
@@ -119,22 +129,30 @@ pub(super) fn read_rule(
 
     let limits = table
         .optional("limits", problems, |v, p| v.list(p, |v, p| read_limit(v, units.as_ref(), p)));
-    let require = table.optional("require", problems, read_requirements);
+    let require = table.optional("require", problems, read_approvals);
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
+    let delay_from = table.optional("delay_from", problems, |v, p| {
+        p.note_spending_control("delay_from");
+        v.parsed(p, DelayStart::parse)
+    });
     let expires = table.optional("expires", problems, |v, p| v.parsed(p, Period::parse));
     // `relayer::read_acknowledgements` reads this key, from which `is_strict` is set afterwards.
     table.take("acknowledgements");
     table.finish(problems);
 
     let (matches, target) = transfers.and(matches)?;
+    let RequiredApprovals { require, alternatives } = require?.unwrap_or_default();
+    let delay_from = delay_from?;
     let rule = PolicyRule {
         id: id?,
         effect: effect?,
         matches,
         target,
         limits: limits?.unwrap_or_default(),
-        require: require?.unwrap_or_default(),
+        require,
+        alternatives,
         delay: delay?.unwrap_or_default(),
+        delay_from: delay_from.unwrap_or_default(),
         expires: expires?,
         is_strict: false,
     };
@@ -168,17 +186,47 @@ pub(super) fn read_rule(
         return value
             .fault("expires must be longer than delay, or nothing can ever be signed", problems);
     }
+    if delay_from.is_some() && (rule.require.is_empty() || rule.delay == Period::ZERO) {
+        let message = "delay_from needs both require and delay; add them, or remove delay_from";
+        return value.fault(message, problems);
+    }
     Some(rule)
+}
+
+/// Reads a budget's `above` as a rule with the budget's id, if that is valid. Its delay runs from
+/// the approvals.
+pub(super) fn read_above(
+    value: &Value<'_, '_>,
+    id: Option<&RuleId>,
+    problems: &mut Problems<'_>,
+) -> Option<PolicyRule> {
+    let mut table = value.table(problems)?;
+    let approvals = table.required("require", problems, read_approvals);
+    let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
+    table.finish(problems);
+
+    let RequiredApprovals { require, alternatives } = approvals?;
+    if require.is_empty() {
+        let message = "above requires nobody; name a group, or remove above for a hard cap";
+        return value.fault(message, problems);
+    }
+    Some(PolicyRule {
+        alternatives,
+        delay: delay?.unwrap_or_default(),
+        delay_from: DelayStart::Approval,
+        ..PolicyRule::requiring(id?.clone(), require)
+    })
 }
 
 fn read_rule_match(
     value: &Value<'_, '_>,
     context: &AmountContext,
+    members: &GroupMembers,
     problems: &mut Problems<'_>,
 ) -> Option<(RuleCriteria, RuleTarget)> {
     let mut table = value.table(problems)?;
     let target = RuleTarget::read(&mut table, problems);
-    let (matches, target) = read_match_keys(table, context, problems).zip(target)?;
+    let (matches, target) = read_match_keys(table, context, Some(members), problems).zip(target)?;
     Some((check_match(value, matches, &target, problems)?, target))
 }
 
@@ -188,20 +236,20 @@ pub(super) fn read_match(
     context: &AmountContext,
     problems: &mut Problems<'_>,
 ) -> Option<RuleCriteria> {
-    let matches = read_match_keys(value.table(problems)?, context, problems)?;
+    let matches = read_match_keys(value.table(problems)?, context, None, problems)?;
     check_match(value, matches, &RuleTarget::default(), problems)
 }
 
 fn read_match_keys(
     mut table: Table<'_, '_>,
     context: &AmountContext,
+    members: Option<&GroupMembers>,
     problems: &mut Problems<'_>,
 ) -> Option<RuleCriteria> {
     let wallets = table.optional("wallet", problems, |v, p| v.one_or_more(p, WalletId::parse));
     let kinds = table.optional("kind", problems, |v, p| v.one_or_more(p, Kind::parse));
     let to = table.optional("to", problems, read_destinations);
-    let initiators =
-        table.optional("initiator", problems, |v, p| v.one_or_more(p, PrincipalId::parse));
+    let initiators = table.optional("initiator", problems, |v, p| read_initiators(v, members, p));
     let contracts = table.optional("contract", problems, |v, p| v.one_or_more(p, parse_contract));
     let selectors = table.optional("selector", problems, |v, p| {
         let contracts = contracts.as_ref().and_then(Option::as_ref);
@@ -382,24 +430,72 @@ pub(super) fn read_limit(
     value.fault(fault, problems)
 }
 
+/// Reads requirements that may each have an alternative.
+fn read_approvals(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<RequiredApprovals> {
+    let mut approvals = RequiredApprovals::default();
+    for (requirement, alternative) in value.list(problems, read_with_alternative)? {
+        if let Some(alternative) = alternative {
+            approvals.alternatives.insert(requirement.group.clone(), alternative);
+        }
+        approvals.require.push(requirement);
+    }
+    check_distinct(value, &approvals.require, problems)?;
+    Some(approvals)
+}
+
+fn read_with_alternative(
+    value: &Value<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<(Requirement, Option<Requirement>)> {
+    let mut table = value.table(problems)?;
+    let alternative = table.optional("or", problems, |v, p| {
+        p.note_spending_control("or");
+        read_requirement(v, p)
+    });
+    let requirement = read_requirement_keys(table, problems)?;
+
+    let alternative = alternative?;
+    if alternative.as_ref().is_some_and(|other| other.group == requirement.group) {
+        let message = "`or` names the same group; name another, or keep only the lower min";
+        return value.fault(message, problems);
+    }
+    Some((requirement, alternative))
+}
+
+/// Reads requirements without alternatives, as governance, retries and the risk gate have them.
 pub(super) fn read_requirements(
     value: &Value<'_, '_>,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Requirement>> {
     let all = value.list(problems, read_requirement)?;
+    check_distinct(value, &all, problems)?;
+    Some(all)
+}
+
+fn check_distinct(
+    value: &Value<'_, '_>,
+    all: &[Requirement],
+    problems: &mut Problems<'_>,
+) -> Option<()> {
     let groups: BTreeSet<&GroupId> = all.iter().map(|requirement| &requirement.group).collect();
     if groups.len() != all.len() {
         return value
             .fault("a group is listed twice; keep only the entry with the higher min", problems);
     }
-    Some(all)
+    Some(())
 }
 
 pub(super) fn read_requirement(
     value: &Value<'_, '_>,
     problems: &mut Problems<'_>,
 ) -> Option<Requirement> {
-    let mut table = value.table(problems)?;
+    read_requirement_keys(value.table(problems)?, problems)
+}
+
+fn read_requirement_keys(
+    mut table: Table<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<Requirement> {
     let group = table.required("group", problems, |v, p| v.parsed(p, GroupId::parse));
     let min = table.required("min", problems, |v, p| {
         let min = v.number(p)?;

@@ -28,8 +28,8 @@ use crate::rules::limit_counter::{CountedQuantity, LimitCounter, LimitDemand};
 use crate::rules::statement::{SignedStatement, Statement};
 use crate::rules::transfers::rounds::{Obligations, UnsignedRound, observations_end_round};
 
-/// The times at which a party first saw the transfers and retries of an attempt, by request id, in
-/// Unix milliseconds. One that is missing counts as first seen now.
+/// The times at which a party first saw the transfers and retries of an attempt, by request id, and
+/// approvals, by their time key, in Unix milliseconds. One that is missing counts as first seen now.
 pub type FirstSeen = BTreeMap<[u8; 32], u64>;
 
 /// Evaluates an attempt. It passes only if it, each of its transfers and each of their retries

@@ -5,15 +5,18 @@
 //! request wait. The *risk gate* is an external service that can refuse a request or ask for more
 //! approvals.
 
+use core::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use super::attempt::FirstSeen;
 use super::earlier::Predecessor;
 use super::gate::GateOutcome;
+use super::quorums::Quorums;
 use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use super::votes::{Subject, Votes};
-use super::{Facts, Missing, Needs, blocked, change, limits, validity};
+use super::{Facts, Needs, blocked, change, limits, validity};
 use crate::base::id::PrincipalId;
 use crate::base::moment::Moment;
 use crate::base::record_id::PolicyHash;
@@ -22,8 +25,8 @@ use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
 use crate::rules::decode::counting::Counting;
-use crate::rules::document::Document;
 use crate::rules::document::semantics::Semantics;
+use crate::rules::document::{Document, PolicyRule};
 use crate::rules::limit_counter::LimitDemand;
 use crate::rules::statement::SignedStatement;
 
@@ -40,6 +43,8 @@ pub(super) struct Evaluation<'a> {
     pub(super) keys: &'a dyn WalletKeys,
     pub(super) statements: &'a [SignedStatement],
     pub(super) facts: Facts<'a>,
+    /// The first-seen times of approvals, and of the transfers and retries of an attempt.
+    pub(super) first_seen: &'a FirstSeen,
 }
 
 /// A request whose approvals and times are checked.
@@ -50,6 +55,8 @@ pub(super) struct Candidate<'a> {
     pub(super) predecessor: Option<&'a Predecessor>,
     /// For a retry, the initiator of its transfer, whose approval does not count either.
     pub(super) other_initiator: Option<&'a str>,
+    /// Its votes, which are verified when they are first needed.
+    pub(super) votes: OnceCell<Votes>,
 }
 
 /// The state of a request's approvals and delays.
@@ -63,7 +70,7 @@ pub(super) struct Conditions {
 
 impl<'a> Candidate<'a> {
     pub(super) const fn new(signed: &'a SignedIntent, request: &'a Request<'a>) -> Self {
-        Self { signed, request, predecessor: None, other_initiator: None }
+        Self { signed, request, predecessor: None, other_initiator: None, votes: OnceCell::new() }
     }
 }
 
@@ -75,11 +82,13 @@ impl<'a> Evaluation<'a> {
         keys: &'a dyn WalletKeys,
         statements: &'a [SignedStatement],
         facts: &Facts<'a>,
+        first_seen: &'a FirstSeen,
     ) -> Self {
         let version = SummaryVersion::V2;
         let semantics = Semantics::Current;
         let counting = Counting::Current;
-        Self { version, counting, semantics, document, hash, keys, statements, facts: *facts }
+        let facts = *facts;
+        Self { version, counting, semantics, document, hash, keys, statements, facts, first_seen }
     }
 
     /// Authenticates and decodes a request.
@@ -133,6 +142,73 @@ impl<'a> Evaluation<'a> {
         limits::check(matched, request, &self.facts, denials)
     }
 
+    /// Returns whether a rule's approvals are complete and its delay has ended.
+    pub(super) fn meets(&self, candidate: &Candidate<'_>, rule: &PolicyRule) -> bool {
+        let Some(approved_ms) = self.quorums(candidate).approved_ms(rule) else {
+            return false;
+        };
+
+        let now_ms = self.facts.now_ms;
+        let submission_end_ms = self.submitted_ms(candidate).saturating_add(rule.delay.as_ms());
+        let approval_end_ms =
+            rule.approval_delay().map_or(0, |delay| approved_ms.saturating_add(delay.as_ms()));
+        now_ms >= submission_end_ms.max(approval_end_ms)
+    }
+
+    /// Returns whether a rule can join the matched ones without denying the request: enough people
+    /// may approve, and its delay from submission ends before the request expires.
+    pub(super) fn can_meet(
+        &self,
+        candidate: &Candidate<'_>,
+        matched: &Matched<'_>,
+        rule: &PolicyRule,
+    ) -> bool {
+        let raw = &candidate.signed.intent().raw_tx;
+        let own_expiry = validity::check(candidate.request, raw, u64::MAX, &mut Vec::new());
+        let expires_ms = self.expires_ms(candidate, matched).min(own_expiry);
+        let end_ms = self.submitted_ms(candidate).saturating_add(rule.delay.as_ms());
+        end_ms < expires_ms && self.quorums(candidate).is_reachable(rule)
+    }
+
+    fn votes<'c>(&self, candidate: &'c Candidate<'_>) -> &'c Votes {
+        candidate.votes.get_or_init(|| {
+            let subject = Subject {
+                intent: candidate.signed.intent(),
+                transaction: &candidate.request.transaction,
+                keys: self.keys,
+                predecessor: candidate.predecessor,
+            };
+            Votes::verify(self.document, self.hash, &subject, self.statements, self.facts.now_ms)
+        })
+    }
+
+    fn quorums<'c>(&'c self, candidate: &'c Candidate<'_>) -> Quorums<'c> {
+        let initiator = candidate.signed.intent().initiator.as_str();
+        Quorums {
+            document: self.document,
+            hash: self.hash,
+            votes: self.votes(candidate),
+            initiators: [Some(initiator), candidate.other_initiator],
+            first_seen: self.first_seen,
+            now_ms: self.facts.now_ms,
+        }
+    }
+
+    /// Returns when this party first saw the request or its predecessor. Delays run from then,
+    /// because the initiator chooses the times in the request itself.
+    fn submitted_ms(&self, candidate: &Candidate<'_>) -> u64 {
+        let seen_ms = self.facts.first_seen_ms.unwrap_or(self.facts.now_ms);
+        candidate.predecessor.map_or(seen_ms, |earlier| earlier.first_seen_ms.min(seen_ms))
+    }
+
+    /// Returns when the request expires by its own lifetime or by a matched rule.
+    fn expires_ms(&self, candidate: &Candidate<'_>, matched: &Matched<'_>) -> u64 {
+        let seen_ms = self.submitted_ms(candidate);
+        let rule_expiry =
+            matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
+        rule_expiry.min(candidate.signed.intent().expires_ms)
+    }
+
     /// Counts the approvals, and applies the longest delay and the shortest expiry.
     pub(super) fn check_conditions(
         &self,
@@ -141,26 +217,19 @@ impl<'a> Evaluation<'a> {
         gate_outcome: GateOutcome,
         denials: &mut Vec<Reason>,
     ) -> Conditions {
-        let Self { document, hash, keys, statements, facts, .. } = *self;
-        let Candidate { signed, request, predecessor, other_initiator } = *candidate;
-        let intent = signed.intent();
-        let now_ms = facts.now_ms;
-        let subject = Subject { intent, transaction: &request.transaction, keys, predecessor };
-        let votes = Votes::count(document, hash, matched, &subject, statements, now_ms);
-        votes.check_rejections(denials);
-        let initiators = [Some(intent.initiator.as_str()), other_initiator];
-        let groups = votes.missing(document, matched, initiators, denials);
+        let intent = candidate.signed.intent();
+        let now_ms = self.facts.now_ms;
+        let tally = self.votes(candidate).tally(self.document, matched, denials);
+        let quorums = self.quorums(candidate);
+        let (groups, mut reasons) = quorums.missing(matched, denials);
 
-        // Delays run from when this party first saw the request, because the initiator chooses the
-        // times in the request itself.
-        let seen_ms = facts.first_seen_ms.unwrap_or(now_ms);
-        let seen_ms = predecessor.map_or(seen_ms, |earlier| earlier.first_seen_ms.min(seen_ms));
-        let mut not_before_ms = seen_ms.saturating_add(matched.delay().as_ms());
-        let rule_expiry =
-            matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
-        let own_expiry =
-            validity::check(request, &intent.raw_tx, not_before_ms.max(now_ms), denials);
-        let expires_ms = rule_expiry.min(intent.expires_ms).min(own_expiry);
+        let mut not_before_ms =
+            self.submitted_ms(candidate).saturating_add(matched.delay().as_ms());
+        let approval_delay = quorums.running_delay(matched);
+        let signing_ms = approval_delay.as_ref().map_or(now_ms, |delay| delay.earliest_end_ms);
+        let signing_ms = signing_ms.max(not_before_ms);
+        let own_expiry = validity::check(candidate.request, &intent.raw_tx, signing_ms, denials);
+        let expires_ms = self.expires_ms(candidate, matched).min(own_expiry);
 
         if now_ms >= expires_ms {
             let message = format!("the request expired at {}", format_utc(expires_ms));
@@ -185,9 +254,16 @@ impl<'a> Evaluation<'a> {
             });
         }
 
-        let mut reasons: Vec<Reason> = groups.iter().map(Missing::reason).collect();
-        if now_ms < not_before_ms {
-            reasons.push(matched.delay_reason(not_before_ms));
+        // Only the delay that ends last is reported.
+        match approval_delay.filter(|delay| delay.earliest_end_ms >= not_before_ms) {
+            Some(delay) => {
+                reasons.push(delay.reason(expires_ms));
+                if delay.has_started {
+                    not_before_ms = delay.earliest_end_ms;
+                }
+            }
+            None if now_ms < not_before_ms => reasons.push(matched.delay_reason(not_before_ms)),
+            None => {}
         }
         match gate_outcome {
             GateOutcome::Until(until_ms, reason) => {
@@ -200,8 +276,8 @@ impl<'a> Evaluation<'a> {
 
         Conditions {
             needs: Needs { reasons, groups, not_before_ms, expires_ms },
-            approvers: votes.approvers,
-            ignored: votes.ignored,
+            approvers: tally.approvers,
+            ignored: tally.ignored,
         }
     }
 }

@@ -39,8 +39,8 @@ pub fn evaluate_with(
         return Verdict::Denied(Denied { reasons: vec![reason] });
     }
 
-    let evaluation = Evaluation::new(document, hash, keys, approvals, facts);
-    let mut decision = decide(&evaluation, intent, first_seen);
+    let evaluation = Evaluation::new(document, hash, keys, approvals, facts, first_seen);
+    let mut decision = decide(&evaluation, intent);
     let checked =
         check_sender(installed, intent).and_then(|()| check_undecoded(installed, keys, intent));
     if let Err(reason) = checked {

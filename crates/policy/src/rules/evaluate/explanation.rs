@@ -42,11 +42,12 @@ pub fn explain(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Explanation {
-    let evaluation = Evaluation::new(document, hash, keys, approvals, facts);
-    explanation(decide(&evaluation, intent, &FirstSeen::new()))
+    let first_seen = FirstSeen::new();
+    let evaluation = Evaluation::new(document, hash, keys, approvals, facts, &first_seen);
+    explanation(decide(&evaluation, intent))
 }
 
-/// Like [`explain_as`], for the receipt of an attempt, with the first-seen times of its transfers.
+/// Like [`explain_as`], with the first-seen times of approvals and of an attempt's transfers.
 #[must_use]
 pub fn explain_with(
     policy: (&Document, &PolicyHash),
@@ -57,7 +58,7 @@ pub fn explain_with(
     first_seen: &FirstSeen,
 ) -> Explanation {
     let (document, hash) = policy;
-    explain_signed(&Evaluation::new(document, hash, keys, approvals, facts), intent, first_seen)
+    explain_signed(&Evaluation::new(document, hash, keys, approvals, facts, first_seen), intent)
 }
 
 /// Like [`explain`](crate::rules::evaluate::explain), for the receipt of a payment that an older
@@ -72,26 +73,22 @@ pub fn explain_as(
     facts: &Facts<'_>,
 ) -> Explanation {
     let (document, hash) = policy;
-    let evaluation =
-        Evaluation { version, ..Evaluation::new(document, hash, keys, approvals, facts) };
-    explain_signed(&evaluation, intent, &FirstSeen::new())
+    let first_seen = FirstSeen::new();
+    let current = Evaluation::new(document, hash, keys, approvals, facts, &first_seen);
+    explain_signed(&Evaluation { version, ..current }, intent)
 }
 
 /// Accepts a request that any build which reads the policy would sign, because a receipt does not
 /// name the build.
-fn explain_signed(
-    evaluation: &Evaluation<'_>,
-    intent: &SignedIntent,
-    first_seen: &FirstSeen,
-) -> Explanation {
-    let mut decision = decide(evaluation, intent, first_seen);
+fn explain_signed(evaluation: &Evaluation<'_>, intent: &SignedIntent) -> Explanation {
+    let mut decision = decide(evaluation, intent);
 
     let mut older_semantics = vec![evaluation.semantics, evaluation.document.oldest_semantics()];
     older_semantics.dedup();
     for semantics in older_semantics {
         if !matches!(decision, Decision::Pass(_)) {
             let older = Evaluation { semantics, counting: Counting::Superseded, ..*evaluation };
-            decision = decide(&older, intent, first_seen);
+            decision = decide(&older, intent);
         }
     }
     explanation(decision)

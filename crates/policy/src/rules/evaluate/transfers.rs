@@ -13,12 +13,11 @@ use super::request::Request;
 use super::rules::Matched;
 use super::{Decision, Needs};
 use crate::base::id::RuleId;
-use crate::base::time::{Period, format_utc};
+use crate::base::time::format_utc;
 use crate::chains::intent::{Intent, SignedIntent};
 use crate::chains::payload::RetryIntent;
+use crate::rules::document::PolicyRule;
 use crate::rules::document::relayer::{Relayer, relayer_of};
-use crate::rules::document::target::RuleTarget;
-use crate::rules::document::{Effect, PolicyRule, RuleCriteria};
 
 /// Returns whether a transfer or retry has met every condition. Any other request that waits has a
 /// reason.
@@ -141,17 +140,7 @@ fn retry_rule(relayer: &Relayer) -> Result<PolicyRule, Reason> {
         }
     };
 
-    Ok(PolicyRule {
-        id,
-        effect: Effect::Allow,
-        matches: RuleCriteria::default(),
-        limits: Vec::new(),
-        require: relayer.retry_approvals.clone(),
-        delay: Period::ZERO,
-        expires: None,
-        target: RuleTarget::default(),
-        is_strict: false,
-    })
+    Ok(PolicyRule::requiring(id, relayer.retry_approvals.clone()))
 }
 
 /// Returns the relayer of the request's wallet.

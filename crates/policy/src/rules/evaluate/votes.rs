@@ -1,37 +1,63 @@
-//! Counts approvals and rejections, and finds the groups that still lack approvals.
+//! Verifies approvals and rejections.
 //!
 //! An approval counts only if it covers the *summary* that this party renders itself: the text of
 //! the request that the approver read. Summaries have two versions. An approval's *assurance*
 //! describes its credential, such as a synced passkey, which a group may refuse.
 
 use core::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::Missing;
+use super::approval_times::approval_time_key;
 use super::earlier::Predecessor;
 use super::reason::{Code, Reason};
 use super::rules::Matched;
 use crate::base::assurance::Assurance;
 use crate::base::bounds::MAX_SKEW_MS;
-use crate::base::id::{GroupId, PrincipalId, RuleId};
+use crate::base::id::{GroupId, PrincipalId};
 use crate::base::record_id::PolicyHash;
 use crate::chains::intent::Intent;
 use crate::chains::transaction::{Transaction, WalletKeys};
-use crate::rules::document::{Document, Voter};
+use crate::rules::document::{Document, PolicyRule, Voter};
 use crate::rules::reading::TransactionSummary;
 use crate::rules::reading::summary::{Summary, accepts_v1, lines_v2};
 use crate::rules::statement::approval::{Approval, Decision, Mismatch};
 use crate::rules::statement::{SignedStatement, Statement};
 
-/// The votes on one request.
+/// The verified votes on one request. They do not depend on the rules that apply to it.
 #[derive(Debug)]
 pub(super) struct Votes {
+    /// One for each submitted statement, in their order.
+    all: Vec<Vote>,
+}
+
+#[derive(Debug)]
+enum Vote {
+    Approve(VerifiedApproval),
+    Reject(PrincipalId),
+    /// A statement that counts under no rule, and the reason.
+    Invalid {
+        person: String,
+        is_approval: bool,
+        why: String,
+    },
+}
+
+/// An approval with a valid signature, summary and lifetime, by somebody other than the initiator.
+#[derive(Debug)]
+pub(super) struct VerifiedApproval {
+    pub(super) approver: PrincipalId,
+    /// It decides in which groups the approval counts.
+    pub(super) assurance: Assurance,
+    credential: String,
+    /// The request that it names: the predecessor, if it is inherited.
+    request: [u8; 32],
+}
+
+/// The votes on one request, under the rules that apply to it.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
     /// The principals whose approval counts.
     pub(super) approvers: BTreeSet<PrincipalId>,
-    /// The assurance level of each approval, which decides in which groups it counts.
-    assurances: Vec<(PrincipalId, Assurance)>,
-    /// The principals who rejected.
-    rejecters: BTreeSet<PrincipalId>,
     /// The submitted statements that do not count, except superseded approvals.
     pub(super) ignored: Vec<Reason>,
 }
@@ -84,29 +110,24 @@ impl<'a> LazySummaries<'a> {
     }
 }
 
-enum Vote {
-    Approve(PrincipalId, Assurance),
-    Reject(PrincipalId),
+impl VerifiedApproval {
+    /// Returns the key of the time at which a party first held this approval.
+    pub(super) fn time_key(&self, policy: &PolicyHash) -> [u8; 32] {
+        let person = self.approver.as_str();
+        approval_time_key(&self.request, policy.as_bytes(), person, &self.credential)
+    }
 }
 
 impl Votes {
     /// Verifies the submitted statements, and those that the request inherits from a request that
     /// it replaces.
-    pub(super) fn count(
+    pub(super) fn verify(
         document: &Document,
         hash: &PolicyHash,
-        matched: &Matched<'_>,
         subject: &Subject<'_>,
         statements: &[SignedStatement],
         now_ms: u64,
     ) -> Self {
-        let mut votes = Self {
-            approvers: BTreeSet::new(),
-            assurances: Vec::new(),
-            rejecters: BTreeSet::new(),
-            ignored: Vec::new(),
-        };
-
         let inherited = subject.predecessor.map_or(&[][..], |predecessor| &predecessor.approvals);
         // The risk gate's answer is a statement too, but it is not a vote.
         let gate = document.gate().map(|gate| gate.id().as_str());
@@ -124,122 +145,89 @@ impl Votes {
             )
         });
 
-        let mut ignored = Vec::new();
+        let mut all = Vec::new();
         for signed in statements.iter().chain(inherited).filter(is_vote) {
-            let about = match signed.statement() {
+            let approval = match signed.statement() {
                 Statement::LateBlockhash(_) => continue,
-                Statement::Approval(approval) => Some(approval.request),
+                Statement::Approval(approval) => Some(approval),
                 _ => None,
             };
+            let about = approval.map(|approval| approval.request);
             let summaries = match &earlier {
                 Some((digest, summaries)) if about == Some(*digest) => summaries,
                 _ => &own,
             };
-            match vote(document, hash, matched, summaries, signed, now_ms) {
-                Ok(Vote::Approve(id, assurance)) => {
-                    votes.assurances.push((id.clone(), assurance));
-                    votes.approvers.insert(id);
+
+            let verified = vote(document, hash, summaries, signed, now_ms);
+            all.push(verified.unwrap_or_else(|why| Vote::Invalid {
+                person: signed.person().to_owned(),
+                is_approval: approval.is_some_and(|vote| vote.decision == Decision::Approve),
+                why,
+            }));
+        }
+        Self { all }
+    }
+
+    pub(super) fn approvals(&self) -> impl Iterator<Item = &VerifiedApproval> {
+        self.all.iter().filter_map(|vote| match vote {
+            Vote::Approve(approval) => Some(approval),
+            Vote::Reject(_) | Vote::Invalid { .. } => None,
+        })
+    }
+
+    /// Finds the votes that count under the matched rules, and adds a denial for each rejection;
+    /// one is enough. Any person may reject; a machine only if a rule names one of its groups.
+    pub(super) fn tally(
+        &self,
+        document: &Document,
+        matched: &Matched<'_>,
+        denials: &mut Vec<Reason>,
+    ) -> Tally {
+        let may_reject = |voter: Voter<'_>| {
+            voter.is_person() || voter.groups().iter().any(|group| is_asked(group, matched))
+        };
+
+        let mut tally = Tally::default();
+        let mut rejecters = BTreeSet::new();
+        let mut ignored = Vec::new();
+        for vote in &self.all {
+            match vote {
+                Vote::Approve(approval) => match objection(document, matched, approval) {
+                    Some(why) => ignored.push((approval.approver.as_str(), true, why)),
+                    None => {
+                        tally.approvers.insert(approval.approver.clone());
+                    }
+                },
+                Vote::Reject(id) if document.voter(id.as_str()).is_some_and(may_reject) => {
+                    rejecters.insert(id);
                 }
-                Ok(Vote::Reject(id)) => {
-                    votes.rejecters.insert(id);
+                Vote::Reject(id) => {
+                    let why = "no matching rule requires this machine's approval";
+                    ignored.push((id.as_str(), false, why.to_owned()));
                 }
-                Err(why) => ignored.push((signed, why)),
+                Vote::Invalid { person, is_approval, why } => {
+                    ignored.push((person.as_str(), *is_approval, why.clone()));
+                }
             }
         }
 
-        for (signed, why) in ignored {
-            if !votes.is_superseded(signed) {
-                let message = format!("the statement by {} does not count: {why}", signed.person());
-                votes.ignored.push(Reason::new(Code::ApprovalIgnored, message));
+        for (person, is_approval, why) in ignored {
+            // Another approval by the same person supersedes it, as after a policy change.
+            let is_superseded =
+                is_approval && tally.approvers.iter().any(|approver| approver.as_str() == person);
+            if !is_superseded {
+                let message = format!("the statement by {person} does not count: {why}");
+                tally.ignored.push(Reason::new(Code::ApprovalIgnored, message));
             }
         }
-        votes
-    }
-
-    /// Returns whether a statement is an approval by somebody whose other approval counts, as after
-    /// a policy change.
-    fn is_superseded(&self, signed: &SignedStatement) -> bool {
-        let Statement::Approval(approval) = signed.statement() else { return false };
-        approval.decision == Decision::Approve
-            && self.approvers.iter().any(|approver| approver.as_str() == signed.person())
-    }
-
-    /// Adds a denial for each rejection; one is enough.
-    pub(super) fn check_rejections(&self, denials: &mut Vec<Reason>) {
-        for id in &self.rejecters {
+        for id in rejecters {
             denials.push(
                 Reason::new(Code::Rejected, format!("{id} rejected the request")).remedy(
                     "ask them why; a rejection does not stop other versions of the payment",
                 ),
             );
         }
-    }
-
-    /// Returns the groups that lack approvals, and adds a denial for each that cannot reach its
-    /// quorum.
-    pub(super) fn missing(
-        &self,
-        document: &Document,
-        matched: &Matched<'_>,
-        initiators: [Option<&str>; 2],
-        denials: &mut Vec<Reason>,
-    ) -> Vec<Missing> {
-        // Every matching rule must be met, so each group needs the highest of their minimums.
-        let mut strictest: BTreeMap<&GroupId, (u32, &RuleId)> = BTreeMap::new();
-        for rule in matched.allows() {
-            for requirement in &rule.require {
-                let (highest, required_by) =
-                    strictest.entry(&requirement.group).or_insert((0, &rule.id));
-                if requirement.min > *highest {
-                    *highest = requirement.min;
-                    *required_by = &rule.id;
-                }
-            }
-        }
-
-        let mut missing = Vec::new();
-        for (group, (min, rule)) in strictest {
-            let members = document.members(group);
-            let eligible = || members.iter().filter(|id| !initiators.contains(&Some(id.as_str())));
-            let counts = |id: &PrincipalId| {
-                self.assurances.iter().any(|(by, assurance)| {
-                    by == id && document.objection(group, *assurance).is_none()
-                })
-            };
-            let have =
-                u32::try_from(eligible().filter(|id| counts(id)).count()).unwrap_or(u32::MAX);
-            let possible = u32::try_from(eligible().count()).unwrap_or(u32::MAX);
-
-            if have >= min {
-                continue;
-            }
-            if possible < min {
-                let message = format!(
-                    "{min} of {group} must approve and only {possible} besides the initiator are eligible"
-                );
-                denials.push(Reason::new(Code::ApprovalsUnreachable, message).rule(rule));
-            }
-            let candidates = eligible().filter(|id| !counts(id)).cloned().collect();
-            missing.push(Missing {
-                group: group.clone(),
-                rule: rule.clone(),
-                min,
-                have,
-                candidates,
-            });
-        }
-        missing
-    }
-}
-
-impl Missing {
-    /// Returns the reason that says how many more approvals are needed, and from whom.
-    pub(super) fn reason(&self) -> Reason {
-        let names: Vec<&str> = self.candidates.iter().map(PrincipalId::as_str).collect();
-        let more = self.min.saturating_sub(self.have);
-        let message = format!("{} of {} {} approved", self.have, self.min, self.group);
-        let remedy = format!("needs {more} more of {} ({})", self.group, names.join(", "));
-        Reason::new(Code::ApprovalsMissing, message).rule(&self.rule).remedy(remedy)
+        tally
     }
 }
 
@@ -247,7 +235,6 @@ impl Missing {
 fn vote(
     document: &Document,
     hash: &PolicyHash,
-    matched: &Matched<'_>,
     summaries: &LazySummaries<'_>,
     signed: &SignedStatement,
     now_ms: u64,
@@ -268,47 +255,44 @@ fn vote(
     let assurance = signed.authenticate(&key).map_err(|error| error.to_string())?;
 
     match approval.decision {
-        Decision::Reject => reject(voter, matched, intent, approval),
+        Decision::Reject => reject(voter, intent, approval),
         Decision::Approve => {
             summaries.check(document, hash, approval).map_err(|error| error.to_string())?;
             approval.common.check_time(now_ms, MAX_SKEW_MS).map_err(|error| error.to_string())?;
             if signed.person() == intent.initiator {
                 return Err("the initiator cannot approve their own request".to_owned());
             }
-            match document.objection_of_all(asked_groups(voter, matched), assurance) {
-                Some(why) => Err(why),
-                None => Ok(Vote::Approve(voter.id(), assurance)),
-            }
+            Ok(Vote::Approve(VerifiedApproval {
+                approver: voter.id(),
+                assurance,
+                credential: signed.credential().to_owned(),
+                request: approval.request,
+            }))
         }
     }
 }
 
-/// Returns the voter's groups that a matching rule requires.
-fn asked_groups<'a>(
-    voter: Voter<'a>,
-    matched: &'a Matched<'_>,
-) -> impl Iterator<Item = &'a GroupId> {
-    voter.groups().iter().filter(|group| {
-        let mut required = matched.allows().flat_map(|rule| &rule.require);
-        required.any(|requirement| requirement.group == **group)
-    })
+/// Returns whether a matching rule asks for the approvals of a group.
+fn is_asked(group: &GroupId, matched: &Matched<'_>) -> bool {
+    matched.allows().flat_map(PolicyRule::approver_groups).any(|asked| asked == group)
+}
+
+/// Returns the reason why an approval counts in none of its signer's groups that a rule asks for.
+fn objection(
+    document: &Document,
+    matched: &Matched<'_>,
+    approval: &VerifiedApproval,
+) -> Option<String> {
+    let groups = document.voter(approval.approver.as_str())?.groups();
+    let asked = groups.iter().filter(|group| is_asked(group, matched));
+    document.objection_of_all(asked, approval.assurance)
 }
 
 /// Validates a rejection. It can only stop a request, so it counts whatever summary or policy its
-/// signer saw, and never expires. Any person may reject; a machine only if a matching rule names
-/// one of its groups.
-fn reject(
-    voter: Voter<'_>,
-    matched: &Matched<'_>,
-    intent: &Intent,
-    approval: &Approval,
-) -> Result<Vote, String> {
+/// signer saw, and never expires.
+fn reject(voter: Voter<'_>, intent: &Intent, approval: &Approval) -> Result<Vote, String> {
     if approval.common.cluster != intent.cluster_id || approval.request != intent.digest() {
         return Err("it is about another request".to_owned());
     }
-    if voter.is_person() || asked_groups(voter, matched).next().is_some() {
-        Ok(Vote::Reject(voter.id()))
-    } else {
-        Err("no matching rule requires this machine's approval".to_owned())
-    }
+    Ok(Vote::Reject(voter.id()))
 }

@@ -1,0 +1,59 @@
+//! Identifies the approvals whose first-seen times a party must record.
+//!
+//! Under a delay from approval, an approval counts once the evaluating party has held it for the
+//! delay. The party passes these times in [`FirstSeen`](super::attempt::FirstSeen).
+
+use std::collections::BTreeSet;
+
+use super::request::Request;
+use super::votes::{Subject, Votes};
+use crate::base::digest::{self, Tag};
+use crate::chains::context::SummaryVersion;
+use crate::chains::intent::SignedIntent;
+use crate::chains::transaction::WalletKeys;
+use crate::rules::decode::counting::Counting;
+use crate::rules::document::Document;
+use crate::rules::installed::Installed;
+use crate::rules::statement::SignedStatement;
+
+/// Returns the key of the time at which a party first held an approval. `request` and `policy` are
+/// those that the approval names. Signing the same approval again keeps its key, and so its time.
+#[must_use]
+pub fn approval_time_key(
+    request: &[u8; 32],
+    policy: &[u8; 32],
+    person: &str,
+    credential: &str,
+) -> [u8; 32] {
+    digest::hash(Tag::APPROVAL_TIME, &[request, policy, person.as_bytes(), credential.as_bytes()])
+}
+
+/// Returns whether the times of approvals can affect a decision under this policy.
+#[must_use]
+pub fn has_approval_delay(document: &Document) -> bool {
+    document.policy_rules().iter().any(|rule| rule.approval_delay().is_some())
+}
+
+/// Returns the time keys of those statements that are valid approvals of a request now. Only these
+/// may be timed: otherwise an invalid statement would start the delay of a later approval.
+#[must_use]
+pub fn verified_approval_keys(
+    installed: &Installed,
+    keys: &dyn WalletKeys,
+    signed: &SignedIntent,
+    statements: &[SignedStatement],
+    now_ms: u64,
+) -> BTreeSet<[u8; 32]> {
+    let document = installed.document();
+    let hash = installed.hash();
+    let checked =
+        Request::check(document, keys, signed, now_ms, SummaryVersion::V2, Counting::Current);
+    let Ok(Request { transaction, .. }) = checked else {
+        return BTreeSet::new();
+    };
+
+    let subject =
+        Subject { intent: signed.intent(), transaction: &transaction, keys, predecessor: None };
+    let votes = Votes::verify(document, hash, &subject, statements, now_ms);
+    votes.approvals().map(|approval| approval.time_key(hash)).collect()
+}
