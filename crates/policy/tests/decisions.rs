@@ -37,6 +37,7 @@ mod orders;
 mod passkeys;
 mod pasted;
 mod properties;
+mod quorums;
 mod readings;
 mod records;
 mod replacements;

@@ -128,8 +128,10 @@ fn any_unknown_key_anywhere_refuses_the_document() {
             let (kind, mut known) = known_by_the_reader(&error.problems[0]);
             // Only optional families have it, and the example parses in every build.
             known.remove("fee_allowance");
-            // It needs schema 3, and the example has schema 1.
-            known.remove("max_change_index");
+            // They need schema 3, and the example has schema 1.
+            for key in ["budget", "delay_from", "max_change_index", "or", "prices"] {
+                known.remove(key);
+            }
             let missing: Vec<_> = known.difference(&written[&kind]).collect();
             assert!(missing.is_empty(), "the example lacks {missing:?} in [{kind}]");
             tried += 1;

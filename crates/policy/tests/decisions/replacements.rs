@@ -6,17 +6,19 @@ use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
+use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::SummaryVersion;
 use quorate_policy::internal::summary::Summaries;
+use quorate_policy::internal::transfers::evaluate_with;
 use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::{Scheme, WalletKeys};
 use quorate_testkit::edit::EditText as _;
 
 use crate::chains::psbt;
+use crate::decisions::quorums::time_key;
 use crate::decisions::support::*;
 
 const GAS: u64 = 21_000;
@@ -106,7 +108,7 @@ fn yes(
     sign(&Statement::Approval(vote))
 }
 
-/// Evaluates a request that replaces one approved by alice and bob.
+/// Evaluates a request that replaces one approved by alice and bob an hour before [`NOW`].
 pub(crate) fn decide_after(
     policy: &Installed,
     keys: &dyn WalletKeys,
@@ -127,7 +129,20 @@ pub(crate) fn decide_after(
         ledger: &ledger,
         share_of_limit: Fraction::WHOLE,
     };
-    evaluate(policy, keys, next, &[], &facts)
+    let approval_times = approvals.map(|approval| (time_key(&approval), NOW - HOUR));
+    evaluate_with(policy, keys, next, &[], &facts, &approval_times.into())
+}
+
+#[test]
+fn an_inherited_approval_keeps_its_time() {
+    let text = document_with("ethereum:1", &bound(), "delay = '90m'\ndelay_from = 'approval'");
+    let policy = installed(&text.edit("schema = 1", "schema = 3"));
+    let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
+    let bump = pay_wei("b", 4, 2 * PRICE, (7, 1_000), &[]);
+
+    let at = |now_ms| decide_after(&policy, &keys(), &first, &bump, now_ms);
+    assert_eq!(needs(&at(NOW + 30 * MINUTE - 1)), [Code::Delay]);
+    assert!(is_approved(&at(NOW + 30 * MINUTE)));
 }
 
 #[test]

@@ -16,6 +16,7 @@ use super::*;
 use crate::chains::keys::Local;
 use crate::decisions::block_lists::list;
 use crate::decisions::chains::{DESK, OTHER, TOKEN, at, number, word};
+use crate::decisions::quorums::time_key;
 use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
 
 const CHAIN: Chain = Chain::Ethereum(1);
@@ -103,6 +104,27 @@ fn a_transfer_is_summarised_and_ready_but_never_signed() {
     assert!(transaction::assemble(CHAIN, raw, &keys(), &[], &[]).is_err());
     let twin = party.transfer(&usdc(25_000_000), "2");
     assert_ne!(transfer.intent().raw_digest(), twin.intent().raw_digest());
+}
+
+#[test]
+fn a_transfer_and_its_attempt_wait_for_the_delay_from_approval() {
+    let conditions =
+        "require = [{ group = 'risk', min = 1 }]\ndelay = '1h'\ndelay_from = 'approval'";
+    let text = text(&format!("{ANYWHERE}{conditions}")).edit("schema = 1", "schema = 3");
+    let mut party = Party::new(&text, keys());
+    let transfer = party.transfer(&usdc(5), "1");
+    let attempt = attempt(&party, &transfer, &tokens(5, 0));
+    let approvals = [party.vote(&transfer, "dave", Decision::Approve)];
+    party.first_seen.insert(transfer.digest(), NOW - 5 * HOUR);
+
+    party.first_seen.insert(time_key(&approvals[0]), NOW - HOUR + 1);
+    for request in [&transfer, &attempt] {
+        assert_eq!(needs(&party.decide(request, &approvals)), [Code::Delay]);
+    }
+
+    party.now_ms += 1;
+    assert!(party.is_ready(&transfer, &approvals));
+    assert!(is_approved(&party.decide(&attempt, &approvals)));
 }
 
 #[test]
