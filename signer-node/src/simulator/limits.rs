@@ -81,7 +81,7 @@ fn a_node_restored_without_the_key_keeps_its_non_signing_commitment() {
     // Node 2 commits not to sign a request for the first key, and has a share only of the second.
     let both: [(&[usize], u16); 2] = [(&[0, 1], 2), (&[1, 2], 2)];
     for keys in [&both[..], &both[..1]] {
-        let limit = Limit { amount: LIMIT, window_ms: WINDOW_MS };
+        let limit = Limit::new(LIMIT, WINDOW_MS);
         let mut cluster = Cluster::new(&[0; 3], (2, limit), keys, rng(0));
         let request = |cluster: &Cluster, number| {
             let payment = Payment { number, input: number, key: 0, amounts: [2, 0] };

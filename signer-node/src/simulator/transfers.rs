@@ -2,6 +2,7 @@
 //! twice unless approvers allowed a new round, and nothing pays under the idempotency key of a
 //! closed transfer. See docs/internals/simulator.md.
 
+mod budgets;
 mod chain;
 mod closing;
 mod cluster;

@@ -358,6 +358,19 @@ pub(crate) fn bitcoin_address(number: u8) -> Address {
     Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script))
 }
 
+/// Returns a budget for all wallets, beyond which one member of `treasury` must approve.
+pub(crate) fn bitcoin_budget(max_satoshi: u64, window_ms: u64) -> String {
+    let minutes = window_ms / MINUTE;
+    format!(
+        r#"[[budget]]
+id = "unapproved"
+max = "0.{max_satoshi:08} BTC"
+window = "{minutes}m"
+above = {{ require = [{{ group = "treasury", min = 1 }}] }}
+"#
+    )
+}
+
 /// Returns the id of the transaction that created a numbered output, in its serialised order.
 pub(crate) fn bitcoin_txid(number: u64) -> [u8; 32] {
     let mut txid = [1; 32];

@@ -21,7 +21,7 @@ use quorate_proto::internal::non_signing::NonSigningSubject;
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
 
-use super::policy::{LIMIT_COUNTERS, Limit, Request, UNIT};
+use super::policy::{LIMIT_COUNTERS, Limit, Request};
 use crate::clock::{ClockSample, Now};
 use crate::engine::active_share::{CommitmentRequest, EnvelopeForm};
 use crate::engine::backup;
@@ -197,7 +197,7 @@ impl Cluster {
         node: usize,
         request: &Request,
     ) -> [QuotaShare; LIMIT_COUNTERS] {
-        let (limit_counters, limit) = (self.limit_counters.clone(), self.limit.amount * UNIT);
+        let (limit_counters, limit) = (self.limit_counters.clone(), self.limit.counted_amount());
         let (real, now) = self.node(node);
         limit_counters
             .map(|limit_counter| real.remaining_quota(&request.digest, &limit_counter, limit, now))

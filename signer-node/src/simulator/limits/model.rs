@@ -58,7 +58,7 @@ impl RecordedRun {
         let holders = dice.some(&all, holders as usize);
         let malicious = dice.place(usize::from(threshold));
         let malicious = dice.some(&all, malicious);
-        let rules = (cluster_threshold, Limit { amount: LIMIT, window_ms: WINDOW_MS });
+        let rules = (cluster_threshold, Limit::new(LIMIT, WINDOW_MS));
         let mut cluster = Cluster::new(&vec![0; nodes], rules, &[(&all, threshold)], dice.fork());
         // The model has one list of holders, so the first list must leave the window.
         cluster.set_quota_holders(&holders);

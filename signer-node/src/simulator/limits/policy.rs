@@ -22,19 +22,35 @@ pub(super) const LIMIT_COUNTERS: usize = 2;
 /// Satoshi per unit of the model's amounts, so that no output is dust.
 pub(super) const UNIT: u64 = 1_000;
 
-/// The rolling limit of every destination.
+/// The rolling limit of every destination, or one budget for all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Limit {
     pub(super) amount: u64,
     pub(super) window_ms: u64,
+    /// Whether it is a budget. That replaces the first limit counter, and nobody approves.
+    pub(super) is_budget: bool,
 }
 
 impl Limit {
+    pub(super) const fn new(amount: u64, window_ms: u64) -> Self {
+        Self { amount, window_ms, is_budget: false }
+    }
+
+    /// Returns the amount in the unit of its counters: satoshi, or 10^-18 BTC for a budget.
+    pub(super) const fn counted_amount(self) -> u64 {
+        self.amount * UNIT * if self.is_budget { 10_000_000_000 } else { 1 }
+    }
+
     pub(super) fn limit_counters(self) -> [LimitCounter; LIMIT_COUNTERS] {
+        let window = Period::from_ms(self.window_ms);
         core::array::from_fn(|number| {
+            if self.is_budget && number == 0 {
+                let scope = "budget/unapproved/BTC";
+                return LimitCounter::named(scope, window, CountedQuantity::Amounts).unwrap();
+            }
             let (to, asset) = (bitcoin_address(number as u8), Some(Asset::Native));
             let scope = ScopeKey::Destination { chain: CHAIN, to, asset };
-            LimitCounter::new(&scope, Period::from_ms(self.window_ms), CountedQuantity::Amounts)
+            LimitCounter::new(&scope, window, CountedQuantity::Amounts)
         })
     }
 
@@ -58,9 +74,16 @@ impl Limit {
 id = "pay"
 effect = "allow"
 match = {{ wallet = ["w0", "w1"], to = "any", initiator = ["{INITIATOR}"] }}
-limits = [{{ scope = "destination", window = "{minutes}m", asset = "native", max = "{max}" }}]
 "#
         );
+        text += &if self.is_budget {
+            treasury::bitcoin_budget(max, self.window_ms)
+        } else {
+            format!(
+                r#"limits = [{{ scope = "destination", window = "{minutes}m", asset = "native", max = "{max}" }}]
+"#
+            )
+        };
         treasury::sign_policy(&text, previous.map_or(1, |(version, _)| version + 1), now_ms)
     }
 }

@@ -40,6 +40,8 @@ pub(super) struct Setting {
     pub(super) hostile: usize,
     /// The policy occasionally changes the quota holders.
     pub(super) renames: bool,
+    /// The policy has a budget instead of rolling limits.
+    pub(super) is_budget: bool,
 }
 
 const ONE_KEY: Setting = Setting {
@@ -49,10 +51,11 @@ const ONE_KEY: Setting = Setting {
     limit_counters: 1,
     hostile: 0,
     renames: false,
+    is_budget: false,
 };
 
 /// The settings; see [`Rule::favour`].
-pub(super) static SETTINGS: [Setting; 8] = [
+pub(super) static SETTINGS: [Setting; 10] = [
     ONE_KEY,
     Setting { nodes: 4, keys: &[(&[0, 1], 2), (&[2, 3], 2)], ..ONE_KEY },
     Setting {
@@ -67,6 +70,8 @@ pub(super) static SETTINGS: [Setting; 8] = [
     Setting { nodes: 4, threshold: 3, hostile: 2, ..ONE_KEY },
     Setting { nodes: 4, keys: &[(&[0, 1, 2, 3], 2), (&[0, 1, 2], 3)], hostile: 1, ..ONE_KEY },
     Setting { nodes: 4, renames: true, ..ONE_KEY },
+    Setting { nodes: 4, keys: &[(&[0, 1], 2), (&[2, 3], 2)], is_budget: true, ..ONE_KEY },
+    Setting { hostile: 1, is_budget: true, ..ONE_KEY },
 ];
 
 /// An action of the coordinator.
@@ -185,7 +190,7 @@ impl World {
         let worst = setting.keys.iter().map(|(members, _)| liars(&hostile, members));
         let offsets: Vec<u64> = everybody.iter().map(|_| dice.below(3) * SKEW_MS / 2).collect();
         let window_ms = *dice.pick(&[WINDOW_MS, WINDOW_MS, LONG_WINDOW_MS]);
-        let limit = Limit { amount: LIMIT, window_ms };
+        let limit = Limit { amount: LIMIT, window_ms, is_budget: setting.is_budget };
         Self {
             setting,
             cluster: Cluster::new(&offsets, (setting.threshold, limit), setting.keys, dice.fork()),

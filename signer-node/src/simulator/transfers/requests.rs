@@ -29,7 +29,7 @@ pub(super) const OBSERVER: &str = "observer-1";
 /// An initiator that no rule allows to pay.
 pub(super) const UNAUTHORISED: &str = "svc:reports";
 /// The amount of every payment, in satoshi.
-const AMOUNT: u64 = 100_000;
+pub(super) const AMOUNT: u64 = 100_000;
 
 fn sign(initiator: &str, key: String, raw_tx: Vec<u8>, lifetime: (u64, u64)) -> SignedIntent {
     let intent = Intent {
@@ -206,11 +206,16 @@ impl RequestBuilder<'_> {
         let RoundEnd::Retry(retry) = end else {
             return None;
         };
+        Some(self.approve(retry))
+    }
+
+    /// Returns an approval by a member of the group `treasury`.
+    pub(super) fn approve(&self, signed: &SignedIntent) -> SignedStatement {
         let (document, keys) = (self.policy.document(), PackageKeys(self.public));
-        let lines = Summary::v2(document, retry.intent(), &keys).unwrap().lines.details().to_vec();
+        let lines = Summary::v2(document, signed.intent(), &keys).unwrap().lines.all().into();
         let (common, hash) =
             (treasury::common("alice", self.now_ms), *self.policy.hash().as_bytes());
-        let approval = Approval::new(common, retry.intent(), hash, Decision::Approve, lines);
-        Some(SignedStatement::sign(&Statement::Approval(approval), &person_key("alice")).unwrap())
+        let approval = Approval::new(common, signed.intent(), hash, Decision::Approve, lines);
+        SignedStatement::sign(&Statement::Approval(approval), &person_key("alice")).unwrap()
     }
 }

@@ -65,6 +65,10 @@ pub(crate) enum Rule {
     ClosingEarlierHolders,
     /// Closing needs the strict quorum if a strict rule may apply.
     StrictClosing,
+    /// A ledger row lists its share of a budget, which no debit implies.
+    BudgetSharesStored,
+    /// A batch is charged to a budget with the sum of its unapproved transfers.
+    BatchesSummed,
 }
 
 impl Rule {

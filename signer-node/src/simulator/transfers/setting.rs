@@ -4,9 +4,14 @@ use quorate_cluster_testkit::people::{machine_table, person_key};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 
-use super::requests::{CHAIN, OBSERVER, RELAYER, UNAUTHORISED, WALLET};
+use super::HOUR_MS;
+use super::requests::{AMOUNT, CHAIN, OBSERVER, RELAYER, UNAUTHORISED, WALLET};
 use crate::simulator::dealer::key_id;
 use crate::simulator::treasury::{self, INITIATOR};
+
+/// The number of transfers that fit the budget, in a setting that has one.
+pub(super) const BUDGET_TRANSFERS: usize = 6;
+pub(super) const BUDGET_WINDOW_MS: u64 = HOUR_MS;
 
 /// The change that happens to a cluster during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +39,8 @@ pub(super) struct Setting {
     /// Number of nodes that collude with the coordinator, counted from the first node.
     pub(super) hostile: usize,
     pub(super) is_strict: bool,
+    /// Whether transfers beyond a budget need an approval.
+    pub(super) has_budget: bool,
     /// The node that the policy retires.
     pub(super) retired: Option<usize>,
     pub(super) key_retention_days: u16,
@@ -63,6 +70,7 @@ impl Setting {
             holders: nodes,
             hostile: 0,
             is_strict: false,
+            has_budget: false,
             retired: None,
             key_retention_days: 365,
             disruption: Disruption::None,
@@ -84,7 +92,7 @@ impl Setting {
     ) -> SignedDocument {
         let public = |name| hex::encode(person_key(name).verifying_key().to_bytes());
         let retire = |node: usize| format!("retired_nodes = [{}]\n", node + 1);
-        let text = format!(
+        let mut text = format!(
             r#"{retired}{preamble}[ledger]
 nodes = {holders:?}
 names = "{retention}d"
@@ -113,6 +121,11 @@ acknowledgements = "{acknowledgements}"
             observer_key = public(OBSERVER),
             acknowledgements = if self.is_strict { "strict" } else { "majority" },
         );
+        if self.has_budget {
+            let max = BUDGET_TRANSFERS as u64 * AMOUNT;
+            text = text.replace("schema = 1", "schema = 3");
+            text += &treasury::bitcoin_budget(max, BUDGET_WINDOW_MS);
+        }
         treasury::sign_policy(&text, previous.map_or(1, |(version, _)| version + 1), now_ms)
     }
 }
