@@ -4,6 +4,7 @@
 
 mod address_book;
 mod age;
+mod approval_times;
 mod attacks;
 mod audit_log;
 mod batches;

@@ -13,6 +13,14 @@ use crate::link::NonSigningCommitment;
 /// The most approvals, and the most acknowledgements, in one call about an attempt. They include
 /// those of all its transfers and retries.
 pub const MAX_ATTEMPT_EVIDENCE: usize = 4_096;
+/// The same bound for any other request.
+const MAX_EVIDENCE: usize = 256;
+
+/// Returns the most approvals, and the most acknowledgements, in one call about a request.
+#[must_use]
+pub const fn max_evidence(kind: Option<PayloadKind>) -> usize {
+    if matches!(kind, Some(PayloadKind::Attempt)) { MAX_ATTEMPT_EVIDENCE } else { MAX_EVIDENCE }
+}
 
 /// The request, transfer or round that a non-signing commitment is for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,8 @@
 //! Encodes and verifies first-seen acknowledgements.
 //!
 //! A payment's delay runs from the time at which a node first saw its *intent*, the content that
-//! the initiator signed. Acknowledgements prove that time to a node that was offline.
+//! the initiator signed. Acknowledgements prove that time to a node that was offline. The time-only
+//! version also serves for an approval, with the key of its time in place of the intent's digest.
 
 use quorate_core::identity::IdentityPublic;
 use sha2::Digest as _;

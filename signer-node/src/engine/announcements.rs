@@ -3,6 +3,7 @@
 //!
 //! An *intent* is the signed content of a request. Its delay runs from the time at which this node
 //! first saw it, so neither the initiator nor the coordinator can shorten the delay by backdating.
+//! An approval is announced in the same way if a delay runs from it.
 
 use std::sync::Arc;
 
@@ -10,11 +11,14 @@ use quorate_audit::Kind;
 use quorate_node_state::effects::Capacity;
 use quorate_node_state::governance::wallet_of;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_node_state::requests::idempotency::sign_acknowledgement;
+use quorate_node_state::requests::idempotency::{
+    sign_acknowledgement, sign_approval_acknowledgement,
+};
 use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::summary::{Summaries, Summary};
 use quorate_policy::internal::{NodeSummary, SummaryVersion};
+use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::array;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{Announce, ReadingCall, Receipt as ReceiptFrame, SignedReading, Withdraw};
@@ -48,9 +52,18 @@ impl Announcements {
         })
     }
 
-    /// Records a request if it is new, and acknowledges it once the record is durable.
+    /// Records a request, or an approval of it, if it is new, and acknowledges it once the record
+    /// is durable.
     pub(crate) async fn announce(&self, call: &Announce) -> Result<ReceiptFrame, NodeRefusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(NodeRefusal::malformed)?;
+        match call.approvals.as_slice() {
+            [] => self.announce_request(&signed).await,
+            [approval] => self.announce_approval(&signed, approval).await,
+            _ => Err(NodeRefusal::malformed("an announcement has at most one approval")),
+        }
+    }
+
+    async fn announce_request(&self, signed: &SignedIntent) -> Result<ReceiptFrame, NodeRefusal> {
         let (seen, is_new, pending) = {
             let mut state = self.state.lock();
             let now = state.now()?;
@@ -59,10 +72,10 @@ impl Announcements {
                 check_space: &|| self.state.check_space(),
             };
             let is_new = state.requests.intents().get(&signed.digest()).is_none();
-            let (seen, effects) = state.admit(&signed, now, &capacity)?;
+            let (seen, effects) = state.admit(signed, now, &capacity)?;
             let pending = self.state.commit(&state, effects);
             if is_new {
-                self.audit.note_announced(&signed);
+                self.audit.note_announced(signed);
             }
             (seen, is_new, pending)
         };
@@ -78,7 +91,33 @@ impl Announcements {
         }
 
         Ok(ReceiptFrame {
-            signed_receipt: self.acknowledgement(&signed, &seen),
+            signed_receipt: self.acknowledgement(signed, &seen),
+            ..ReceiptFrame::default()
+        })
+    }
+
+    async fn announce_approval(
+        &self,
+        signed: &SignedIntent,
+        approval: &[u8],
+    ) -> Result<ReceiptFrame, NodeRefusal> {
+        let statement = SignedStatement::decode(approval).map_err(NodeRefusal::malformed)?;
+        let (seen, pending) = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            let capacity = Capacity {
+                live_intents: self.limits.live_intents,
+                check_space: &|| self.state.check_space(),
+            };
+            let (seen, effects) = state.admit_approval(signed, &statement, now, &capacity)?;
+            (seen, self.state.commit(&state, effects))
+        };
+
+        // After a failed write the time stays in memory: it is true, and a restart that loses it
+        // only lengthens the delay.
+        pending.durable().await?;
+        Ok(ReceiptFrame {
+            signed_receipt: sign_approval_acknowledgement(&*self.local, &seen),
             ..ReceiptFrame::default()
         })
     }

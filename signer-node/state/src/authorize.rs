@@ -10,6 +10,7 @@
 //! sign a *reservation proof* of that. An *acknowledgement* is a node's signed statement of when it
 //! first saw a request. A *sharing* is one split of a key into shares.
 
+mod approval_times;
 mod closing;
 mod late_blockhash;
 mod non_signing;
@@ -33,7 +34,7 @@ use quorate_policy::statement::SignedStatement;
 use quorate_proto::clock::Now;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::non_signing::MAX_ATTEMPT_EVIDENCE;
+use quorate_proto::internal::non_signing::max_evidence;
 use quorate_proto::v1::{self, FailureCode};
 
 use self::late_blockhash::check_late_blockhash;
@@ -50,9 +51,6 @@ use crate::requests::idempotency::Quorum;
 use crate::requests::intents::SeenIntent;
 use crate::rows::Change;
 use crate::time::{IntentExt as _, MAX_SKEW, NowExt as _, WallTime};
-
-/// Maximum number of statements or acknowledgements in one call, unless it is about an attempt.
-const MAX_EVIDENCE: usize = 256;
 
 /// The evidence that a coordinator presents for a signature.
 pub struct SigningEvidence<'a> {
@@ -76,8 +74,7 @@ impl SigningEvidence<'_> {
         &self,
         signed: &SignedIntent,
     ) -> Result<Vec<SignedStatement>, NodeRefusal> {
-        let is_attempt = PayloadKind::of(&signed.intent().raw_tx) == Some(PayloadKind::Attempt);
-        let max = if is_attempt { MAX_ATTEMPT_EVIDENCE } else { MAX_EVIDENCE };
+        let max = max_evidence(PayloadKind::of(&signed.intent().raw_tx));
         if self.approvals.len() > max || self.acknowledgements.len() > max {
             return Err(NodeRefusal::malformed("too many approvals or receipts"));
         }
@@ -189,8 +186,14 @@ impl<S> State<S> {
         let digest = signed.digest();
         let first_seen =
             self.first_seen(now, &digest, evidence.acknowledgements, public, peer_times);
-        let embedded_first_seen =
-            self.embedded_first_seen(now, signed, evidence.acknowledgements, public, peer_times);
+        let embedded_first_seen = self.embedded_first_seen(
+            now,
+            signed,
+            approvals,
+            evidence.acknowledgements,
+            public,
+            peer_times,
+        );
         let earlier = self.earlier_version(now, evidence, public, peer_times)?;
         let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
 

@@ -32,7 +32,7 @@ use quorate_proto::v1::FailureCode;
 
 use self::copies::transfer_copy;
 use self::idempotency::bind_key;
-use self::intents::{IntentRecord, Intents, SeenIntent, intent_row};
+use self::intents::{IntentRecord, Intents, SeenApproval, SeenIntent, intent_row};
 use self::sync::{KeyBindings, KeySyncProgress};
 use crate::effects::{Capacity, Effects, PeerTimes};
 use crate::governance::{Governance, wallet_of};
@@ -246,10 +246,20 @@ impl Requests {
         rows.into()
     }
 
-    /// Returns the time at which this node first saw a request. It is derived from the witnessed
-    /// time, so that setting the wall clock shortens no delay.
+    /// Records the time of a verified approval.
+    pub(super) fn record_approval(&mut self, seen: SeenApproval) -> Effects {
+        let record = IntentRecord::Approved(seen);
+        let rows = vec![intent_row(&record)];
+        self.intents.record(record);
+        rows.into()
+    }
+
+    /// Returns the time at which this node first saw a request or an approval. It is derived from
+    /// the witnessed time, so that setting the wall clock shortens no delay.
     pub(super) fn own_first_seen(&self, now: Now, digest: &[u8; 32]) -> Option<WallTime> {
-        self.intents.get(digest).map(|seen| now.to_wall(seen.witnessed_at))
+        let of_request = self.intents.get(digest).map(|seen| seen.witnessed_at);
+        let of_approval = || self.intents.approval(digest).map(|seen| seen.witnessed_at);
+        of_request.or_else(of_approval).map(|time| now.to_wall(time))
     }
 
     /// Returns the latest first-seen time in `threshold` acknowledgements by distinct committee

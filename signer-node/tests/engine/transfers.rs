@@ -4,18 +4,24 @@
 use prost::bytes::Bytes;
 use quorate_audit::Kind;
 use quorate_policy::amount::Amount;
+use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
+use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::summary::Summary;
 use quorate_policy::internal::transfers::{
     Attempt, Claim, Marker, RoundEnd, SolanaOptions, TransferIntent, round_id, solana_attempt,
     verify_closing,
 };
+use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::link::{self, Close, RoundEvidence, transfer_call};
 use quorate_proto::internal::non_signing::{MAX_ATTEMPT_EVIDENCE, NonSigningSubject};
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use quorate_testkit::edit::EditText as _;
 use signer_node::config::Unlock;
 use signer_node::seal::{Owner, Secret};
 use signer_node::store::{Change, Store, Table};
@@ -29,8 +35,13 @@ const RELAYER: &str = "relayer-1";
 async fn with_rule(keys: &str) -> Cluster {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
+    cluster.install(&cluster.document(&[&relayer_rules(keys)]), &["erin", "frank"]).await;
+    cluster
+}
+
+fn relayer_rules(keys: &str) -> String {
     let relayer = hex::encode(key(RELAYER).verifying_key().to_bytes());
-    let rules = format!(
+    format!(
         r#"[[relayer]]
 id = "{RELAYER}"
 key = "{relayer}"
@@ -41,9 +52,7 @@ effect = "allow"
 match = {{ wallet = "hot", to = "allowlist", initiator = ["svc:payout"] }}
 {keys}
 "#
-    );
-    cluster.install(&cluster.document(&[&rules]), &["erin", "frank"]).await;
-    cluster
+    )
 }
 
 impl Cluster {
@@ -170,6 +179,45 @@ async fn a96_an_attempt_needs_its_quorum_and_binds_its_transfer_durably() {
     let forged = SignedIntent::sign(cluster.transfer(4).intent().clone(), &key(RELAYER)).unwrap();
     let with_forged = cluster.attempt(&forged, &[], 5);
     assert_eq!(code(cluster.announce(0, &with_forged).await), FailureCode::NotAuthorised);
+}
+
+#[tokio::test]
+async fn an_attempt_waits_for_the_delay_from_its_transfers_approval() {
+    let mut cluster = Cluster::new().await;
+    cluster.generate("hot", "ed25519").await;
+    let rules = relayer_rules(
+        "require = [{ group = 'treasury', min = 1 }]\ndelay = '30m'\ndelay_from = 'approval'",
+    );
+    let policy = cluster.document(&[&rules]).edit("schema = 1", "schema = 3");
+    cluster.install(&policy, &["erin", "frank"]).await;
+    let transfer = cluster.transfer(1);
+    for node in 0..2 {
+        cluster.announce(node, &transfer).await.unwrap();
+    }
+    cluster.advance(HOUR);
+
+    let document = Document::parse(policy.as_bytes()).unwrap();
+    let summary = Summary::v2(&document, transfer.intent(), &PackageKeys(&cluster.keys["hot"]));
+    let approval = Approval::new(
+        cluster.common("alice", 3),
+        transfer.intent(),
+        *PolicyHash::of(policy.as_bytes()).as_bytes(),
+        Decision::Approve,
+        summary.unwrap().lines.details().to_vec(),
+    );
+    let approvals = [SignedStatement::sign(&Statement::Approval(approval), &key("alice")).unwrap()];
+    cluster.forward(0, &transfer, &approvals[0]).await.unwrap();
+
+    cluster.advance(29 * MINUTE);
+    let attempt = cluster.attempt(&transfer, &[], 2);
+    let early = cluster.request(&[0, 1], &attempt, &approvals).await;
+    assert_eq!(code(cluster.share(0, &early).await), FailureCode::NotYet);
+
+    // Only the first node has held the approval.
+    cluster.advance(2 * MINUTE);
+    let request = cluster.request(&[0, 1], &attempt, &approvals).await;
+    assert_eq!(code(cluster.share(1, &request).await), FailureCode::NotYet);
+    cluster.share(0, &request).await.unwrap();
 }
 
 #[tokio::test]

@@ -15,6 +15,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::transfers::{FirstSeen, embedded_intents, obligations};
+use quorate_policy::statement::SignedStatement;
 use quorate_proto::clock::Now;
 use quorate_proto::internal::FirstSeenAcknowledgement;
 use quorate_proto::v1::FailureCode;
@@ -36,13 +37,14 @@ pub(super) fn earliest_use(transfer: &Intent) -> WallTime {
 }
 
 impl<S> State<S> {
-    /// Returns the first-seen times of a request's transfers and retries. Each is the earlier of
-    /// this node's own and the acknowledged one, because a node that missed a transfer first sees
-    /// it in an attempt, after its delay.
+    /// Returns the first-seen times of a request's transfers, retries and approvals. Each is the
+    /// earlier of this node's own and the acknowledged one, because a node that missed a transfer
+    /// first sees it in an attempt, after its delay.
     pub(super) fn embedded_first_seen(
         &self,
         now: Now,
         signed: &SignedIntent,
+        approvals: &[SignedStatement],
         acknowledgements: &[Bytes],
         public: &PublicKeyPackage,
         peer_times: &mut PeerTimes,
@@ -50,18 +52,20 @@ impl<S> State<S> {
         // The caller is not authenticated yet, so each acknowledgement is verified at most once,
         // however often the request repeats an intent.
         let embedded = embedded_intents(signed.intent());
-        let mut by_intent: BTreeMap<[u8; 32], Vec<Bytes>> =
-            embedded.iter().map(|intent| (intent.digest(), Vec::new())).collect();
+        let subjects = embedded.iter().map(SignedIntent::digest);
+        let subjects = subjects.chain(self.approval_time_keys(now, approvals));
+        let mut by_subject: BTreeMap<[u8; 32], Vec<Bytes>> =
+            subjects.map(|subject| (subject, Vec::new())).collect();
         for bytes in acknowledgements {
-            if let Some((_, intent)) = FirstSeenAcknowledgement::about(bytes)
-                && let Some(group) = by_intent.get_mut(&intent)
+            if let Some((_, subject)) = FirstSeenAcknowledgement::about(bytes)
+                && let Some(group) = by_subject.get_mut(&subject)
             {
                 group.push(bytes.clone());
             }
         }
 
         let mut first_seen = FirstSeen::new();
-        for (digest, acknowledgements) in by_intent {
+        for (digest, acknowledgements) in by_subject {
             let acknowledged =
                 self.acknowledged_time(now, &digest, &acknowledgements, public, peer_times);
             let own = self.requests.own_first_seen(now, &digest);

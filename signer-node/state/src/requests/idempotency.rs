@@ -29,14 +29,14 @@ use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 
 use super::Requests;
-use super::intents::{IntentRecord, SeenIntent};
+use super::intents::{IntentRecord, SeenApproval, SeenIntent};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::governance::Governance;
 use crate::identity::IdentitySigner;
 use crate::limits::LimitState;
 use crate::refusal::NodeRefusal;
 use crate::rows::{Change, Table};
-use crate::time::{NowExt as _, WitnessedTime};
+use crate::time::{NowExt as _, WallTime, WitnessedTime};
 
 /// The key of the row that marks all earlier idempotency keys as copied.
 pub(super) const COPIED: &[u8] = b"copied";
@@ -89,7 +89,8 @@ pub(crate) fn decode_binding(body: &[u8]) -> Result<([u8; 32], bool), Malformed>
 pub fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
     match IntentRecord::decode(body) {
         Ok(IntentRecord::Announced(seen)) => Some((seen.key, encode_binding(&seen.intent, true))),
-        Ok(IntentRecord::Withdrawn(_) | IntentRecord::Bound(_)) | Err(_) => None,
+        Ok(IntentRecord::Withdrawn(_) | IntentRecord::Bound(_) | IntentRecord::Approved(_))
+        | Err(_) => None,
     }
 }
 
@@ -109,12 +110,26 @@ pub fn sign_acknowledgement(
     seen: &SeenIntent,
     is_key_unique: bool,
 ) -> Bytes {
+    acknowledge(signer, seen.intent, seen.first_seen, is_key_unique)
+}
+
+/// Signs the first-seen acknowledgement of an approval, which states only the time.
+pub fn sign_approval_acknowledgement(signer: &dyn IdentitySigner, seen: &SeenApproval) -> Bytes {
+    acknowledge(signer, seen.key, seen.first_seen, false)
+}
+
+fn acknowledge(
+    signer: &dyn IdentitySigner,
+    subject: [u8; 32],
+    first_seen: WallTime,
+    is_key_unique: bool,
+) -> Bytes {
     let local = signer.local();
     let cluster = local.cluster.cluster_id.as_str();
     let mut acknowledgement = FirstSeenAcknowledgement {
-        intent: seen.intent,
+        intent: subject,
         node_id: *local.node.as_bytes(),
-        first_seen_ms: seen.first_seen.as_ms(),
+        first_seen_ms: first_seen.as_ms(),
         signature: [0; 64],
     };
 

@@ -1,9 +1,9 @@
 //! The *intents* (signed requests) that were announced to this node, and the rows that store them.
 //!
 //! An announcement records when the node first saw an intent, which starts the policy's delay.
-//! Delays use *witnessed* time, which cannot be set. The same table stores withdrawals, and
-//! *bindings*: write-once values, such as the nonce that all attempts in a round of a transfer must
-//! use. A request's *turn* counts how often another coordinator has taken it over.
+//! Delays use *witnessed* time, which cannot be set. The same table stores the times of approvals,
+//! withdrawals, and *bindings*: write-once values, such as the nonce that all attempts in a round of
+//! a transfer must use. A request's *turn* counts how often another coordinator has taken it over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +33,21 @@ pub struct SeenIntent {
     pub is_raw: bool,
 }
 
+/// A verified approval. Later approvals with the same key never change its first-seen time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SeenApproval {
+    /// Hash over request, policy, person and credential.
+    pub key: [u8; 32],
+    /// Wall time at which it was first verified, as stated in the acknowledgement.
+    pub first_seen: WallTime,
+    /// The same moment in witnessed time. Delays are measured from it.
+    pub witnessed_at: WitnessedTime,
+    /// The expiry of the approved intent.
+    pub expires_at: WallTime,
+}
+
 /// A row of the intent log. Its body starts with 1 for an announced raw request, 2 for a
-/// withdrawal, 3 for bindings, or 4 for any other announced request.
+/// withdrawal, 3 for bindings, 4 for any other announced request, or 5 for an approval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum IntentRecord {
     /// An announcement.
@@ -43,6 +56,8 @@ pub(crate) enum IntentRecord {
     Withdrawn([u8; 32]),
     /// The bindings of an attempt.
     Bound(Vec<Binding>),
+    /// The time of an approval.
+    Approved(SeenApproval),
 }
 
 impl IntentRecord {
@@ -51,6 +66,7 @@ impl IntentRecord {
             Self::Announced(seen) => Writer::new().u8(1).fixed(&seen.intent).finish(),
             Self::Withdrawn(intent) => Writer::new().u8(2).fixed(intent).finish(),
             Self::Bound(_) => Writer::new().u8(3).fixed(&Sha256::digest(self.encode())).finish(),
+            Self::Approved(seen) => Writer::new().u8(5).fixed(&seen.key).finish(),
         }
     }
 
@@ -68,6 +84,13 @@ impl IntentRecord {
             Self::Bound(bindings) => {
                 bindings.iter().fold(Writer::new().u8(3), Binding::write).finish()
             }
+            Self::Approved(seen) => Writer::new()
+                .u8(5)
+                .fixed(&seen.key)
+                .u64(seen.first_seen.as_ms())
+                .u64(seen.witnessed_at.as_ms())
+                .u64(seen.expires_at.as_ms())
+                .finish(),
         }
     }
 
@@ -84,6 +107,12 @@ impl IntentRecord {
             }),
             2 => Self::Withdrawn(reader.array()?),
             3 => Self::Bound(Binding::read_all(&mut reader)?),
+            5 => Self::Approved(SeenApproval {
+                key: reader.array()?,
+                first_seen: WallTime::from_ms(reader.u64()?),
+                witnessed_at: WitnessedTime::from_ms(reader.u64()?),
+                expires_at: WallTime::from_ms(reader.u64()?),
+            }),
             _ => return Err(Malformed("intent")),
         };
         reader.finish()?;
@@ -104,6 +133,8 @@ pub struct Intents {
     /// The takeover count of each request when this node was last asked to sign it.
     turns: BTreeMap<[u8; 32], u32>,
     bindings: Bindings,
+    approvals: BTreeMap<[u8; 32], SeenApproval>,
+    approvals_by_expiry: BTreeSet<(WallTime, [u8; 32])>,
     /// Keeps its entries after their intents have expired.
     pub(super) copy_index: CopyIndex,
 }
@@ -142,6 +173,10 @@ impl Intents {
                     self.bindings.insert(binding);
                 }
             }
+            IntentRecord::Approved(seen) => {
+                self.approvals.entry(seen.key).or_insert(seen);
+                self.approvals_by_expiry.insert((seen.expires_at, seen.key));
+            }
         }
     }
 
@@ -157,6 +192,11 @@ impl Intents {
     /// Returns an announced intent by its digest.
     pub fn get(&self, intent: &[u8; 32]) -> Option<&SeenIntent> {
         self.seen.get(intent)
+    }
+
+    /// Returns a verified approval by the key of its time.
+    pub(crate) fn approval(&self, key: &[u8; 32]) -> Option<&SeenApproval> {
+        self.approvals.get(key)
     }
 
     /// Returns whether the intent was withdrawn.
@@ -196,6 +236,12 @@ impl Intents {
             self.withdrawn.remove(&intent);
             self.forget(&intent);
         }
+        while let Some(&(expires_at, key)) = self.approvals_by_expiry.first()
+            && expires_at <= time
+        {
+            self.approvals_by_expiry.pop_first();
+            self.approvals.remove(&key);
+        }
     }
 }
 
@@ -206,7 +252,7 @@ pub(super) fn intent_row(record: &IntentRecord) -> Change {
     let body = record.encode();
     match record {
         IntentRecord::Bound(_) => Change::Put { table, key, body },
-        IntentRecord::Announced(_) | IntentRecord::Withdrawn(_) => {
+        IntentRecord::Announced(_) | IntentRecord::Withdrawn(_) | IntentRecord::Approved(_) => {
             Change::Append { table, key, body }
         }
     }
@@ -227,6 +273,27 @@ mod tests {
         }
     }
 
+    fn approval(first_seen_ms: u64) -> SeenApproval {
+        SeenApproval {
+            key: [8; 32],
+            first_seen: WallTime::from_ms(first_seen_ms),
+            witnessed_at: WitnessedTime::from_ms(4),
+            expires_at: WallTime::from_ms(100),
+        }
+    }
+
+    #[test]
+    fn an_approval_keeps_its_first_time_until_its_request_expires() {
+        let mut intents = Intents::default();
+        intents.record(IntentRecord::Approved(approval(5)));
+        intents.record(IntentRecord::Approved(approval(50)));
+        intents.expire(WallTime::from_ms(99));
+        assert_eq!(intents.approval(&[8; 32]), Some(&approval(5)));
+
+        intents.expire(WallTime::from_ms(100));
+        assert_eq!(intents.approval(&[8; 32]), None);
+    }
+
     #[test]
     fn records_have_one_encoding() {
         let bound = IntentRecord::Bound(vec![Binding {
@@ -236,12 +303,13 @@ mod tests {
         }]);
         let [raw, transfer] = [true, false]
             .map(|is_raw| IntentRecord::Announced(SeenIntent { is_raw, ..seen(1, 2, 3) }));
-        for record in [raw, transfer, IntentRecord::Withdrawn([4; 32]), bound] {
+        let approved = IntentRecord::Approved(approval(5));
+        for record in [raw, transfer, IntentRecord::Withdrawn([4; 32]), bound, approved] {
             let bytes = record.encode();
             assert_eq!(IntentRecord::decode(&bytes), Ok(record));
             assert!(IntentRecord::decode(&bytes[..bytes.len() - 1]).is_err());
         }
-        assert_eq!(IntentRecord::decode(&[5; 33]), Err(Malformed("intent")));
+        assert_eq!(IntentRecord::decode(&[6; 33]), Err(Malformed("intent")));
     }
 
     #[test]

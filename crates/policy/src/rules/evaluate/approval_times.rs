@@ -8,13 +8,15 @@ use std::collections::BTreeSet;
 use super::request::Request;
 use super::votes::{Subject, Votes};
 use crate::base::digest::{self, Tag};
+use crate::base::time::Period;
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
 use crate::rules::decode::counting::Counting;
-use crate::rules::document::Document;
+use crate::rules::document::{Document, PolicyRule};
 use crate::rules::installed::Installed;
-use crate::rules::statement::SignedStatement;
+use crate::rules::statement::approval::Decision;
+use crate::rules::statement::{SignedStatement, Statement};
 
 /// Returns the key of the time at which a party first held an approval. `request` and `policy` are
 /// those that the approval names. Signing the same approval again keeps its key, and so its time.
@@ -28,10 +30,24 @@ pub fn approval_time_key(
     digest::hash(Tag::APPROVAL_TIME, &[request, policy, person.as_bytes(), credential.as_bytes()])
 }
 
+/// Returns the time key of a statement that claims to approve a request, without verifying it.
+#[must_use]
+pub fn time_key_of(signed: &SignedStatement) -> Option<[u8; 32]> {
+    let Statement::Approval(approval) = signed.statement() else { return None };
+    (approval.decision == Decision::Approve).then(|| {
+        approval_time_key(&approval.request, &approval.policy, signed.person(), signed.credential())
+    })
+}
+
 /// Returns whether the times of approvals can affect a decision under this policy.
 #[must_use]
 pub fn has_approval_delay(document: &Document) -> bool {
-    document.policy_rules().iter().any(|rule| rule.approval_delay().is_some())
+    approval_delays(document).next().is_some()
+}
+
+/// Returns every delay of a policy that runs from approval.
+pub fn approval_delays(document: &Document) -> impl Iterator<Item = Period> {
+    document.policy_rules().iter().filter_map(PolicyRule::approval_delay)
 }
 
 /// Returns the time keys of those statements that are valid approvals of a request now. Only these
