@@ -19,7 +19,7 @@ use quorate_policy::{
         summary::{Summaries, decode_intent, details},
         transfers::{
             FirstSeen, PayloadKind, acknowledgement_quorum, authenticate, evaluate_with,
-            obligations,
+            has_approval_delay, obligations, time_key_of,
         },
     },
     statement::SignedStatement,
@@ -186,13 +186,12 @@ pub(crate) fn judge(
     let (signed, key) = (Arc::clone(&intake.signed), Arc::clone(&intake.key));
     let conflict_keys = intake.conflict_keys.clone();
     let embedded = intake.embedded.clone();
-    let first_seen: FirstSeen =
-        embedded.iter().map(|record| (*record.id.as_bytes(), record.status.created_ms)).collect();
 
     let evaluate = move |case: &Case<'_>, nodes: &Nodes| {
         let approvals = case.approvals.iter().chain(embedded.iter().flat_map(|it| &it.approvals));
         let approvals: Vec<_> =
             approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
+        let first_seen = first_seen_times(policy.document(), case, &embedded);
         let planner = QuotaPlanner::new(case, nodes);
         let facts = Facts {
             now_ms: case.now_ms,
@@ -256,6 +255,26 @@ pub(crate) fn judge(
         case.books.report_conflict_keys(&conflict_keys);
         missing_nodes::judge(kind, stage, &nodes, |nodes| evaluate(case, nodes))
     })
+}
+
+/// Returns the times at which an attempt's transfers and retries arrived and, if a delay can run
+/// from them, the approvals.
+fn first_seen_times(document: &Document, case: &Case<'_>, embedded: &[Arc<Record>]) -> FirstSeen {
+    let mut times: FirstSeen =
+        embedded.iter().map(|record| (*record.id.as_bytes(), record.status.created_ms)).collect();
+    if !has_approval_delay(document) {
+        return times;
+    }
+
+    let with_approvals = embedded.iter().filter(|record| !record.approvals.is_empty());
+    let ids: Vec<RequestId> = with_approvals.map(|record| record.id).collect();
+    for (bytes, at_ms) in case.books.approval_arrivals(&ids, case.now_ms) {
+        if let Some(key) = SignedStatement::decode(&bytes).ok().as_ref().and_then(time_key_of) {
+            let earliest_ms = times.entry(key).or_insert(at_ms);
+            *earliest_ms = at_ms.min(*earliest_ms);
+        }
+    }
+    times
 }
 
 /// Builds the remedy for a freeze: who can lift it, and what then happens to the request. The store

@@ -11,6 +11,7 @@
 mod address_replication;
 mod addresses;
 mod admission;
+mod approval_delays;
 mod approver_access;
 mod audit;
 mod automatic_backup;

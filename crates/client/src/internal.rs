@@ -93,6 +93,12 @@ pub async fn request_state(
     client.request_state(id, recipients).await
 }
 
+/// Returns the latest time at which the delay of a reviewed request can end, in Unix milliseconds.
+#[must_use]
+pub fn delay_end_ms(review: &Review) -> u64 {
+    review.delay_end_ms()
+}
+
 /// Returns the transaction of a reviewed request, as decoded locally.
 #[must_use]
 pub const fn reviewed_transaction(review: &Review) -> &Transaction {

@@ -11,6 +11,7 @@ use quorate_policy::{
     internal::{
         DecodeContext, SummaryVersion, WalletRef, decode_payload, policy_needs_decoding,
         summary::{Summaries, Summary, accepts_v1, details, version_of},
+        transfers::has_approval_delay,
     },
     reading::{Lines, Readings, SignedReading},
     statement::{Common, Statement},
@@ -40,6 +41,8 @@ pub struct Review {
     readings: Option<Readings>,
     /// The cluster file without the nodes that the policy has retired.
     cluster: ClusterFile,
+    /// Whether the policy has a delay that runs from approval.
+    has_approval_delay: bool,
 }
 
 impl Review {
@@ -83,6 +86,17 @@ impl Review {
     /// The transaction, as decoded locally.
     pub(crate) const fn transaction(&self) -> &Transaction {
         &self.summaries.v2.transaction
+    }
+
+    /// The latest time at which the request's delay can end, in Unix milliseconds.
+    pub(crate) fn delay_end_ms(&self) -> u64 {
+        // A delay from approval has no known end until the last approval has arrived.
+        if self.has_approval_delay {
+            return self.intent.expires_ms;
+        }
+        // The coordinator reports the delay, so the signed expiry of the request bounds it.
+        let reported_ms = self.status.needs.as_ref().map_or(0, |needs| needs.not_before_ms);
+        reported_ms.min(self.intent.expires_ms)
     }
 
     /// The intent.
@@ -171,7 +185,9 @@ impl Client {
 
         // A client that is older than the policy, or built without one of its chains or key types,
         // cannot parse the policy to get its names.
-        let (summaries, version, highest, cluster) = match Document::parse(&info.document) {
+        let document = Document::parse(&info.document);
+        let has_approval_delay = document.as_ref().is_ok_and(has_approval_delay);
+        let (summaries, version, highest, cluster) = match document {
             Ok(document) => {
                 let summaries = Summaries::new(&document, &intent, &wallet).map_err(undecodable)?;
                 // The coordinator stores version 2 only if it counts at every node.
@@ -187,7 +203,17 @@ impl Client {
             }
         };
 
-        Ok(Review { status, intent, policy, summaries, version, highest, readings: None, cluster })
+        Ok(Review {
+            status,
+            intent,
+            policy,
+            summaries,
+            version,
+            highest,
+            readings: None,
+            cluster,
+            has_approval_delay,
+        })
     }
 
     /// Like [`Self::review`], and also fetches each node's signed transaction summary, verifies it

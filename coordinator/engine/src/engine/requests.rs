@@ -22,10 +22,13 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::{cluster::ClusterFile, internal::transfers::PayloadKind};
 use quorate_proto::v1::{self, Failure};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use self::transfers::announce::{AnnouncementState, FIRST_REPEAT_MS};
+use self::{
+    approval_times::ApprovalAcknowledgements,
+    transfers::announce::{AnnouncementState, FIRST_REPEAT_MS},
+};
 use super::{
     deadlines::{Deadlines, Wake},
     governance::Governance,
@@ -43,6 +46,7 @@ use crate::{
 };
 
 mod announce;
+mod approval_times;
 mod approve;
 mod decide;
 mod expiry;
@@ -69,6 +73,8 @@ struct LiveRequest {
     is_transfer: bool,
     /// Unused for other requests than transfers.
     announcement: AnnouncementState,
+    /// The nodes' acknowledgements of its approvals, by the key of each approval's time.
+    approvals: BTreeMap<[u8; 32], ApprovalAcknowledgements>,
     /// Whether a task is signing it.
     is_signing: bool,
     /// The number of failed signing attempts.
@@ -87,6 +93,8 @@ pub struct Requests {
     transfers: TransferStore,
     feed: transfers::TransferFeed,
     node_calls: transfers::NodeCallSlots,
+    /// Bounds the forwarding of approvals, which resumes for all requests when a node connects.
+    approval_calls: Semaphore,
     recalls: transfers::RecallQueue,
     /// Set when a node connects, so that every outstanding closing is tried again.
     has_new_node: AtomicBool,
@@ -143,6 +151,7 @@ impl Requests {
             transfers: resources.transfers.clone(),
             feed,
             node_calls: transfers::NodeCallSlots::new(),
+            approval_calls: Semaphore::new(approval_times::BACKGROUND_REQUESTS),
             recalls: transfers::RecallQueue::new(),
             has_new_node: AtomicBool::new(false),
             links: Arc::clone(&resources.links),
@@ -312,6 +321,7 @@ impl Requests {
                 announcement,
                 record: Arc::clone(&record),
                 status: watch::Sender::new(record.status.clone()),
+                approvals: BTreeMap::new(),
                 is_signing: false,
                 tries: 0,
                 arrived,

@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use prost::bytes::Bytes;
 use quorate_policy::{amount::Amount, ledger::bucket_ms, meter::Meter, part::Part};
+
+use super::RequestId;
 
 /// The pseudo node number under which the total over all nodes is stored.
 pub const EVERYBODY: u16 = 0;
@@ -98,6 +101,14 @@ pub trait Books {
     /// Reports the digests of the request's conflict keys, which the store keeps whatever the
     /// decision.
     fn report_conflict_keys(&self, _keys: &[[u8; 32]]) {}
+
+    /// Returns stored statements, each with the time at which it arrived: those of the request, of
+    /// the `embedded` transfers and retries, and of the request whose approvals it may inherit. The
+    /// conflict keys must have been reported.
+    #[doc(hidden)]
+    fn approval_arrivals(&self, _embedded: &[RequestId], _now_ms: u64) -> Vec<(Bytes, u64)> {
+        Vec::new()
+    }
 
     /// Reports the split of an approved request. The step that reserves the request stores it.
     fn divide(&self, plan: Plan);

@@ -24,6 +24,7 @@ use super::{
     versions::{ConflictQuery, ConflictingRequest},
 };
 
+mod approval_arrivals;
 pub(super) mod archive;
 pub(super) mod books;
 mod conflicts;

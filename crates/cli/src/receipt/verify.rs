@@ -15,11 +15,15 @@ use quorate_policy::{
         deposit::resolve_sender,
         explain_as,
         summary::{Summary, version_of},
-        transfers::{PayloadKind, embedded_intents, explain_with},
+        transfers::{
+            PayloadKind, approval_delays, embedded_intents, explain_with, has_approval_delay,
+            time_key_of,
+        },
     },
     ledger::{Earlier, LedgerView, ScopeKey},
     reading::Lines,
     statement::SignedStatement,
+    time::Period,
 };
 use quorate_proto::{keys::DerivationPath, v1};
 
@@ -339,7 +343,7 @@ impl LedgerView for IsolatedLedger {
 /// decoders of the version that they logged.
 ///
 /// The receipt does not say when a node first saw the request, so each rule's delay, and the risk
-/// gate's timeout, is tried in turn as having just ended.
+/// gate's timeout, is tried in turn as having just ended. The same time serves for the approvals.
 fn evaluate_policy(
     ballot: &ApprovalContext,
     wallet: &Wallet,
@@ -349,9 +353,11 @@ fn evaluate_policy(
 ) -> Result<Box<Outline>, VerifyError> {
     let rules = ballot.document.rules().iter();
     let timeout = ballot.document.gate().map(|gate| gate.timeout().as_ms());
-    let delays =
-        BTreeSet::from_iter(rules.map(|rule| rule.delay.as_ms()).chain(timeout).chain([0]));
+    let delays = rules.map(|rule| rule.delay).chain(approval_delays(&ballot.document));
+    let delays = BTreeSet::from_iter(delays.map(Period::as_ms).chain(timeout).chain([0]));
     let times = BTreeSet::from_iter(attestations.iter().map(|one| one.logged.entry.at_ms));
+    let timed = if has_approval_delay(&ballot.document) { statements } else { &[] };
+    let approval_keys: Vec<[u8; 32]> = timed.iter().filter_map(time_key_of).collect();
 
     let mut fewest: Option<Vec<Reason>> = None;
     for (now_ms, delay) in
@@ -373,10 +379,12 @@ fn evaluate_policy(
 
         let (document, signed) = (&ballot.document, &ballot.request.signed);
         let policy = (document, &ballot.hash);
-        let explanation = if ballot.embedded.is_empty() {
+        let explanation = if ballot.embedded.is_empty() && approval_keys.is_empty() {
             explain_as(version, policy, wallet, signed, statements, &facts)
         } else {
-            let first_seen = ballot.embedded.iter().map(|it| (it.signed.digest(), first_seen_ms));
+            let embedded = ballot.embedded.iter().map(|it| it.signed.digest());
+            let subjects = embedded.chain(approval_keys.iter().copied());
+            let first_seen = subjects.map(|subject| (subject, first_seen_ms));
             explain_with(policy, wallet, signed, statements, &facts, &first_seen.collect())
         };
 

@@ -6,7 +6,9 @@ pub(super) mod opaque;
 mod readings;
 
 use quorate_client::{
-    Client, RequestId, Review, State, internal::reviewed_transaction, status::Reason,
+    Client, RequestId, Review, State,
+    internal::{delay_end_ms, reviewed_transaction},
+    status::Reason,
 };
 use quorate_policy::{
     approval::Decision,
@@ -111,13 +113,10 @@ async fn sign(
     decision: Decision,
 ) -> Result<Reply, Fail> {
     let id = review.status().id;
-    // The coordinator reports the delay, so the signed expiry of the request bounds it.
-    let reported_ms = review.status().needs.as_ref().map_or(0, |needs| needs.not_before_ms);
-    let delay_end_ms = reported_ms.min(review.intent().expires_ms);
     let fresh = || {
         let common =
             people::common(client.cluster_id(), &args.person.person, &args.person.credential)?;
-        Ok(review.statement(outlast_delay(common, delay_end_ms), decision))
+        Ok(review.statement(outlast_delay(common, delay_end_ms(review)), decision))
     };
     let check = |statement: &Statement| match statement {
         Statement::Approval(approval) if approval.decision == decision => {

@@ -63,14 +63,23 @@ impl Requests {
         }
     }
 
-    /// Announces a request to one node, unless that node has already acknowledged it.
+    /// Announces a request to one node, unless that node has already acknowledged it, and then
+    /// forwards its approvals.
     pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Arc<Record>) {
         if kind_of(record) == Some(PayloadKind::Transfer) {
             // A transfer is announced to all nodes at once, because their answers form one tally.
             self.deadlines.add(0, Wake::Announcement(record.id));
-        } else if !has_acknowledged(link, record) {
+        } else if has_acknowledged(link, record) {
+            self.forward_approvals(record);
+        } else {
             let (requests, link, record) = (Arc::clone(self), Arc::clone(link), Arc::clone(record));
-            self.tasks.spawn(async move { requests.collect_acknowledgement(&link, &record).await });
+            self.tasks.spawn(async move {
+                requests.collect_acknowledgement(&link, &record).await;
+                // An approval may have arrived meanwhile, which the node refused as unknown.
+                if let Some(record) = requests.peek(record.id) {
+                    requests.forward_approvals(&record);
+                }
+            });
         }
     }
 
@@ -188,7 +197,7 @@ impl Requests {
     }
 
     /// Returns an acknowledgement if this node signed it for this request (invariant 2).
-    fn verify_acknowledgement(
+    pub(super) fn verify_acknowledgement(
         &self,
         link: &Link,
         id: RequestId,

@@ -77,6 +77,7 @@ impl Requests {
             }
         }
 
+        self.forward_approvals(&record);
         self.consult_gate(&record);
         record
     }

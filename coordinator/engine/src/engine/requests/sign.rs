@@ -18,6 +18,7 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::meter::Meter;
+use quorate_proto::internal::non_signing::max_evidence;
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{
@@ -256,12 +257,22 @@ impl Requests {
             statements.approvals.extend(embedded.approvals.iter().cloned());
             statements.receipts.extend(embedded.receipts.values().cloned());
         }
-        if let Some(replaced) = replaced {
-            let earlier = self.record(RequestId::from_bytes(*replaced)).await?;
+        let earlier = match replaced {
+            Some(id) => Some(self.record(RequestId::from_bytes(*id)).await?),
+            None => None,
+        };
+        if let Some(earlier) = &earlier {
             statements.approvals.extend(earlier.approvals.iter().cloned());
             statements.receipts.extend(earlier.receipts.values().cloned());
             statements.replaced = earlier.status.signed_intent.clone();
         }
+
+        let others = intake.embedded.iter().chain(&earlier).map(Arc::as_ref);
+        let approved: Vec<&Record> = others.chain([record]).collect();
+        let of_approvals = self.approval_acknowledgements(&approved, &intake.key).await;
+        // Nodes refuse a call with too many, and only a signer that was offline needs these.
+        let space = max_evidence(intake.kind).saturating_sub(statements.receipts.len());
+        statements.receipts.extend(of_approvals.into_iter().take(space));
         Ok(statements)
     }
 

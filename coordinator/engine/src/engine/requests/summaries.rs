@@ -18,7 +18,10 @@ use quorate_policy::{
     approval::{Approval, Decision},
     document::PolicyHash,
     governance::Installed,
-    internal::{SummaryVersion, outlast_delay, policy_needs_decoding, summary::version_of},
+    internal::{
+        SummaryVersion, outlast_delay, policy_needs_decoding, summary::version_of,
+        transfers::has_approval_delay,
+    },
     reading::{Lines, Readings, SignedReading},
     statement::Statement,
 };
@@ -208,7 +211,12 @@ impl Requests {
         }
 
         let common = self.governance.statement_header(person, credential)?;
-        let delay_end_ms = record.status.needs.as_ref().map_or(0, |needs| needs.not_before_ms);
+        // A delay from approval has no known end until the last approval has arrived.
+        let delay_end_ms = if has_approval_delay(policy.document()) {
+            record.expires_ms
+        } else {
+            record.status.needs.as_ref().map_or(0, |needs| needs.not_before_ms)
+        };
         let common = outlast_delay(common, delay_end_ms);
         let (hash, lines) = (*policy.hash().as_bytes(), readings.to_sign().to_vec());
         let vote = Approval::new(common, intake.signed.intent(), hash, decision, lines);

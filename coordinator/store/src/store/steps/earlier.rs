@@ -29,7 +29,8 @@ impl View<'_> {
     /// Returns the most approved earlier request that shares a conflict key, and records the newest
     /// as the one replaced.
     pub(super) fn replaced(&self, uses: &[ConflictKey], now_ms: u64) -> Option<Earlier> {
-        let found = self.or_full(self.find(uses, now_ms), None)?;
+        let digests = Vec::from_iter(uses.iter().map(ConflictKey::digest));
+        let found = self.or_full(self.find(&digests, now_ms), None)?;
         self.replaces.replace(Some(found.newest));
         let record = found.approved?;
         let signed = SignedIntent::decode(&record.status.signed_intent).ok()?;
@@ -42,14 +43,23 @@ impl View<'_> {
         })
     }
 
-    fn find(&self, uses: &[ConflictKey], now_ms: u64) -> Result<Option<Predecessors>, StoreError> {
+    /// Returns the request whose approvals [`Self::replaced`] offers for the reported conflict keys.
+    pub(super) fn most_approved_predecessor(
+        &self,
+        now_ms: u64,
+    ) -> Result<Option<RequestId>, StoreError> {
+        let found = self.find(&self.conflict_keys.borrow(), now_ms)?;
+        Ok(found.and_then(|found| found.approved).map(|record| record.id))
+    }
+
+    fn find(&self, uses: &[[u8; 32]], now_ms: u64) -> Result<Option<Predecessors>, StoreError> {
         if uses.is_empty() {
             return Ok(None);
         }
 
         let mut newest = None;
         for key in uses {
-            newest = self.held(&key.digest(), now_ms)?;
+            newest = self.held(key, now_ms)?;
             if newest.is_some() {
                 break;
             }

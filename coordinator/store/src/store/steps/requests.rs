@@ -17,7 +17,8 @@ pub(super) use self::loading::{
 };
 use super::{
     Database, Decided, Deferred, Divided, Judge, Judgement, Move, NewApproval, NewRequest, Reach,
-    Record, RequestId, StoreError, conflicts, debit_versions, event_table, hashes,
+    Record, RequestId, StoreError, approval_arrivals, conflicts, debit_versions, event_table,
+    hashes,
     ledger::{self, Findings, NewDebits, View},
     ownership, params, refunds,
     reservations::{self, Reservation},
@@ -280,7 +281,8 @@ fn evaluate(
     approvals: &[Bytes],
     is_reserved: bool,
 ) -> Result<(Judgement, Findings), StoreError> {
-    let books: &dyn Books = if is_reserved { &reservations::NoReservations } else { &view };
+    let no_reservations = reservations::NoReservations(&view);
+    let books: &dyn Books = if is_reserved { &no_reservations } else { &view };
     let judgement = judge(&Case { now_ms, first_seen_ms, approvals, ledger: &view, books });
     Ok((judgement, view.finish()?))
 }
@@ -569,7 +571,11 @@ fn add_approval(
 
     db.change(
         "INSERT INTO approval (request, statement, info) VALUES (?, ?, ?)",
-        params![record.id.as_bytes(), approval.statement.as_ref(), approval.info.encode_to_vec()],
+        params![
+            record.id.as_bytes(),
+            approval.statement.as_ref(),
+            approval_arrivals::info_column(approval, now_ms)
+        ],
     )?;
     record.approvals.push(approval.statement.clone());
     record.status.approvals.push(approval.info.clone());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use prost::bytes::Bytes;
 use quorate_policy::{
     amount::Amount,
     meter::{Counted, Meter},
@@ -474,6 +475,10 @@ impl Books for View<'_> {
         }
     }
 
+    fn approval_arrivals(&self, embedded: &[RequestId], now_ms: u64) -> Vec<(Bytes, u64)> {
+        self.or_full(self.read_approval_arrivals(embedded, now_ms), Vec::new())
+    }
+
     fn divide(&self, plan: Plan) {
         self.plan.replace(Some(plan));
     }
@@ -481,9 +486,9 @@ impl Books for View<'_> {
 
 /// Reservations as if nothing had been spent. A transfer is checked against them once its own
 /// attempt is reserved, which must not count against it.
-pub(super) struct NoReservations;
+pub(super) struct NoReservations<'a>(pub(super) &'a dyn Books);
 
-impl Books for NoReservations {
+impl Books for NoReservations<'_> {
     fn booked(&self, _: &Meter, _: Option<[u8; 32]>, _: u64) -> Booked {
         Booked::default()
     }
@@ -494,6 +499,10 @@ impl Books for NoReservations {
 
     fn omits_spending(&self) -> bool {
         true
+    }
+
+    fn approval_arrivals(&self, embedded: &[RequestId], now_ms: u64) -> Vec<(Bytes, u64)> {
+        self.0.approval_arrivals(embedded, now_ms)
     }
 
     fn divide(&self, _: Plan) {}

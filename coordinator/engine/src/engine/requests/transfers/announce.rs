@@ -144,6 +144,9 @@ impl Requests {
             self.feed.notify();
         }
         self.set_announcement(id, AnnouncementState::Done);
+        if let Some(record) = self.peek(id) {
+            self.forward_approvals(&record);
+        }
         Ok(true)
     }
 
