@@ -7,6 +7,8 @@ pub mod books;
 pub mod bounded;
 pub mod cause;
 #[cfg(not(quorate_node_only))]
+pub mod budgets;
+#[cfg(not(quorate_node_only))]
 pub mod closings;
 pub mod compat;
 pub mod disk;

@@ -17,7 +17,7 @@ use prost_types::FileDescriptorSet;
 const HASHED: [&str; 6] =
     ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "link.proto",
     "api.proto",
     "readings.proto",
@@ -36,11 +36,12 @@ const FILES: [&str; 18] = [
     "quotes.proto",
     "renewals.proto",
     "recipients.proto",
+    "budgets.proto",
 ];
 
 /// The modules of `internal` that each have one whole file, which `v1` omits.
-const INTERNAL_FILES: [&str; 7] =
-    ["receipts", "closings", "members", "books", "quotes", "renewals", "recipients"];
+const INTERNAL_FILES: [&str; 8] =
+    ["receipts", "closings", "members", "books", "quotes", "renewals", "recipients", "budgets"];
 
 /// The items of `link.proto` that both `v1` and `internal::link` have.
 const LINK_COPIES: [&str; 3] = ["NodeLink", "CoordinatorFrame", "NodeFrame"];
