@@ -115,6 +115,12 @@ pub fn family_of_address(address: &Address) -> &'static dyn ChainFamily {
     implementation(address.family())
 }
 
+/// Returns the mint of a token that wraps the native coin, one to one.
+pub(crate) fn wrapping_mint(asset: Asset) -> Option<Address> {
+    let mint = token_address(asset)?;
+    family_of_address(&mint).token_accounts()?.native_mints().contains(&mint).then_some(mint)
+}
+
 /// Returns the contract or mint of a token, or `None` for a native coin.
 #[must_use]
 pub fn token_address(asset: Asset) -> Option<Address> {

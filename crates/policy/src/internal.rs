@@ -114,6 +114,13 @@ pub mod address_book {
     pub use crate::rules::evaluate::destinations::{ListDestination, list_destinations};
 }
 
+/// Budgets, their counters and the charges of requests.
+pub mod budgets {
+    pub use crate::rules::document::budget::Budget;
+    pub use crate::rules::document::prices::BUDGET_DECIMALS;
+    pub use crate::rules::limit_counter::budget::{BudgetCharge, budget_of};
+}
+
 /// The governance stage of a restored or joining node.
 pub mod catch_up {
     pub use crate::governance::records::book::catch_up::*;

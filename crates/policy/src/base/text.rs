@@ -22,6 +22,7 @@ pub(crate) mod appearance;
 pub(crate) mod label;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod skeleton;
+pub(crate) mod suggestion;
 
 use core::fmt;
 

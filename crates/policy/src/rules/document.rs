@@ -7,6 +7,7 @@ pub(crate) mod address_list;
 pub(crate) mod amount_format;
 pub(crate) mod asset;
 mod authority;
+pub(crate) mod budget;
 mod chain_name;
 pub(crate) mod change_bound;
 mod check;
@@ -20,6 +21,7 @@ pub(crate) mod notation;
 mod parse;
 mod people;
 mod policy_rule;
+pub(crate) mod prices;
 pub(crate) mod relayer;
 mod released;
 pub mod restriction;
@@ -104,6 +106,8 @@ pub struct Document {
     rules: Vec<PolicyRule>,
     /// The public view of `rules`, in the same order.
     released_rules: Arc<Vec<Rule>>,
+    budgets: Vec<budget::Budget>,
+    prices: prices::Prices,
     address_lists: BTreeMap<ListId, AddressList>,
     /// The entries of the address lists. They are not part of the text.
     address_index: Arc<AddressIndex>,

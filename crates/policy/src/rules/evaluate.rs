@@ -9,7 +9,8 @@
 //! 2. decodes the raw transaction and checks its kinds and fee against the wallet;
 //! 3. matches each transfer against the rules, and denies on a deny rule, a missing allow rule or a
 //!    block-listed address;
-//! 4. checks the outflow against every limit of every matching rule;
+//! 4. checks the outflow against every limit of every matching rule, and against every budget whose
+//!    `above` the approvals do not meet;
 //! 5. applies or awaits the risk gate's answer, then verifies the approvals and counts distinct
 //!    approvers other than the initiator; one rejection denies;
 //! 6. applies the longest delay and the shortest expiry.
@@ -31,8 +32,10 @@
 pub(crate) mod approval_times;
 pub(crate) mod attempt;
 mod blocked;
+mod budgets;
 mod calls;
 mod change;
+mod charges;
 mod conditions;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod destinations;
@@ -258,7 +261,7 @@ impl Approved {
         &self.pass.outline.debits
     }
 
-    /// Its demands on windowed limits, with the strictest limit for each counter.
+    /// Its demands on windowed limits and budgets, with the strictest limit for each counter.
     #[must_use]
     pub fn metered(&self) -> &[LimitDemand] {
         &self.pass.demands
@@ -423,7 +426,7 @@ fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent) -> Decision {
             transfers::decide_retry(evaluation, signed, &retry, &request, denials)
         }
         Ok(Some(Payload::Attempt(attempt))) => {
-            attempt::decide(evaluation, signed, &attempt, request, evaluation.first_seen, denials)
+            attempt::decide(evaluation, signed, &attempt, request, denials)
         }
         Err(error) => Decision::Denied(vec![Reason::new(Code::Undecodable, error.to_string())]),
     }

@@ -26,7 +26,8 @@ use crate::base::id::WalletId;
 use crate::base::time::Period;
 use crate::chains::conflict::ConflictKey;
 use crate::chains::types::{Address, Asset, Chain};
-use crate::rules::limit_counter::{LimitDemand, LimitOutcome};
+use crate::rules::limit_counter::budget::BudgetCharge;
+use crate::rules::limit_counter::{LimitCounter, LimitDemand, LimitOutcome};
 pub use crate::rules::scope_key::ScopeKey;
 
 /// Steps per window.
@@ -175,6 +176,18 @@ pub trait LedgerView {
     ) -> Option<LimitOutcome> {
         self.weigh(asked, uses)
     }
+
+    /// Returns the total that was charged to a budget's counter at `since_ms` or later, for a party
+    /// that does not [`weigh`](Self::weigh). With `None`, the default, no payment fits the counter.
+    #[doc(hidden)]
+    fn charged(&self, _counter: &LimitCounter, _since_ms: u64) -> Option<Amount> {
+        None
+    }
+
+    /// Receives the charge of a request, or of a transfer in an attempt, on each budget whose
+    /// `above` it does not meet. The charge may not fit.
+    #[doc(hidden)]
+    fn note_charge(&self, _charge: &BudgetCharge<'_>) {}
 }
 
 #[cfg(test)]

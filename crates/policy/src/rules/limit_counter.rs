@@ -2,8 +2,9 @@
 //!
 //! A *counter* identifies one running total, such as a wallet's outflow of ETH in the last 24
 //! hours. Its *scope* selects the spending that counts: that of an asset, a wallet or a
-//! destination.
+//! destination, or the payments that are charged to a budget.
 
+pub(crate) mod budget;
 mod standing;
 
 use core::fmt;
@@ -109,7 +110,7 @@ pub struct LimitDemand {
     pub meter: LimitCounter,
     /// A description of the limit.
     pub name: String,
-    /// The demand: an amount, or 1 for a request count.
+    /// The demand: an amount, or a number of requests or payments.
     pub asked: Amount,
     /// The limit.
     pub limit: Amount,

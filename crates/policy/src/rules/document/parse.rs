@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use toml::de::DeTable;
 
+use super::budget::read::read_budgets;
 use super::check::{Parts, Placed};
 use super::defence::Defence;
 use super::notation::AmountContext;
@@ -149,6 +150,8 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
     let smart_accounts = smart_account::index(smart_accounts, problems);
 
+    let (budgets, prices) = read_budgets(&mut table, &parts, &members, problems);
+
     if parts.rules.len() > MAX_RULES {
         let message =
             format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
@@ -201,6 +204,8 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
         released_rules: Arc::new(rules.iter().map(PolicyRule::to_released).collect()),
         rules,
+        budgets,
+        prices,
         ledger: ledger?.unwrap_or_default(),
         reinstates: reinstates?.unwrap_or_default(),
         lifts: lifts?.unwrap_or_default(),

@@ -332,7 +332,10 @@ fn check_match(
     Some(matches)
 }
 
-fn read_destinations(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Recipients> {
+pub(super) fn read_destinations(
+    value: &Value<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<Recipients> {
     if value.is_table() {
         return read_reference(value, problems).map(Recipients::List);
     }

@@ -6,12 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::address_list::AddressList;
+use super::budget::Budget;
+use super::prices::Price;
 use super::relayer::{Observer, Relayer};
 use super::words::Value;
 use super::{
-    AddressEntry, Allowed, Document, Effect, Gate, GroupOptions, Guardian, Machine, Person,
-    PolicyRule, PolicyWallet, Recipients, Requirement,
+    AddressEntry, Allowed, DelayStart, Document, Effect, Gate, GroupOptions, Guardian, Machine,
+    Person, PolicyRule, PolicyWallet, Recipients, Requirement,
 };
+use crate::base::amount::Amount;
 use crate::base::credential::CredentialKey;
 use crate::base::id::{CredentialId, GroupId};
 use crate::base::path::path_text;
@@ -58,6 +61,8 @@ pub(crate) fn visit(visitor: &mut impl Visitor) {
     visitor.section(&ADDRESS);
     visitor.section(&ADDRESS_LIST);
     visitor.section(&RULE);
+    visitor.section(&BUDGET);
+    visitor.section(&PRICE);
 }
 
 /// Declares keys, each with its field, the function that renders it, and optionally the condition
@@ -356,11 +361,114 @@ const RULE: Section<PolicyRule> = Section {
         "transfers": target.transfers => texts,
         "limits": limits => |all| all.iter().cloned().map(Value::Limit).collect(),
         "require": require => quorum,
+        "require.or": alternatives => |all| texts(all.iter().map(|(group, other)| format!("{} of {} instead of {group}", other.min, other.group))),
         "delay": delay => period,
+        "delay_from": delay_from => |start| texts((*start == DelayStart::Approval).then_some(start.as_str())),
         "expires": expires => |after| Vec::from_iter(after.map(Value::Period)),
         "acknowledgements": is_strict => |is_strict| texts(is_strict.then_some("strict")),
     ],
 };
+
+const BUDGET: Section<Budget> = Section {
+    name: "budget",
+    entries: |document| by_name(&document.budgets, budget_name),
+    put: |document, name, entry| put_by_name(&mut document.budgets, budget_name, name, entry),
+    keys: &[
+        Key {
+            name: "match.wallet",
+            read: |budget| named_or_any(&budget.wallets),
+            swap: |first, other| swap(&mut first.wallets, &mut other.wallets),
+        },
+        Key {
+            name: "match.initiator",
+            read: |budget| {
+                let group = budget.initiator_group.iter().map(|id| format!("group {id}"));
+                [texts(group), named_or_any(&budget.initiators)].concat()
+            },
+            swap: |first, other| {
+                swap(&mut first.initiators, &mut other.initiators);
+                swap(&mut first.initiator_group, &mut other.initiator_group);
+            },
+        },
+        Key {
+            name: "match.except_to",
+            read: |budget| budget.except_to.iter().flat_map(destinations).collect(),
+            swap: |first, other| swap(&mut first.except_to, &mut other.except_to),
+        },
+        Key {
+            name: "per",
+            read: |budget| texts(budget.per()),
+            swap: |first, other| swap(&mut first.per, &mut other.per),
+        },
+        Key {
+            name: "unit",
+            read: |budget| texts(budget.unit()),
+            swap: |first, other| swap(&mut first.unit, &mut other.unit),
+        },
+        Key {
+            name: "each",
+            read: |budget| budget_amount(budget, budget.each),
+            swap: |first, other| swap(&mut first.each, &mut other.each),
+        },
+        Key {
+            name: "max",
+            read: |budget| budget_amount(budget, budget.max),
+            swap: |first, other| swap(&mut first.max, &mut other.max),
+        },
+        Key {
+            name: "count",
+            read: |budget| texts(budget.count),
+            swap: |first, other| swap(&mut first.count, &mut other.count),
+        },
+        Key {
+            name: "window",
+            read: |budget| Vec::from_iter(budget.window.map(Value::Period)),
+            swap: |first, other| swap(&mut first.window, &mut other.window),
+        },
+        Key {
+            name: "other_assets",
+            read: |budget| texts(budget.ignores_other_assets.then_some("ignore")),
+            swap: |first, other| {
+                swap(&mut first.ignores_other_assets, &mut other.ignores_other_assets);
+            },
+        },
+        Key {
+            name: "above",
+            read: |budget| {
+                [budget.above.iter().flat_map(approvals).collect(), period(&budget.delay())]
+                    .concat()
+            },
+            swap: |first, other| swap(&mut first.above, &mut other.above),
+        },
+    ],
+};
+
+const PRICE: Section<Price> = Section {
+    name: "price",
+    entries: |document| by_id(&document.prices),
+    put: |document, name, entry| put_by_id(&mut document.prices, name.parse(), entry),
+    keys: &[Key { name: "ceiling", read: text, swap }],
+};
+
+fn budget_name(budget: &Budget) -> String {
+    budget.id.to_string()
+}
+
+fn budget_amount(budget: &Budget, amount: Option<Amount>) -> Vec<Value> {
+    texts(amount.map(|amount| budget.format(amount)))
+}
+
+/// Returns a rule's requirements, each with its alternative.
+fn approvals(rule: &PolicyRule) -> Vec<Value> {
+    let values = rule.requirements().map(|(first, alternative)| {
+        let first = Value::Quorum(first.clone());
+        match alternative {
+            Some(other) => Value::Text(format!("{first} or {}", Value::Quorum(other.clone()))),
+            None => first,
+        }
+    });
+    values.collect()
+}
 
 fn by_id<K: ToString, T: Clone>(all: &BTreeMap<K, T>) -> BTreeMap<String, T> {
     all.iter().map(|(id, entry)| (id.to_string(), entry.clone())).collect()
@@ -483,6 +591,8 @@ pub(crate) fn size(document: &Document) -> usize {
         document.smart_accounts.len(),
         document.assets.len(),
         document.addresses.len(),
+        document.budgets.len().saturating_mul(RULE),
+        document.prices.len(),
     ];
     rules.chain(others).sum()
 }

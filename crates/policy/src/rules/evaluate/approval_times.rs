@@ -47,7 +47,8 @@ pub fn has_approval_delay(document: &Document) -> bool {
 
 /// Returns every delay of a policy that runs from approval.
 pub fn approval_delays(document: &Document) -> impl Iterator<Item = Period> {
-    document.policy_rules().iter().filter_map(PolicyRule::approval_delay)
+    let escalations = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
+    document.policy_rules().iter().chain(escalations).filter_map(PolicyRule::approval_delay)
 }
 
 /// Returns the time keys of those statements that are valid approvals of a request now. Only these

@@ -13,12 +13,13 @@ mod matching;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::budgets::AttemptCharges;
 use super::conditions::{Candidate, Conditions, Evaluation};
 use super::gate::GateOutcome;
 use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
-use super::transfers::{retry_conditions, transfer_conditions};
+use super::transfers::{check_gate, retry_conditions};
 use super::{Decision, Facts, Needs, Pass};
 use crate::base::amount::Amount;
 use crate::base::id::{PrincipalId, RuleId};
@@ -39,7 +40,6 @@ pub(super) fn decide<'a>(
     signed: &SignedIntent,
     attempt: &Attempt,
     mut request: Request<'a>,
-    first_seen: &FirstSeen,
     mut denials: Vec<Reason>,
 ) -> Decision {
     request.check_wallet_bounds(&mut denials);
@@ -57,7 +57,7 @@ pub(super) fn decide<'a>(
     check_conflict_keys(&request, &evaluation.facts, &mut denials);
     request.reserve_for_fee(reserved_fee(attempt, &request, &transfers));
 
-    let mut findings = Findings::new(first_seen, denials);
+    let mut findings = Findings::new(evaluation, denials);
     findings.check_attempt(evaluation, signed, &request);
     for (index, (claim, transfer)) in attempt.claims.iter().zip(&transfers).enumerate() {
         match request.payment(index, transfer) {
@@ -69,6 +69,8 @@ pub(super) fn decide<'a>(
     if transfers.len() > 1 {
         findings.denials.extend(findings.demands.values().find_map(refuse_batch));
     }
+    // A budget's `count` is charged for each transfer, so it allows batches.
+    findings.check_budgets(&request, &evaluation.facts);
 
     findings.into_decision(signed, request)
 }
@@ -143,13 +145,14 @@ struct Findings<'f> {
     rules: BTreeSet<RuleId>,
     approvers: BTreeSet<PrincipalId>,
     demands: BTreeMap<LimitCounter, LimitDemand>,
+    charges: AttemptCharges<'f>,
     obligations: Obligations,
 }
 
 impl<'f> Findings<'f> {
-    fn new(first_seen: &'f FirstSeen, denials: Vec<Reason>) -> Self {
+    fn new(evaluation: &Evaluation<'f>, denials: Vec<Reason>) -> Self {
         Self {
-            first_seen,
+            first_seen: evaluation.first_seen,
             denials,
             needs: Needs {
                 reasons: Vec::new(),
@@ -160,6 +163,7 @@ impl<'f> Findings<'f> {
             rules: BTreeSet::new(),
             approvers: BTreeSet::new(),
             demands: BTreeMap::new(),
+            charges: AttemptCharges::new(evaluation.document.budgets()),
             obligations: Obligations::default(),
         }
     }
@@ -196,8 +200,13 @@ impl<'f> Findings<'f> {
 
         let mut denials = Vec::new();
         let (mut matched, demands) = evaluation.check_rules(payment, &mut denials);
+        let candidate = Candidate::new(signed, transfer);
+        let gate_outcome = check_gate(&evaluation, &candidate, &mut matched, &mut denials);
+        // Budgets measure `transfer`, because `payment` has the debits of the whole attempt.
+        let conflict_keys = &payment.transaction.conflicts;
+        self.charges.add(&evaluation, &candidate, conflict_keys, &mut matched, &mut denials);
         let conditions =
-            transfer_conditions(&evaluation, signed, transfer, &mut matched, &mut denials);
+            evaluation.check_conditions(&candidate, &matched, gate_outcome, &mut denials);
         self.add(signed, conditions, denials);
 
         for rule in matched.allows() {
@@ -210,6 +219,15 @@ impl<'f> Findings<'f> {
             let limit = demand.limit;
             let known = self.demands.entry(demand.meter.clone()).or_insert(demand);
             known.limit = known.limit.min(limit);
+        }
+    }
+
+    /// Weighs the summed charges of all transfers.
+    fn check_budgets(&mut self, request: &Request<'_>, facts: &Facts<'_>) {
+        // The first key identifies the attempts that count once.
+        let first_key = request.transaction.conflicts.get(..1).unwrap_or_default();
+        for demand in self.charges.check(first_key, facts, &mut self.denials) {
+            self.demands.insert(demand.meter.clone(), demand);
         }
     }
 

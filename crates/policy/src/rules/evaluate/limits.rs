@@ -147,7 +147,10 @@ fn check_window(
         record_demand(&demand);
         match facts.ledger.weigh_in_units(&demand, conflict_keys, &format) {
             Some(outcome) => reasons.extend(exceeds(outcome)),
-            None => reasons.extend(check_sum(scope, &demand, start_ms, facts, &format)),
+            None => {
+                let used = |since_ms| facts.ledger.sum(scope, since_ms);
+                reasons.extend(check_sum(&demand, start_ms, facts, &used, &format));
+            }
         }
     }
 
@@ -174,7 +177,7 @@ pub(super) fn check_requests(
     }
 }
 
-fn exceeds(outcome: LimitOutcome) -> Option<Reason> {
+pub(super) fn exceeds(outcome: LimitOutcome) -> Option<Reason> {
     match outcome {
         LimitOutcome::Fits => None,
         LimitOutcome::Exceeds { message, remedy } => {
@@ -184,18 +187,18 @@ fn exceeds(outcome: LimitOutcome) -> Option<Reason> {
 }
 
 /// Checks an amount limit for a party that sees all spending, or that enforces a fraction of the
-/// limit on the spending that it sees.
-fn check_sum(
-    scope: &ScopeKey,
+/// limit on the spending that it sees. `used_since` returns that spending since a time.
+pub(super) fn check_sum(
     demand: &LimitDemand,
     start_ms: u64,
     facts: &Facts<'_>,
+    used_since: &dyn Fn(u64) -> Amount,
     format: &dyn Fn(Amount) -> String,
 ) -> Option<Reason> {
     let window = demand.meter.window();
     let asked = demand.asked;
     let cap = facts.share_of_limit.of(demand.limit);
-    let used = facts.ledger.sum(scope, start_ms);
+    let used = used_since(start_ms);
     let fits = |used: Amount| used.checked_add(asked).is_some_and(|total| total <= cap);
     if fits(used) {
         return None;
@@ -204,8 +207,7 @@ fn check_sum(
     let left = format(cap.saturating_sub(used));
     let message = format!("{} has {left} left; this asks {}", demand.name, format(asked));
     let mut remedy = format!("ask for at most {left}");
-    if let Some(ms) = unlocks(start_ms, window, |since_ms| fits(facts.ledger.sum(scope, since_ms)))
-    {
+    if let Some(ms) = unlocks(start_ms, window, |since_ms| fits(used_since(since_ms))) {
         remedy.push_str(&format!(", or wait until {} while nothing else is spent", format_utc(ms)));
     }
     Some(Reason::new(Code::Limit, message).remedy(remedy))

@@ -8,7 +8,7 @@ use super::conditions::{Candidate, Evaluation};
 use super::late::{self, Payload};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use super::{Decision, Pass, change, earlier, gate};
+use super::{Decision, Pass, budgets, change, earlier, gate};
 use crate::base::time::Period;
 use crate::chains::intent::{self, SignedIntent};
 
@@ -41,7 +41,7 @@ pub(super) fn decide<'a>(
         request.check_conflicts(facts, &mut denials);
     }
 
-    let (mut matched, demands) = evaluation.check_rules(&request, &mut denials);
+    let (mut matched, mut demands) = evaluation.check_rules(&request, &mut denials);
     let gate_outcome =
         gate::check(document, intent, &request, statements, facts, &mut matched, &mut denials);
 
@@ -56,8 +56,9 @@ pub(super) fn decide<'a>(
     });
 
     let candidate = Candidate { predecessor, ..Candidate::new(signed, &request) };
-    let mut conditions =
-        evaluation.check_conditions(&candidate, &matched, gate_outcome, &mut denials);
+    let (mut conditions, charges) =
+        budgets::check_conditions(evaluation, &candidate, &mut matched, gate_outcome, &mut denials);
+    demands.extend(charges);
     if !denials.is_empty() {
         change::explain_gain(&request, &mut denials);
         return Decision::Denied(denials);

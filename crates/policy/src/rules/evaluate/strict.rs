@@ -4,10 +4,11 @@
 //! nodes that enforce limits must acknowledge it, so that the transfer is not paid twice. A
 //! *strict* rule demands a larger quorum, which also holds if some of those nodes are hostile.
 
-use super::wrapped::{covers_coins, wrapping_mint};
+use super::wrapped::covers_coins;
 use crate::chains::intent::SignedIntent;
 use crate::chains::payload::TransferIntent;
 use crate::chains::types::Asset;
+use crate::chains::wrapping_mint;
 use crate::rules::deposit::resolve_sender;
 use crate::rules::document::{Document, Gate, PolicyRule, Rule};
 use crate::rules::transfers::terms::fee_cap;

@@ -11,7 +11,7 @@ use super::gate::{self, GateOutcome};
 use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
-use super::{Decision, Needs};
+use super::{Decision, Needs, budgets};
 use crate::base::id::RuleId;
 use crate::base::time::format_utc;
 use crate::chains::intent::{Intent, SignedIntent};
@@ -35,7 +35,11 @@ pub(super) fn decide_transfer<'a>(
 ) -> Decision {
     denials.extend(relayer(evaluation, request).err());
     let (mut matched, _) = evaluation.check_rules(request, &mut denials);
-    let conditions = transfer_conditions(evaluation, signed, request, &mut matched, &mut denials);
+
+    let candidate = Candidate::new(signed, request);
+    let gate_outcome = check_gate(evaluation, &candidate, &mut matched, &mut denials);
+    let (conditions, _) =
+        budgets::check_conditions(evaluation, &candidate, &mut matched, gate_outcome, &mut denials);
     waiting(conditions, denials)
 }
 
@@ -68,18 +72,16 @@ fn waiting(conditions: Conditions, denials: Vec<Reason>) -> Decision {
     }
 }
 
-/// Applies the risk gate, the approvals and the times of the matched rules to a transfer.
-pub(super) fn transfer_conditions<'a>(
+/// Applies the risk gate to a transfer.
+pub(super) fn check_gate<'a>(
     evaluation: &Evaluation<'a>,
-    signed: &SignedIntent,
-    request: &Request<'_>,
+    transfer: &Candidate<'_>,
     matched: &mut Matched<'a>,
     denials: &mut Vec<Reason>,
-) -> Conditions {
+) -> GateOutcome {
     let Evaluation { document, statements, facts, .. } = *evaluation;
-    let gated =
-        gate::check(document, signed.intent(), request, statements, &facts, matched, denials);
-    evaluation.check_conditions(&Candidate::new(signed, request), matched, gated, denials)
+    let intent = transfer.signed.intent();
+    gate::check(document, intent, transfer.request, statements, &facts, matched, denials)
 }
 
 /// Counts the approvals of a retry. They are needed even if the transfer needed none.

@@ -8,17 +8,11 @@
 
 use super::request::Request;
 use crate::chains::transaction::Transfer;
-use crate::chains::types::{Address, Asset, Kind};
-use crate::chains::{family_of_address, token_address};
+use crate::chains::types::{Asset, Kind};
+use crate::chains::wrapping_mint;
 use crate::rules::document::{PolicyRule, Recipients, RuleCriteria};
 use crate::rules::ledger::Debit;
 use crate::rules::reach::Reach;
-
-/// Returns the mint of a token that wraps the native coin, one to one.
-pub(super) fn wrapping_mint(asset: Asset) -> Option<Address> {
-    let mint = token_address(asset)?;
-    family_of_address(&mint).token_accounts()?.native_mints().contains(&mint).then_some(mint)
-}
 
 /// Adds a debit of the native coin for each debit of a token that wraps it.
 pub(super) fn add_coin_debits(debits: &mut Vec<Debit>) {

@@ -6,6 +6,7 @@ use super::{Debit, LedgerView};
 use crate::base::amount::Amount;
 use crate::chains::conflict;
 use crate::chains::conflict::{ConflictKey, is_held};
+use crate::rules::limit_counter::{LimitCounter, LimitDemand};
 use crate::rules::scope_key::ScopeKey;
 
 impl Debit {
@@ -44,13 +45,20 @@ pub struct Ledger {
     held: BTreeMap<[u8; 32], ConflictHolder>,
     /// The account nonce of each request that has one.
     nonces: BTreeMap<[u8; 32], [u8; 32]>,
+    /// The demands of each request whose charges on budgets are known.
+    charges: BTreeMap<[u8; 32], Vec<LimitDemand>>,
 }
 
 impl Ledger {
     /// A ledger without entries.
     #[must_use]
     pub const fn new() -> Self {
-        Self { entries: BTreeMap::new(), held: BTreeMap::new(), nonces: BTreeMap::new() }
+        Self {
+            entries: BTreeMap::new(),
+            held: BTreeMap::new(),
+            nonces: BTreeMap::new(),
+            charges: BTreeMap::new(),
+        }
     }
 
     /// Records the conflict keys of a request that can be signed until `expires_ms`.
@@ -68,6 +76,13 @@ impl Ledger {
     /// Records a request under its digest. A request that is already there keeps its first entry.
     pub fn record(&mut self, digest: [u8; 32], entry: LedgerEntry) {
         self.entries.entry(digest).or_insert(entry);
+    }
+
+    /// Records the demands of a recorded request, even if it has none. No payment fits a budget's
+    /// counter while its window holds a request whose demands are unknown.
+    #[doc(hidden)]
+    pub fn charge(&mut self, digest: [u8; 32], demands: &[LimitDemand]) {
+        self.charges.entry(digest).or_insert_with(|| demands.to_vec());
     }
 
     /// The ledger as the request with this digest sees it: without its own entry.
@@ -104,6 +119,19 @@ impl LedgerView for View<'_> {
             .map(|(digest, _)| digest)
             .collect();
         u64::try_from(touched.len()).unwrap_or(u64::MAX)
+    }
+
+    fn charged(&self, counter: &LimitCounter, since_ms: u64) -> Option<Amount> {
+        let mut total = Amount::ZERO;
+        for (digest, _) in self.others().filter(|(_, entry)| entry.at_ms >= since_ms) {
+            // A budget keeps its history when its window changes.
+            let charge = self.ledger.charges.get(digest)?.iter().find(|demand| {
+                demand.meter.scope() == counter.scope()
+                    && demand.meter.counted() == counter.counted()
+            });
+            total = total.saturating_add(charge.map_or(Amount::ZERO, |demand| demand.asked));
+        }
+        Some(total)
     }
 
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {

@@ -133,6 +133,9 @@ impl LimitCheck<'_> {
     /// A row implies a signer's share on every counter: `1/threshold` of the request, or nothing if
     /// `threshold` is zero. It lists all counters of a scope in which any amount differs from that
     /// share. It also keeps earlier reservations on counters that the policy no longer limits.
+    ///
+    /// That share follows from the row's debits, and no debit names a budget. A budget's counters
+    /// are therefore always listed.
     pub(crate) fn quota_shares(
         &self,
         demands: &[LimitDemand],
@@ -152,7 +155,7 @@ impl LimitCheck<'_> {
                 0 => QuotaShare::ZERO,
                 threshold => QuotaShare::of(demand.asked, threshold),
             };
-            if quota_share != signer_share {
+            if quota_share != signer_share || demand.meter.is_budget() {
                 explicit_scopes.insert(scope_of(demand));
             }
         }
