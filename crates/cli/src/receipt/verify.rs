@@ -10,7 +10,7 @@ use quorate_policy::{
     evaluate::{Explanation, Facts, Fraction, Outline, Reason},
     intent::{Intent, SignedIntent},
     internal::{
-        SummaryVersion,
+        LimitCounter, SummaryVersion,
         address_book::set_entries_in_force,
         deposit::resolve_sender,
         explain_as,
@@ -324,6 +324,10 @@ impl LedgerView for IsolatedLedger {
 
     fn count(&self, _: &ScopeKey, _: u64) -> u64 {
         0
+    }
+
+    fn charged(&self, _: &LimitCounter, _: u64) -> Option<Amount> {
+        Some(Amount::ZERO)
     }
 
     fn conflict(&self, _: &[u8; 32]) -> Option<[u8; 32]> {
