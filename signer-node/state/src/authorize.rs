@@ -371,6 +371,12 @@ impl<S> State<S> {
                 Err(NodeRefusal::new(code, message, hint)
                     .with_reasons(describe_reasons(&denied.reasons)))
             }
+            // Other nodes may have enough of the budget left, so no approval need be missing.
+            Verdict::Needs(needs) if needs.reasons.iter().any(|it| it.code == Code::Limit) => {
+                let message = "the request exceeds this node's quota share of a budget";
+                Err(NodeRefusal::new(FailureCode::Limit, message, INSUFFICIENT_QUOTA_HINT)
+                    .with_reasons(describe_reasons(&needs.reasons)))
+            }
             Verdict::Needs(needs) => {
                 let hint = "gather the missing approvals or wait, then ask again";
                 let lacks_approvals = |reason: &Reason| reason.code == Code::ApprovalsMissing;
@@ -476,6 +482,9 @@ fn describe_reasons(reasons: &[Reason]) -> Vec<String> {
     reasons.iter().map(ToString::to_string).collect()
 }
 
+const INSUFFICIENT_QUOTA_HINT: &str =
+    "query this node's reservations, and have nodes with remaining quota reserve the rest";
+
 /// Returns the code and hint for a denial. It invites a retry after a wait, or with more quota,
 /// only if that would remove every reason.
 fn refusal_code(reasons: &[Reason]) -> (FailureCode, &'static str) {
@@ -486,10 +495,7 @@ fn refusal_code(reasons: &[Reason]) -> (FailureCode, &'static str) {
     } else if reasons.iter().any(|reason| reason.code == Code::Conflict) {
         (FailureCode::Conflict, "a conflicting request exists; follow that one")
     } else if reasons.iter().all(|reason| reason.code == Code::Limit) {
-        (
-            FailureCode::Limit,
-            "query this node's reservations, and have nodes with remaining quota reserve the rest",
-        )
+        (FailureCode::Limit, INSUFFICIENT_QUOTA_HINT)
     } else {
         (FailureCode::Denied, "this request will not be signed as it is")
     }
