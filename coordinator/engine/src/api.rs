@@ -41,6 +41,7 @@ pub mod addresses;
 pub mod allowances;
 mod audit;
 pub mod books;
+mod budgets;
 mod calls;
 mod console;
 mod info;

@@ -5,6 +5,7 @@
 //! ask the right nodes. Each node still decides for itself.
 
 mod account;
+pub(crate) mod budget_queue;
 mod refusal;
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ use std::{
 };
 
 use quorate_coordinator_store::store::{
-    Case,
+    Case, RequestId,
     bookings::{Booked, Division, Plan},
 };
 use quorate_policy::{
@@ -25,12 +26,13 @@ use quorate_policy::{
     conflict::{self, ConflictKey},
     division::{self, Quorum, Rooms},
     keepers::Keepers,
-    ledger::{Earlier, LedgerView, ScopeKey, window_start},
+    ledger::{Earlier, LedgerView, ScopeKey, unlocks, window_start},
     meter::{Meter, Metered, Weighed},
     part::Part,
 };
 
 use account::CounterState;
+use budget_queue::{BudgetQueue, Charges};
 
 /// The state of the nodes at the time of a decision, by node number.
 #[derive(Clone, Debug, Default)]
@@ -93,11 +95,30 @@ pub(crate) struct QuotaPlanner<'a> {
     nodes: &'a Nodes,
     /// Cache of the reservations read so far.
     booked: RefCell<BTreeMap<Meter, Rc<Booked>>>,
+    /// The transfers that count against budgets too, and the request's own id among them.
+    queue: Option<(&'a BudgetQueue, RequestId)>,
+    /// The budget charges that have been checked so far.
+    charges: RefCell<Charges>,
 }
 
 impl<'a> QuotaPlanner<'a> {
     pub(crate) const fn new(case: &'a Case<'a>, nodes: &'a Nodes) -> Self {
-        Self { case, nodes, booked: RefCell::new(BTreeMap::new()) }
+        Self {
+            case,
+            nodes,
+            booked: RefCell::new(BTreeMap::new()),
+            queue: None,
+            charges: RefCell::new(BTreeMap::new()),
+        }
+    }
+
+    /// Counts the other transfers of a queue against the budgets.
+    pub(crate) fn with_queue(self, queue: Option<(&'a BudgetQueue, RequestId)>) -> Self {
+        Self { queue, ..self }
+    }
+
+    pub(crate) fn into_charges(self) -> Charges {
+        self.charges.into_inner()
     }
 
     fn account<'b>(&'b self, asked: &'b Metered, version: Option<[u8; 32]>) -> CounterState<'b> {
@@ -106,7 +127,9 @@ impl<'a> QuotaPlanner<'a> {
             let start = window_start(self.case.now_ms, asked.meter.window());
             Rc::new(self.case.books.booked(&asked.meter, version, start))
         });
+        let queued = self.queue.map(|(queue, own)| queue.total(&asked.meter, Some(own)));
         CounterState {
+            queued: queued.unwrap_or(Amount::ZERO),
             asked,
             nodes: self.nodes,
             case: self.case,
@@ -124,6 +147,17 @@ impl<'a> QuotaPlanner<'a> {
     pub(crate) fn left(&self, asked: &Metered, uses: &[ConflictKey]) -> Amount {
         let account = self.account(asked, self.version(uses));
         account.left(account.start_ms())
+    }
+
+    /// Returns the time from which a request that exceeds a limit fits it, if every node is
+    /// reachable and nothing else is spent.
+    pub(crate) fn fits_at(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<u64> {
+        let account = self.account(asked, self.version(uses));
+        let fits = |since_ms| asked.asked <= account.left(since_ms);
+        if fits(account.start_ms()) {
+            return None;
+        }
+        unlocks(account.start_ms(), asked.meter.window(), fits)
     }
 
     /// Splits an approved request into quota shares. Returns `None` if the reachable nodes lack
@@ -316,6 +350,9 @@ impl LedgerView for QuotaPlanner<'_> {
         uses: &[ConflictKey],
         format: &dyn Fn(Amount) -> String,
     ) -> Option<Weighed> {
+        if asked.meter.is_budget() {
+            self.charges.borrow_mut().insert(asked.meter.clone(), asked.asked);
+        }
         let account = self.account(asked, self.version(uses));
         Some(refusal::weigh(&account, format))
     }

@@ -1,6 +1,6 @@
 //! Validates a submitted intent before anything is stored, and builds its policy evaluation.
 
-use std::sync::Arc;
+use std::{cell::RefCell, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{
@@ -30,11 +30,13 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode},
 };
 
+use self::budgets::QueueAccess;
 use crate::{
-    division::{Nodes, QuotaPlanner},
+    division::{Nodes, QuotaPlanner, budget_queue::BudgetQueue},
     keys::{Key, Keys},
 };
 
+pub(crate) mod budgets;
 pub mod limit;
 mod missing_nodes;
 pub mod unread;
@@ -175,29 +177,29 @@ pub(crate) enum Stage {
 }
 
 /// Returns a [`Judge`] that evaluates the policy. It checks rolling limits against the quota of
-/// `nodes` and splits the request among them.
+/// `nodes` and splits the request among them. With `queue`, ready transfers count against budgets.
 pub(crate) fn judge(
     policy: Arc<Installed>,
     freeze: Option<String>,
     intake: &Intake,
     stage: Stage,
     nodes: Nodes,
+    queue: Option<QueueAccess>,
 ) -> Judge {
     let (signed, key) = (Arc::clone(&intake.signed), Arc::clone(&intake.key));
     let conflict_keys = intake.conflict_keys.clone();
     let embedded = intake.embedded.clone();
 
-    let evaluate = move |case: &Case<'_>, nodes: &Nodes| {
+    let evaluate = move |case: &Case<'_>, nodes: &Nodes, planner: &QuotaPlanner<'_>| {
         let approvals = case.approvals.iter().chain(embedded.iter().flat_map(|it| &it.approvals));
         let approvals: Vec<_> =
             approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
         let first_seen = first_seen_times(policy.document(), case, &embedded);
-        let planner = QuotaPlanner::new(case, nodes);
         let facts = Facts {
             now_ms: case.now_ms,
             first_seen_ms: Some(case.first_seen_ms),
             frozen: freeze.is_some(),
-            ledger: &planner,
+            ledger: planner,
             share_of_limit: Fraction::WHOLE,
         };
 
@@ -253,7 +255,20 @@ pub(crate) fn judge(
     let kind = intake.kind;
     Arc::new(move |case: &Case<'_>| {
         case.books.report_conflict_keys(&conflict_keys);
-        missing_nodes::judge(kind, stage, &nodes, |nodes| evaluate(case, nodes))
+        let evaluate_with_queue = |queue: Option<(&BudgetQueue, RequestId)>| {
+            let charges = RefCell::default();
+            let judgement = missing_nodes::judge(kind, stage, &nodes, |nodes| {
+                let planner = QuotaPlanner::new(case, nodes).with_queue(queue);
+                let judgement = evaluate(case, nodes, &planner);
+                charges.replace(planner.into_charges());
+                judgement
+            });
+            (judgement, charges.into_inner())
+        };
+        match &queue {
+            Some(queue) => queue.judge(case, evaluate_with_queue),
+            None => evaluate_with_queue(None).0,
+        }
     })
 }
 
@@ -316,6 +331,13 @@ fn too_few_holders(nodes: &Nodes, is_strict: bool, now_ms: u64) -> Option<v1::Re
 /// Returns whether a reason comes from a limit.
 pub(crate) fn is_limit(reason: &v1::Reason) -> bool {
     reason.code == Code::Limit.as_str()
+}
+
+/// Returns whether a decision waits for approvals or a delay because a budget is exceeded. Any other
+/// limit denies the request, and a request that waits after a denial has no `needs`.
+pub(crate) fn is_escalated(decision: &Decision) -> bool {
+    matches!(decision, Decision::Wait(reasons, needs)
+        if *needs != v1::Needs::default() && reasons.iter().any(is_limit))
 }
 
 /// The reason given when each limit has enough quota at some nodes, but not all at the same ones.

@@ -28,6 +28,7 @@
 //! | announcing a transfer | `engine/requests/transfers/announce.rs` |
 //! | collecting closing commitments | `engine/requests/transfers/closing.rs` |
 //! | accepting a key operation | `engine/key_lifecycle/operations/submission.rs` |
+//! | counting ready transfers against budgets | `division/budget_queue.rs`, `engine/requests/budgets.rs` |
 //! | driving a signature | `signing/` |
 //! | serving waiters for ECDSA entries in order | `signing/entries.rs` |
 //! | forming batches; refusing requests when busy | `links/batches.rs`; `engine/requests/load.rs` |

@@ -14,10 +14,11 @@ use quorate_proto::{
     FILE_DESCRIPTOR_SET,
     channel::acceptor::{self, Incoming},
     internal::{
-        books::books_server::BooksServer, closings::closings_server::ClosingsServer,
-        link::node_link_server::NodeLinkServer, members::members_server::MembersServer,
-        quotes::quotes_server::QuotesServer, receipts::receipts_server::ReceiptsServer,
-        recipients::recipients_server::RecipientsServer, renewals::renewals_server::RenewalsServer,
+        books::books_server::BooksServer, budgets::budgets_server::BudgetsServer,
+        closings::closings_server::ClosingsServer, link::node_link_server::NodeLinkServer,
+        members::members_server::MembersServer, quotes::quotes_server::QuotesServer,
+        receipts::receipts_server::ReceiptsServer, recipients::recipients_server::RecipientsServer,
+        renewals::renewals_server::RenewalsServer,
     },
     limits,
     v1::{
@@ -132,6 +133,11 @@ pub(super) async fn start(
         .add_service(
             BooksServer::new(api.clone())
                 .max_decoding_message_size(books::MAX_CALL)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
+            BudgetsServer::new(api.clone())
+                .max_decoding_message_size(limits::SMALL)
                 .max_encoding_message_size(limits::ANSWER),
         )
         .add_service(

@@ -117,7 +117,7 @@ pub mod address_book {
 /// Budgets, their counters and the charges of requests.
 pub mod budgets {
     pub use crate::rules::document::budget::Budget;
-    pub use crate::rules::document::prices::BUDGET_DECIMALS;
+    pub use crate::rules::document::prices::{BUDGET_DECIMALS, budget_number};
     pub use crate::rules::limit_counter::budget::{BudgetCharge, budget_of};
 }
 

@@ -23,6 +23,8 @@ pub(super) struct CounterState<'a> {
     pub(super) booked: Rc<Booked>,
     /// The version of the request. Other requests of that version do not count against it.
     pub(super) version: Option<[u8; 32]>,
+    /// The budget charges of other ready transfers, which have no reservations yet.
+    pub(super) queued: Amount,
 }
 
 impl CounterState<'_> {
@@ -78,8 +80,10 @@ impl CounterState<'_> {
 
     /// Returns the remainder of the whole limit, over all nodes.
     fn unspent(&self, since_ms: u64) -> Amount {
-        let complete = self.booked.complete_since;
-        let spent = if complete.is_some_and(|complete| complete <= since_ms) {
+        // No debit implies a charge on a budget, so its reservations are the only record.
+        let is_complete = self.asked.meter.is_budget()
+            || self.booked.complete_since.is_some_and(|complete| complete <= since_ms);
+        let spent = if is_complete {
             self.booked.since(EVERYBODY, since_ms)
         } else {
             self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
@@ -104,7 +108,7 @@ impl CounterState<'_> {
         let threshold = self.nodes.threshold;
         let least = alone.get(usize::from(threshold.saturating_sub(1)));
         let alone = least.map_or(Amount::ZERO, |least| least.times(threshold).floor());
-        with_proofs.max(alone).min(self.unspent(since_ms))
+        with_proofs.max(alone).min(self.unspent(since_ms)).saturating_sub(self.queued)
     }
 
     /// Returns the largest amount that would pass now.

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::config::Config;
 
+mod budgets;
 mod conflict_warnings;
 mod limits;
 mod retention;

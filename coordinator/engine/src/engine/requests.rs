@@ -39,6 +39,7 @@ use super::{
 use crate::{
     clock,
     config::Config,
+    division::budget_queue::BudgetQueue,
     error::RunError,
     links::{Link, Links, SummaryStreams},
     signing::Signing,
@@ -48,6 +49,7 @@ use crate::{
 mod announce;
 mod approval_times;
 mod approve;
+mod budgets;
 mod decide;
 mod expiry;
 mod load;
@@ -113,6 +115,9 @@ pub struct Requests {
     live_transfers: AtomicUsize,
     /// For each wallet, the earliest time at which all its transfers are evaluated again.
     next_wallet_check: Mutex<BTreeMap<String, Instant>>,
+    budget_queue: Arc<BudgetQueue>,
+    /// Signalled when the requests that wait for a budget must be evaluated again.
+    budget_check_due: Notify,
     load: load::SigningLoad,
     released: Arc<ReleasedRequests>,
     metrics: metrics::RequestMetrics,
@@ -170,6 +175,8 @@ impl Requests {
             live: Mutex::default(),
             live_transfers: AtomicUsize::new(0),
             next_wallet_check: Mutex::default(),
+            budget_queue: Arc::default(),
+            budget_check_due: Notify::new(),
             load: load::SigningLoad::default(),
             released: Arc::clone(&resources.released),
             metrics: metrics::RequestMetrics::default(),
@@ -195,6 +202,8 @@ impl Requests {
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(closing));
         let availability = Arc::clone(self).follow_availability();
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(availability));
+        let budgets = Arc::clone(self).follow_budgets();
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(budgets));
         for id in self.live_ids() {
             self.announce_again(id);
             self.deadlines.add(clock::now_ms(), Wake::Request(id));
@@ -219,8 +228,12 @@ impl Requests {
                 State::Announced => {
                     self.announce_to(link, &record);
                     let needs = record.status.needs.as_ref();
-                    // It needs no more approvals, so it may be waiting for this node's quota.
-                    if needs.is_some_and(|it| it.groups.is_empty()) && !is_ready(&record.status) {
+                    if self.waits_for_budget(&record) {
+                        self.budget_check_due.notify_one();
+                    } else if needs.is_some_and(|it| it.groups.is_empty())
+                        && !is_ready(&record.status)
+                    {
+                        // It needs no more approvals, so it may be waiting for this node's quota.
                         waiting.push(id);
                     }
                 }
@@ -339,7 +352,12 @@ impl Requests {
     ///
     /// Two transactions on one request may return in either order; the later state is kept.
     fn update(&self, record: Record) -> Arc<Record> {
-        self.notify_feed(&record);
+        let kind = self.notify_feed(&record);
+        // Every other decision on a transfer has updated the queue itself.
+        if kind == Some(PayloadKind::Transfer) && record.status.needs.is_none() {
+            self.budget_queue.remove(record.id);
+        }
+
         let record = Arc::new(record);
         let mut table = self.live();
         if let Some(live) = table.get_mut(&record.id) {

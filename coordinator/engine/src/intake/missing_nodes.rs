@@ -9,7 +9,7 @@ use quorate_coordinator_store::store::{Decision, Judgement};
 use quorate_policy::internal::transfers::PayloadKind;
 use quorate_proto::v1;
 
-use super::{Stage, TOO_FEW_HOLDERS, is_limit};
+use super::{Stage, TOO_FEW_HOLDERS, is_escalated, is_limit};
 use crate::division::Nodes;
 
 /// Evaluates a request with the reachable nodes and, if a limit refuses it, with the missing ones.
@@ -20,6 +20,11 @@ pub(super) fn judge(
     evaluate: impl Fn(&Nodes) -> Judgement,
 ) -> Judgement {
     let judgement = evaluate(nodes);
+    // It goes on with the approvals or with the missing nodes, whichever come first.
+    if kind == Some(PayloadKind::Transfer) && is_escalated(&judgement.decision) {
+        return judgement;
+    }
+
     let mut limits: Vec<v1::Reason> = match &judgement.decision {
         Decision::Deny(reasons) | Decision::Wait(reasons, _) if reasons.iter().any(is_limit) => {
             reasons.iter().filter(|reason| is_limit(reason)).cloned().collect()

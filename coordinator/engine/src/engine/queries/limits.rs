@@ -1,4 +1,4 @@
-//! Finds the limits that a waiting request would count against.
+//! Finds the limits and budgets that a waiting request would count against.
 
 use std::{
     collections::BTreeMap,
@@ -12,22 +12,48 @@ use quorate_coordinator_store::{
 use quorate_policy::{
     amount::Amount,
     conflict::ConflictKey,
+    document::Document,
     evaluate::{Facts, Fraction, explain},
+    internal::budgets::BudgetCharge,
     ledger::{LedgerView, ScopeKey},
     meter::{Metered, Weighed},
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
+    internal::budgets::BudgetStatus,
     v1::{self, Failure},
 };
 
-use super::Queries;
-use crate::{clock, division::QuotaPlanner};
+use super::{
+    Queries,
+    budgets::{counter_status, number, single_payment_status},
+};
+use crate::{
+    clock,
+    division::{QuotaPlanner, budget_queue::BudgetQueue},
+};
 
-/// A ledger view that reports each limit the policy checks, with its remaining quota.
+/// A bound that the policy checks for a request.
+pub(super) enum CheckedBound {
+    /// A rule's limit, with its remaining quota.
+    Limit(Metered, Amount),
+    Budget(Box<BudgetStatus>),
+}
+
+/// A ledger view that reports each bound that the policy checks.
 struct RecordingLedger<'a> {
     planner: QuotaPlanner<'a>,
-    listener: &'a mpsc::Sender<(Metered, Amount)>,
+    case: &'a Case<'a>,
+    document: &'a Document,
+    queue: &'a BudgetQueue,
+    listener: &'a mpsc::Sender<CheckedBound>,
+}
+
+impl RecordingLedger<'_> {
+    fn report(&self, bound: CheckedBound) {
+        // The caller may have gone away.
+        let _gone = self.listener.send(bound);
+    }
 }
 
 impl LedgerView for RecordingLedger<'_> {
@@ -52,9 +78,26 @@ impl LedgerView for RecordingLedger<'_> {
     }
 
     fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
-        // The caller may have gone away.
-        let _gone = self.listener.send((asked.clone(), self.planner.left(asked, uses)));
+        let left = self.planner.left(asked, uses);
+        let counter = &asked.meter;
+        let status = counter_status(self.case, self.document, self.queue, counter, asked.limit);
+        self.report(match status {
+            None => CheckedBound::Limit(asked.clone(), left),
+            Some(status) => CheckedBound::Budget(Box::new(BudgetStatus {
+                left: number(counter, left),
+                refills_ms: self.planner.fits_at(asked, uses).unwrap_or_default(),
+                asked: number(counter, asked.asked),
+                is_exceeded: self.planner.weigh(asked, uses) != Some(Weighed::Fits),
+                ..status
+            })),
+        });
         Some(Weighed::Fits)
+    }
+
+    fn note_charge(&self, charge: &BudgetCharge<'_>) {
+        if charge.never_fits() {
+            self.report(CheckedBound::Budget(Box::new(single_payment_status(charge))));
+        }
     }
 }
 
@@ -68,11 +111,27 @@ impl Queries {
         &self,
         record: &Record,
     ) -> Result<Vec<(Metered, Amount)>, Failure> {
+        // Several rules may have the same limit.
+        let mut distinct = BTreeMap::new();
+        for bound in self.checked_bounds(record).await? {
+            if let CheckedBound::Limit(asked, left) = bound {
+                distinct.insert((asked.meter.clone(), asked.limit), (asked, left));
+            }
+        }
+        Ok(distinct.into_values().collect())
+    }
+
+    /// Evaluates a stored request without its approvals, and returns the bounds that are checked.
+    pub(super) async fn checked_bounds(
+        &self,
+        record: &Record,
+    ) -> Result<Vec<CheckedBound>, Failure> {
         let Ok((intake, policy)) = self.requests.parse_stored(record) else {
             return Ok(Vec::new());
         };
 
         let nodes = self.requests.nodes(&intake);
+        let queue = self.requests.budget_queue();
         let (listener, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
             let facts = Facts {
@@ -80,7 +139,10 @@ impl Queries {
                 first_seen_ms: Some(case.first_seen_ms),
                 frozen: false,
                 ledger: &RecordingLedger {
-                    planner: QuotaPlanner::new(case, &nodes),
+                    planner: QuotaPlanner::new(case, &nodes).with_queue(Some((&queue, intake.id))),
+                    case,
+                    document: policy.document(),
+                    queue: &queue,
                     listener: &listener,
                 },
                 share_of_limit: Fraction::WHOLE,
@@ -92,8 +154,6 @@ impl Queries {
         });
 
         self.store.weigh(record.id, judge, clock::now_ms()).await.map_err(from_store)?;
-        // Several rules may have the same limit.
-        let distinct = receiver.try_iter().map(|it| ((it.0.meter.clone(), it.0.limit), it));
-        Ok(BTreeMap::from_iter(distinct).into_values().collect())
+        Ok(receiver.try_iter().collect())
     }
 }

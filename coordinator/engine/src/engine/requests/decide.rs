@@ -20,7 +20,7 @@ use crate::{
     clock,
     division::Nodes,
     engine::deadlines::Wake,
-    intake::{self, Intake, Stage},
+    intake::{self, Intake, Stage, budgets::QueueAccess},
     keys::Key,
 };
 
@@ -129,8 +129,19 @@ impl Requests {
         stage: Stage,
         nodes: Nodes,
     ) -> Judge {
+        self.evaluator_with_queue(policy, intake, stage, nodes, self.queue_access(policy, intake))
+    }
+
+    pub(super) fn evaluator_with_queue(
+        &self,
+        policy: &Arc<Installed>,
+        intake: &Intake,
+        stage: Stage,
+        nodes: Nodes,
+        queue: Option<QueueAccess>,
+    ) -> Judge {
         let freeze = self.governance.freeze_description();
-        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes)
+        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes, queue)
     }
 
     /// Parses a stored request again under the current policy.

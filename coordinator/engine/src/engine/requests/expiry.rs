@@ -20,6 +20,8 @@ const RECHECK_MS: u64 = 10_000;
 const RECHECKS_PER_INTERVAL: usize = 2_000;
 /// Interval for removing expired reservations and retrying refunds, in milliseconds.
 const QUOTA_INTERVAL_MS: u64 = 600_000;
+/// The id by which all requests that wait for a budget are scheduled, so that they share one pass.
+const BUDGET_PHASE: RequestId = RequestId::from_bytes([0; 32]);
 
 /// Returns the next periodic evaluation of one of `live` requests. The times are fixed for each
 /// request, so that scheduling it twice does not evaluate it twice, and are spread over the interval.
@@ -31,10 +33,11 @@ pub(super) fn next_recheck(id: RequestId, live: usize, now_ms: u64) -> u64 {
     now_ms.saturating_add(interval_ms.saturating_sub(elapsed_ms.unwrap_or_default()))
 }
 
-/// Returns the time at which an announced request is next evaluated.
-fn next_check(record: &Record, live: usize, now_ms: u64) -> u64 {
+/// Returns the time at which an announced request is next evaluated. `recheck_ms` is its next
+/// periodic evaluation, if it needs one.
+fn next_check(record: &Record, recheck_ms: u64, now_ms: u64) -> u64 {
     if is_being_closed(record) {
-        return next_recheck(record.id, live, now_ms);
+        return recheck_ms;
     }
     let end_ms = expires_ms(record);
     let Some(needs) = &record.status.needs else {
@@ -44,14 +47,14 @@ fn next_check(record: &Record, live: usize, now_ms: u64) -> u64 {
     let next_ms = if needs.not_before_ms > now_ms {
         needs.not_before_ms
     } else if time_alone {
-        next_recheck(record.id, live, now_ms)
+        recheck_ms
     } else {
         end_ms
     };
-    // A transfer can lack a node besides its approvals or delay, and stops naming it when it is back.
-    let lacks_node = record.status.reasons.iter().any(is_limit);
-    let recheck_ms = if lacks_node { next_recheck(record.id, live, now_ms) } else { end_ms };
-    next_ms.min(recheck_ms).min(end_ms)
+    // Besides its approvals or delay, it can wait for a node to return or for a budget to refill.
+    let lacks_quota = record.status.reasons.iter().any(is_limit);
+    let quota_ms = if lacks_quota { recheck_ms } else { end_ms };
+    next_ms.min(quota_ms).min(end_ms)
 }
 
 /// Returns a request's expiry: its own, or that of the policy's rules if earlier.
@@ -67,7 +70,9 @@ impl Requests {
         match record.state {
             State::Announced => {
                 let live = self.live().len();
-                let at_ms = next_check(record, live, clock::now_ms());
+                let now_ms = clock::now_ms();
+                let phase = if self.waits_for_budget(record) { BUDGET_PHASE } else { record.id };
+                let at_ms = next_check(record, next_recheck(phase, live, now_ms), now_ms);
                 self.deadlines.add(at_ms, Wake::Request(record.id));
             }
             State::Reserved | State::Signing => self.schedule_recheck(record.id),
@@ -119,6 +124,10 @@ impl Requests {
         match record.state {
             State::Announced if is_being_closed(&record) => self.refresh(id).await,
             State::Announced | State::Reserved if late => self.expire(&record).await,
+            State::Announced if self.waits_for_budget(&record) => {
+                self.budget_check_due.notify_one();
+                self.schedule(&record);
+            }
             State::Announced => self.reevaluate(id).await,
             State::Reserved | State::Signing => self.start_signing(id, None),
             _ => {}

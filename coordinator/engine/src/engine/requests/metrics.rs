@@ -111,6 +111,7 @@ impl Requests {
             }
         }
 
+        self.report_budgets(scrape);
         scrape.put(&LIVE_LIMIT, &[], self.config.limits.live_requests);
         let waited_ms = clock::now_ms().saturating_sub(first_ms);
         scrape.put(&STUCK, &[], Milliseconds(waited_ms));

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     clock,
     engine::deadlines::Wake,
-    intake::{Intake, Stage, is_limit},
+    intake::{Intake, Stage, is_escalated, is_limit},
     signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
 };
 
@@ -466,18 +466,24 @@ impl Requests {
             let mut nodes = self.nodes(intake);
             nodes.mute.extend(avoid);
             let everybody = nodes.all_up(clock::now_ms());
-            let evaluator = self.evaluator(&policy, intake, Stage::Waiting, nodes);
+            // It is reserved, so it precedes the transfers in the budget queue.
+            let evaluator = self.evaluator_with_queue(&policy, intake, Stage::Waiting, nodes, None);
             let divided = match self.store.divide(record.id, evaluator, clock::now_ms()).await {
                 Ok(divided) => divided,
                 Err(error) => return Err(self.on_transition_error(record.id, error).await),
             };
 
             let plan = divided.plan;
+            let is_over_budget = is_escalated(&divided.judgement.decision);
             let reasons = match (divided.judgement.decision, divided.judgement.token) {
                 (Decision::Approve(..), Some(approved)) => {
                     return Ok(SigningPlan { approved, plan, intake: None });
                 }
                 (Decision::Approve(..), None) => Vec::new(),
+                // A reserved request takes no more approvals, so the budget acts as a limit.
+                (Decision::Wait(reasons, _), _) if is_over_budget => {
+                    reasons.into_iter().filter(is_limit).collect()
+                }
                 (Decision::Wait(reasons, _), _) => reasons,
                 (Decision::Deny(reasons), _) => {
                     return Err(self.fail(record, no_longer_allowed(reasons)).await);
@@ -494,7 +500,8 @@ impl Requests {
                 continue;
             }
 
-            let evaluator = self.evaluator(&policy, intake, Stage::Waiting, everybody);
+            let evaluator =
+                self.evaluator_with_queue(&policy, intake, Stage::Waiting, everybody, None);
             let evaluated = self.store.weigh(record.id, evaluator, clock::now_ms()).await;
             return Err(match evaluated.map(|evaluation| evaluation.decision) {
                 // The disconnected nodes have the remaining quota.

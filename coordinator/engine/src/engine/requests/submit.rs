@@ -19,7 +19,7 @@ use crate::{
     clock,
     engine::conflicts,
     error::SubmitError,
-    intake::{self, Stage},
+    intake::{self, Stage, budgets::QueueAccess},
 };
 
 impl Requests {
@@ -163,7 +163,9 @@ impl Requests {
         )?;
         let mut intake = intake.in_version(&policy, self.summary_version(&policy));
         self.load_embedded(&mut intake).await?;
-        let evaluator = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
+        let queue = self.queue_access(&policy, &intake).map(QueueAccess::for_dry_run);
+        let evaluator =
+            self.evaluator_with_queue(&policy, &intake, Stage::New, self.nodes(&intake), queue);
         let evaluation =
             self.store.weigh(intake.id, evaluator, now_ms).await.map_err(from_store)?;
         let mut status = release::dry_run_status(&intake, &policy, evaluation.decision, now_ms);

@@ -28,7 +28,7 @@ use quorate_policy::{
 use quorate_proto::v1::{self, Failure, FailureCode};
 use tokio::sync::Semaphore;
 
-use super::{Requests, release::too_few_nodes};
+use super::{Requests, budgets::names_budget, release::too_few_nodes};
 use crate::{
     error::SubmitError,
     intake::{Intake, TOO_FEW_HOLDERS},
@@ -72,7 +72,7 @@ impl NodeCallSlots {
 }
 
 /// Returns the end of the pause after evaluating this many transfers.
-fn next_check_at(transfers: usize) -> Instant {
+pub(super) fn next_check_at(transfers: usize) -> Instant {
     let (least, each) = CHECK_PAUSE;
     let pause = each.saturating_mul(u32::try_from(transfers).unwrap_or(u32::MAX)).max(least);
     let now = Instant::now();
@@ -244,6 +244,10 @@ impl Requests {
         if status.reasons.iter().any(|reason| shared.contains(&reason.code.as_str())) {
             self.reevaluate_wallet(&status.wallet);
         }
+        // A budget also covers other wallets.
+        if names_budget(policy.document(), &status.reasons) {
+            self.budget_check_due.notify_one();
+        }
 
         if let Some(reason) = status.reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS) {
             return Err(Failure { message: reason.message.clone(), ..unavailable() }.into());
@@ -311,7 +315,7 @@ impl Requests {
         table.iter().filter_map(|(id, live)| is_due(&live.record.status).then_some(*id)).collect()
     }
 
-    async fn reevaluate_all(self: Arc<Self>, ids: Vec<RequestId>) {
+    pub(super) async fn reevaluate_all(self: Arc<Self>, ids: Vec<RequestId>) {
         for batch in ids.chunks(CHECK_BATCH) {
             join_all(batch.iter().map(|id| self.reevaluate(*id))).await;
         }

@@ -11,7 +11,7 @@ use ruint::aliases::U256;
 use super::Document;
 use super::units::format::network_unit_among;
 use super::units::written::WrittenAmount;
-use crate::base::amount::{Amount, grouped};
+use crate::base::amount::{Amount, decimal, grouped};
 use crate::base::problem::Problems;
 use crate::base::quota_share::QuotaShare;
 use crate::base::text::suggestion::suggest;
@@ -22,6 +22,12 @@ use crate::chains::wrapping_mint;
 
 /// The decimals of every budget's amounts and of every price.
 pub const BUDGET_DECIMALS: u8 = 18;
+
+/// Formats an amount of a budget as a plain decimal number in its unit, such as `1500.5`.
+#[must_use]
+pub fn budget_number(amount: Amount) -> String {
+    decimal(amount, BUDGET_DECIMALS)
+}
 
 /// One whole unit of a budget.
 const ONE_UNIT: u64 = 1_000_000_000_000_000_000;

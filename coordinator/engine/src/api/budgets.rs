@@ -1,0 +1,42 @@
+//! The gRPC service `Budgets`.
+
+use futures_util::future::BoxFuture;
+use quorate_coordinator_store::store::RequestId;
+use quorate_proto::{
+    convert::protocol,
+    internal::budgets::{BudgetList, BudgetQuery, budgets_server::Budgets},
+    v1::Failure,
+};
+use tonic::{Request, Response, Status};
+
+use super::{Api, Calls};
+
+impl Calls {
+    /// Returns all budget counters, or the bounds of budgets that apply to a waiting request.
+    #[must_use]
+    pub fn budgets(
+        &self,
+        request: Option<RequestId>,
+    ) -> BoxFuture<'_, Result<BudgetList, Failure>> {
+        Box::pin(async move {
+            let queries = &self.api.engine.queries;
+            match request {
+                Some(id) => queries.budgets_of_request(id).await,
+                None => queries.budgets().await,
+            }
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl Budgets for Api {
+    async fn list_budgets(
+        &self,
+        request: Request<BudgetQuery>,
+    ) -> Result<Response<BudgetList>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let id = &request.get_ref().request_id;
+        let id = (!id.is_empty()).then(|| protocol::request_id("request_id", id)).transpose()?;
+        Ok(Response::new(calls.budgets(id).await?))
+    }
+}

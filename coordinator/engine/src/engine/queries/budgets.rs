@@ -1,0 +1,162 @@
+//! Reports the use of budgets: of all their counters, or of those that a waiting request is charged
+//! to.
+
+use std::sync::{Arc, mpsc};
+
+use quorate_coordinator_store::{
+    failure::from_store,
+    state::State,
+    store::{Case, Decision, Judgement, RequestId, bookings::EVERYBODY},
+    transfer_machine::{is_being_closed, is_ready},
+};
+use quorate_policy::{
+    amount::Amount,
+    document::Document,
+    internal::budgets::{Budget, BudgetCharge, budget_number, budget_of},
+    ledger::{unlocks, window_start},
+    meter::{Counted, Meter, standing},
+    part::Part,
+};
+use quorate_proto::{
+    internal::budgets::{BudgetList, BudgetStatus},
+    v1::{self, Failure},
+};
+
+use super::{Queries, limits::CheckedBound};
+use crate::{clock, division::budget_queue::BudgetQueue};
+
+/// The most counters in one answer. Reading them occupies the store's only writer.
+const MAX_COUNTERS: usize = 1_000;
+
+/// Formats an amount of a counter as a decimal number in its unit.
+pub(super) fn number(counter: &Meter, amount: Amount) -> String {
+    match counter.counted() {
+        Counted::Amounts => budget_number(amount),
+        Counted::Requests => amount.to_string(),
+    }
+}
+
+fn bare_status(budget: &Budget, bound: &str) -> BudgetStatus {
+    BudgetStatus {
+        budget: budget.id().to_string(),
+        bound: bound.to_owned(),
+        unit: budget.unit().unwrap_or_default().to_owned(),
+        is_hard_cap: budget.is_hard_cap(),
+        ..BudgetStatus::default()
+    }
+}
+
+/// Returns the status of a charge that exceeds the budget whatever has been spent.
+pub(super) fn single_payment_status(charge: &BudgetCharge<'_>) -> BudgetStatus {
+    let text = |amount: Option<Amount>| amount.map(budget_number).unwrap_or_default();
+    BudgetStatus {
+        max: text(charge.budget.each()),
+        asked: text(charge.asked),
+        is_exceeded: true,
+        ..bare_status(charge.budget, "each")
+    }
+}
+
+/// Returns the status of a counter with the maximum `max`; `None` unless it is a budget's.
+pub(super) fn counter_status(
+    case: &Case<'_>,
+    document: &Document,
+    queue: &BudgetQueue,
+    counter: &Meter,
+    max: Amount,
+) -> Option<BudgetStatus> {
+    let (budget, name) = budget_of(document, counter)?;
+    let mut status = match counter.counted() {
+        Counted::Amounts => bare_status(budget, "max"),
+        Counted::Requests => BudgetStatus { unit: String::new(), ..bare_status(budget, "count") },
+    };
+    let name = name.unwrap_or_default().to_owned();
+    if budget.per() == Some("wallet") {
+        status.wallet = name;
+    } else {
+        status.initiator = name;
+    }
+
+    let start_ms = window_start(case.now_ms, counter.window());
+    let booked = case.books.booked(counter, None, start_ms);
+    let queued = queue.total(counter, None);
+    let used = |since_ms: u64| {
+        // A restored coordinator has lost its own total, and knows only the nodes' reports.
+        let nodes = booked.steps.keys().filter(|node| **node != EVERYBODY);
+        let reported = nodes.map(|node| booked.since(*node, since_ms));
+        let reported = reported.fold(Part::ZERO, Part::saturating_add);
+        reported.max(booked.since(EVERYBODY, since_ms)).floor().saturating_add(queued)
+    };
+    let left = max.saturating_sub(used(start_ms));
+    let has_risen = |since_ms: u64| max.saturating_sub(used(since_ms)) > left;
+
+    Some(BudgetStatus {
+        window_ms: counter.window().as_ms(),
+        max: number(counter, max),
+        used: number(counter, used(start_ms)),
+        left: number(counter, left),
+        refills_ms: unlocks(start_ms, counter.window(), has_risen).unwrap_or_default(),
+        ..status
+    })
+}
+
+impl Queries {
+    /// Returns the budget counters of the policy in force.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(crate) async fn budgets(&self) -> Result<BudgetList, Failure> {
+        let policy = self.governance.policy().ok();
+        let Some(policy) = policy.filter(|policy| !policy.document().budgets().is_empty()) else {
+            return Ok(BudgetList::default());
+        };
+        let mut counters = Vec::from_iter(standing(policy.document()));
+        counters.retain(|(counter, _)| counter.is_budget());
+        let omitted = counters.len().saturating_sub(MAX_COUNTERS);
+        counters.truncate(MAX_COUNTERS);
+
+        let queue = self.requests.budget_queue();
+        let (sender, receiver) = mpsc::channel();
+        let judge = Arc::new(move |case: &Case<'_>| {
+            let statuses = counters.iter().filter_map(|(counter, max)| {
+                counter_status(case, policy.document(), &queue, counter, *max)
+            });
+            // The caller may have gone away.
+            let _gone = sender.send(Vec::from_iter(statuses));
+            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
+        });
+        let nobody = RequestId::from_bytes([0; 32]);
+        self.store.weigh(nobody, judge, clock::now_ms()).await.map_err(from_store)?;
+
+        Ok(BudgetList {
+            budgets: receiver.try_iter().last().unwrap_or_default(),
+            omitted: u32::try_from(omitted).unwrap_or(u32::MAX),
+        })
+    }
+
+    /// Returns the bounds of budgets that apply to a request; none unless it waits.
+    ///
+    /// # Errors
+    /// `UNKNOWN`; `UNAVAILABLE`.
+    pub(crate) async fn budgets_of_request(&self, id: RequestId) -> Result<BudgetList, Failure> {
+        let mut list = BudgetList::default();
+        if !self.governance.policy().is_ok_and(|policy| !policy.document().budgets().is_empty()) {
+            return Ok(list);
+        }
+        let record = self.requests.record(id).await?;
+        if record.state != State::Announced || is_ready(&record.status) || is_being_closed(&record)
+        {
+            return Ok(list);
+        }
+
+        for bound in self.checked_bounds(&record).await? {
+            // The store may run an evaluation twice.
+            if let CheckedBound::Budget(status) = bound
+                && !list.budgets.contains(&status)
+            {
+                list.budgets.push(*status);
+            }
+        }
+        Ok(list)
+    }
+}

@@ -1,0 +1,107 @@
+//! Evaluates the requests that wait for a budget again, oldest first, because budgets refill.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use quorate_coordinator_store::{
+    state::State,
+    store::{Record, RequestId},
+    transfer_machine::{is_being_closed, is_ready},
+};
+use quorate_policy::{document::Document, governance::Installed};
+use quorate_proto::v1;
+use quorate_service::metrics::{Figure, Scrape};
+
+use super::{Requests, transfers::next_check_at};
+use crate::{
+    division::budget_queue::BudgetQueue,
+    intake::{Intake, budgets::QueueAccess, is_limit},
+};
+
+const OVER_BUDGET: Figure = Figure::gauge(
+    "requests_over_budget",
+    "Waiting requests and transfers for which a budget has too little left",
+);
+
+/// Returns whether one of these reasons is a budget that the request exceeds.
+pub(super) fn names_budget(document: &Document, reasons: &[v1::Reason]) -> bool {
+    let is_budget = |id: &str| document.budgets().iter().any(|budget| budget.id().as_str() == id);
+    reasons.iter().any(|reason| is_limit(reason) && is_budget(&reason.rule))
+}
+
+fn waits_for_budget(document: &Document, record: &Record) -> bool {
+    record.state == State::Announced
+        && names_budget(document, &record.status.reasons)
+        && !is_being_closed(record)
+}
+
+impl Requests {
+    pub(in crate::engine) fn budget_queue(&self) -> Arc<BudgetQueue> {
+        Arc::clone(&self.budget_queue)
+    }
+
+    /// Returns a request's access to the budget queue; `None` if the policy has no budgets.
+    pub(super) fn queue_access(&self, policy: &Installed, intake: &Intake) -> Option<QueueAccess> {
+        let has_budgets = !policy.document().budgets().is_empty();
+        has_budgets.then(|| QueueAccess::new(self.budget_queue(), intake))
+    }
+
+    pub(super) fn waits_for_budget(&self, record: &Record) -> bool {
+        record.status.reasons.iter().any(is_limit)
+            && self.governance.policy().is_ok_and(|it| waits_for_budget(it.document(), record))
+    }
+
+    /// Runs a pass over the ready transfers and the waiting requests whenever one is due.
+    pub(super) async fn follow_budgets(self: Arc<Self>) {
+        let mut suspected = BTreeSet::new();
+        loop {
+            self.budget_check_due.notified().await;
+            suspected = self.prune_budget_queue(&suspected);
+
+            let ids = self.budget_check_order();
+            let count = ids.len();
+            Arc::clone(&self).reevaluate_all(ids).await;
+            tokio::time::sleep_until(next_check_at(count).into()).await;
+        }
+    }
+
+    /// Returns the ready transfers, newest first, and then the requests that wait for a budget,
+    /// oldest first. A budget that has shrunk thus keeps the oldest, and one that has refilled
+    /// admits the oldest that fit.
+    fn budget_check_order(&self) -> Vec<RequestId> {
+        let Ok(policy) = self.governance.policy() else {
+            return Vec::new();
+        };
+        let records = self.live().values().map(|live| Arc::clone(&live.record)).collect::<Vec<_>>();
+        let by_age: BTreeMap<_, _> =
+            records.iter().map(|record| ((record.status.created_ms, record.id), record)).collect();
+
+        let ready = by_age.values().rev().filter(|record| is_ready(&record.status));
+        let waiting = by_age.values().filter(|record| waits_for_budget(policy.document(), record));
+        ready.chain(waiting).map(|record| record.id).collect()
+    }
+
+    /// Removes the entries of transfers that are not ready, which a failed transaction or another
+    /// coordinator's decision leaves behind. The live table learns of a decision only after its
+    /// transaction, so an entry must have been `suspected` in the previous pass. Returns the entries
+    /// that are suspected now.
+    fn prune_budget_queue(&self, suspected: &BTreeSet<RequestId>) -> BTreeSet<RequestId> {
+        let mut stale = BTreeSet::from_iter(self.budget_queue.transfers());
+        stale.retain(|id| !self.peek(*id).is_some_and(|record| is_ready(&record.status)));
+        for id in stale.intersection(suspected) {
+            self.budget_queue.remove(*id);
+        }
+        stale.difference(suspected).copied().collect()
+    }
+
+    pub(super) fn report_budgets(&self, scrape: &mut Scrape) {
+        let policy = self.governance.policy().ok();
+        let count = policy.map_or(0, |policy| {
+            let table = self.live();
+            table.values().filter(|live| waits_for_budget(policy.document(), &live.record)).count()
+        });
+        scrape.put(&OVER_BUDGET, &[], count);
+    }
+}
