@@ -257,11 +257,13 @@ async fn a_policy_with_newer_syntax_is_refused_while_an_older_node_is_connected(
          max_fee = '9000'\nmax_change_index = 19\n[[wallet]]\n",
         "08".repeat(32)
     );
+    let budget = "[[budget]]\nid = 'daily'\ncount = 3\nwindow = '24h'\n[[wallet]]\n";
     let schema = ("schema = 1", "schema = 3");
     for (version, edits) in [
         (DECODING, vec![("[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n")]),
         (CLOSING, vec![schema]),
         (SPENDING_CONTROLS, vec![schema, ("[[wallet]]\n", bitcoin.as_str())]),
+        (SPENDING_CONTROLS, vec![schema, ("[[wallet]]\n", budget)]),
     ] {
         let hello = v1::Hello { highest_version: version - 1, ..hello(&cluster, 1, [7; 16]) };
         let older =

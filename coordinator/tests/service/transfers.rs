@@ -38,6 +38,7 @@ use super::{
     node::{Script, connect_all, wait_connected},
 };
 
+mod budgets;
 mod closing;
 mod missing_nodes;
 

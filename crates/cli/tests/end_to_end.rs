@@ -18,6 +18,7 @@ mod automatic_backup;
 mod backup;
 mod block_list_files;
 mod books;
+mod budgets;
 mod certificates;
 mod chains;
 mod cold;

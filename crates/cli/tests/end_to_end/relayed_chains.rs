@@ -2,6 +2,7 @@
 
 pub(crate) mod bitcoin;
 mod books;
+mod budgets;
 mod reserves;
 pub(crate) mod server;
 pub(crate) mod solana;
