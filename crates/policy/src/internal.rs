@@ -237,6 +237,15 @@ pub mod transfers {
     pub use crate::tools::report::{is_report_signed_by, report_hash};
 }
 
+/// Drafts without keys, and payments tried under them.
+#[cfg(feature = "passkey")]
+#[cfg(not(quorate_node_only))]
+pub mod trial {
+    pub use crate::rules::document::incomplete::{Draft, read_draft};
+    pub use crate::tools::trial::cases::{Case, Cases, Difference, Failure};
+    pub use crate::tools::trial::{Outcome, Payment, Trial, TrialError, TrialVerdict};
+}
+
 /// The amounts that a payload spends, for the wallet server.
 #[cfg(feature = "ethereum")]
 #[cfg(not(quorate_node_only))]

@@ -16,3 +16,5 @@ pub(crate) mod spending;
 pub(crate) mod tally;
 pub mod token;
 pub mod transaction_hash;
+#[cfg(feature = "passkey")]
+pub(crate) mod trial;

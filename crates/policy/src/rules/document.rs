@@ -16,6 +16,9 @@ mod defence;
 mod fee_allowance;
 pub(super) mod gate_answer;
 mod group;
+#[cfg(feature = "passkey")]
+#[cfg(not(quorate_node_only))]
+pub(crate) mod incomplete;
 mod ledger;
 pub(crate) mod notation;
 mod parse;
@@ -32,6 +35,9 @@ pub(crate) mod sections;
 pub(crate) mod semantics;
 pub(crate) mod signers;
 pub(crate) mod smart_account;
+#[cfg(feature = "passkey")]
+#[cfg(not(quorate_node_only))]
+pub(crate) mod stand_in;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod support;
 mod suspension;
@@ -51,7 +57,8 @@ pub use self::authority::{Authority, Clause};
 pub use self::defence::{Gate, Guardian, MAX_GUARDIANS};
 pub use self::group::GroupOptions;
 use self::ledger::Ledger;
-use self::parse::{by_name, parse_toml, read, read_all};
+pub(crate) use self::parse::parse_toml;
+use self::parse::{by_name, read, read_all};
 pub use self::people::{Machine, Person};
 pub(crate) use self::policy_rule::{CallKey, DelayStart, PolicyRule, Recipients, RuleCriteria};
 pub use self::released::{Destinations, Match, Rule};

@@ -28,7 +28,7 @@ use crate::base::record_id::{PolicyHash, RecordId};
 use crate::base::toml_reader::{Table, Value};
 
 /// Strictly parses a TOML text of at most `max` bytes.
-pub(super) fn parse_toml<T>(
+pub(crate) fn parse_toml<T>(
     bytes: &[u8],
     max: usize,
     read: impl FnOnce(Table<'_, '_>, &mut Problems<'_>) -> Option<T>,

@@ -42,8 +42,20 @@ pub fn explain(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Explanation {
-    let first_seen = FirstSeen::new();
-    let evaluation = Evaluation::new(document, hash, keys, approvals, facts, &first_seen);
+    explain_timed((document, hash), keys, intent, approvals, facts, &FirstSeen::new())
+}
+
+/// Like [`explain`], with the first-seen times of approvals.
+pub(crate) fn explain_timed(
+    policy: (&Document, &PolicyHash),
+    keys: &dyn WalletKeys,
+    intent: &SignedIntent,
+    approvals: &[SignedStatement],
+    facts: &Facts<'_>,
+    first_seen: &FirstSeen,
+) -> Explanation {
+    let (document, hash) = policy;
+    let evaluation = Evaluation::new(document, hash, keys, approvals, facts, first_seen);
     explanation(decide(&evaluation, intent))
 }
 
