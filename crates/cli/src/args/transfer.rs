@@ -225,7 +225,8 @@ pub(crate) struct TransferImportArgs {
     /// The decimal mark of the amounts [default: detected; an ambiguous file is refused]
     #[arg(long, value_name = "MARK")]
     pub(crate) decimal_mark: Option<DecimalMark>,
-    /// Check the file and show its totals, but send nothing
+    /// Check the file, evaluate its rows under the policy and show its totals, but send nothing;
+    /// exits with 4 if a row would be denied
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Do not ask for confirmation; required if there is no terminal

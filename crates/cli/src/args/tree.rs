@@ -44,6 +44,7 @@ use super::{
     },
     opaque::{FullApproveArgs, SignFileArgs},
     people::{CertIssueArgs, PersonCommand, PolicyEditArgs, PolicySignFlags},
+    policy_trial::{PolicyTestArgs, PolicyTryArgs},
     proposal::ProposalCommand,
     receipt::ReceiptCommand,
     relayer::{RelayerCommand, WatcherCommand},
@@ -474,6 +475,20 @@ pub(crate) enum PolicyCommand {
     )]
     ImportAbi(Box<super::import_abi::ImportAbiArgs>),
     Lint(PolicyLintArgs),
+    /// Show the verdict on one payment, without keys or a cluster
+    ///
+    /// Nothing has been spent yet. Exits with 0 if the payment would be signed, 4 if it would be
+    /// denied, and 5 if it would wait.
+    #[command(
+        after_help = "Examples:\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\"\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\" --listed-in suppliers --approved-by bob"
+    )]
+    Try(Box<PolicyTryArgs>),
+    /// Check a policy against files of payments with their expected verdicts, without keys or a
+    /// cluster
+    ///
+    /// Exits with 0 if every case passes, 11 if one fails, and 3 if a file is invalid.
+    #[command(after_help = "Examples:\n  quorate policy test policy.toml policy.cases.toml")]
+    Test(PolicyTestArgs),
     Eval(FullEvalArgs),
     Propose(PolicyInstallArgs),
     Sign {

@@ -40,6 +40,8 @@ const WITHOUT_PROFILE: &[&str] = &[
     "logout",
     "manual",
     "node run",
+    "policy test",
+    "policy try",
     "qr",
     "relayer check",
     "relayer init",

@@ -1,7 +1,7 @@
 //! `quorate address`.
 
 mod add;
-mod list;
+pub(super) mod list;
 mod remove;
 
 use quorate_client::Client;

@@ -284,6 +284,12 @@ fn policy_command(context: Context, command: PolicyCommand) -> Running {
             return Box::pin(async move { policy::sign::run(&context, &args, &flags).await });
         }
         PolicyCommand::Lint(it) => args::PolicyCommand::Lint(it),
+        PolicyCommand::Try(it) => {
+            return Box::pin(async move { policy::trial::try_payment(&context, &it) });
+        }
+        PolicyCommand::Test(it) => {
+            return Box::pin(async move { policy::trial::test(&context, &it) });
+        }
         PolicyCommand::Eval(it) => {
             return Box::pin(
                 async move { policy::eval::run(&context, &it.args, &it.sources).await },

@@ -5,6 +5,7 @@ use std::path::Path;
 use quorate_client::{Client, Error, Fix};
 use quorate_policy::{
     document::{Document, DocumentError, PolicyHash},
+    internal::trial::Draft,
     statement::SignedStatement,
     time::format_utc,
 };
@@ -39,6 +40,7 @@ mod restriction;
 pub(super) mod review;
 pub(super) mod sign;
 pub(super) mod tighten;
+pub(super) mod trial;
 mod wallet_keys;
 mod warnings;
 
@@ -70,6 +72,18 @@ fn read(path: &Path) -> Result<(Vec<u8>, Document), Fail> {
     let bytes = bounded::read(path, bounded::POLICY_FILE)?;
     let document = Document::parse(&bytes).map_err(|e| document_errors(path, &e))?;
     Ok((bytes, document))
+}
+
+/// Reads a policy or a draft without keys, and says which values are stand-ins.
+fn read_draft(context: &Context, path: &Path) -> Result<Draft, Fail> {
+    let bytes = bounded::read(path, bounded::POLICY_FILE)?;
+    let draft = quorate_policy::internal::trial::read_draft(&bytes)
+        .map_err(|error| Fail { exit: Exit::Invalid, ..document_errors(path, &error) })?;
+    if !draft.omitted.is_empty() {
+        let keys = Vec::from_iter(draft.omitted.iter().copied()).join(", ");
+        context.output.note(&format!("{} is a draft; a cluster also needs {keys}", path.display()));
+    }
+    Ok(draft)
 }
 
 fn document_errors(path: &Path, error: &DocumentError) -> Fail {

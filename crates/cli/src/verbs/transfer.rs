@@ -1,6 +1,7 @@
 //! `quorate transfer`.
 
 mod balances;
+mod dry_run;
 mod import;
 mod repeats;
 pub(super) mod report;

@@ -18,7 +18,7 @@ use crate::{
 const MAX_LISTED: usize = 10 * MAX_BOOK_ENTRIES;
 
 /// Fetches the pages of a query, up to `limit` entries. Returns them with the number of all matches.
-pub(super) async fn fetch(
+pub(in crate::verbs) async fn fetch(
     client: &Client,
     mut query: v1::AddressQuery,
     limit: Option<u32>,

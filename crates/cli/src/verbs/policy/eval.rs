@@ -4,7 +4,7 @@ mod inputs;
 
 use quorate_policy::{
     document::PolicyHash,
-    evaluate::{Explanation, Facts, Fraction, Reason, explain},
+    evaluate::{Explanation, Facts, Fraction, Missing, Reason, explain},
     intent::SignedIntent,
     internal::{
         dry_run::{Outflow, outflow_of, with_restrictions},
@@ -115,16 +115,8 @@ fn verdict_reply(explanation: &Explanation) -> Reply {
         }
         Explanation::Needs(needs) => {
             let human = format!("not yet\n{}", lines(&needs.reasons));
-            let groups: Vec<_> = needs
-                .groups
-                .iter()
-                .map(|g| {
-                    let candidates: Vec<&str> = g.candidates.iter().map(AsRef::as_ref).collect();
-                    json!({"group": g.group.as_str(), "rule": g.rule.as_str(), "min": g.min, "have": g.have, "candidates": candidates})
-                })
-                .collect();
             let json = json!({
-                "verdict": "needs", "reasons": reasons(&needs.reasons), "groups": groups,
+                "verdict": "needs", "reasons": reasons(&needs.reasons), "groups": groups(&needs.groups),
                 "not_before_ms": needs.not_before_ms, "expires_ms": needs.expires_ms,
             });
             Reply::new(human, json).exit(Exit::Waiting)
@@ -143,7 +135,17 @@ fn lines(reasons: &[Reason]) -> String {
     reasons.iter().map(|r| format!("  {r}\n")).collect()
 }
 
-fn reasons(reasons: &[Reason]) -> Vec<Value> {
+pub(super) fn groups(groups: &[Missing]) -> Vec<Value> {
+    groups
+        .iter()
+        .map(|g| {
+            let candidates: Vec<&str> = g.candidates.iter().map(AsRef::as_ref).collect();
+            json!({"group": g.group.as_str(), "rule": g.rule.as_str(), "min": g.min, "have": g.have, "candidates": candidates})
+        })
+        .collect()
+}
+
+pub(super) fn reasons(reasons: &[Reason]) -> Vec<Value> {
     reasons
         .iter()
         .map(|r| {

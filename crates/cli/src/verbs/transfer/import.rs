@@ -19,7 +19,8 @@ use tokio::{
 };
 
 use super::{
-    REPEAT_HINT, active_policy, is_done, is_unpaid, no_initiator, open_initiator, read_pages,
+    REPEAT_HINT, active_policy, dry_run, is_done, is_unpaid, no_initiator, open_initiator,
+    read_pages,
     repeats::{refuse_conflicts, refuse_repeats},
     results::{self, PayoutRow},
 };
@@ -87,8 +88,9 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         reply.field("notes", file.notes.into()).field("recipient_warnings", warnings.to_json())
     };
     if args.dry_run {
+        let outcomes = Box::pin(dry_run::evaluate(&client, &policy, &rows)).await?;
         warnings.show(context.output);
-        return Ok(annotate(results::preview(&totals, &rows)));
+        return Ok(annotate(results::preview(&totals, &rows, &outcomes)));
     }
     totals.lines().iter().for_each(|line| context.output.must_see(line));
     warnings.show(context.output);

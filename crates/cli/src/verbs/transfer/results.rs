@@ -3,9 +3,16 @@
 use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
 use quorate_audit::export::inert;
-use quorate_client::{TransferState, TransferStatus};
+use quorate_client::{Transfer, TransferState, TransferStatus};
 use quorate_policy::{
-    amount::Amount, chain::Asset, document::Document, internal::Units, time::format_utc,
+    amount::Amount,
+    chain::Asset,
+    document::Document,
+    internal::{
+        Units,
+        trial::{Outcome, TrialVerdict},
+    },
+    time::format_utc,
 };
 use serde_json::{Value, json};
 
@@ -16,6 +23,7 @@ use crate::{
     fail::{Exit, Fail},
     output::{Reply, printable},
     payouts::{Payment, Payout, shortened},
+    verbs::policy::trial::outcome_object,
 };
 
 /// The first line of a results file. Without the byte order mark Excel does not read UTF-8.
@@ -126,16 +134,49 @@ impl Totals {
     }
 }
 
-/// The reply of a dry run: every row as it was read.
-pub(super) fn preview(totals: &Totals, rows: &[PayoutRow]) -> Reply {
-    let lines =
-        rows.iter().map(|PayoutRow { payout: Payout { line, transfer, .. }, status, .. }| {
-            let state = status.as_ref().map_or("new", |status| status.state.as_str());
-            let (amount, recipient) = (&transfer.amount, &transfer.recipient);
-            format!("line {line:<5} {state:<9} {amount:>20} to {recipient}  {}", transfer.note)
-        });
-    let lines = lines.chain(totals.lines()).chain(["dry run: nothing was sent".to_owned()]);
-    Reply::new(Vec::from_iter(lines).join("\n"), totals.object(rows))
+/// The reply of a dry run: every row as it was read, and the outcomes of the new ones by line.
+pub(super) fn preview(
+    totals: &Totals,
+    rows: &[PayoutRow],
+    outcomes: &BTreeMap<usize, Outcome>,
+) -> Reply {
+    let mut lines = Vec::new();
+    let mut objects = Vec::new();
+    for row in rows {
+        let Payout { line, transfer, .. } = &row.payout;
+        let outcome = outcomes.get(line);
+        let state = match (&row.status, outcome.map(|outcome| outcome.verdict)) {
+            (Some(status), _) => status.state.as_str(),
+            (None, Some(TrialVerdict::Denied)) => "denied",
+            (None, _) => "new",
+        };
+        let Transfer { amount, recipient, note, .. } = transfer;
+        lines.push(format!("line {line:<5} {state:<9} {amount:>20} to {recipient}  {note}"));
+        let reasons = outcome.iter().flat_map(|outcome| &outcome.reasons);
+        lines.extend(reasons.map(|reason| format!("{:11}{reason}", "")));
+
+        let mut object = row.object();
+        if let Value::Object(fields) = &mut object {
+            fields.insert("policy".to_owned(), outcome.map(outcome_object).into());
+        }
+        objects.push(object);
+    }
+    lines.extend(totals.lines());
+
+    let count = |verdict| outcomes.values().filter(|outcome| outcome.verdict == verdict).count();
+    let waiting = count(TrialVerdict::Waiting);
+    let denied = count(TrialVerdict::Denied);
+    if waiting > 0 {
+        lines.push(format!("{waiting:>6} of the new rows would wait"));
+    }
+    if denied > 0 {
+        lines.push(format!("{denied:>6} of the new rows would be denied; correct or remove them"));
+    }
+    lines
+        .push("dry run: nothing was sent; limits and budgets counted only the new rows".to_owned());
+
+    let reply = Reply::new(lines.join("\n"), totals.object(&[])).field("rows", objects.into());
+    reply.exit(if denied > 0 { Exit::Denied } else { Exit::Done })
 }
 
 /// Counts the rows by state, and lists those that have not reached `target`.
