@@ -62,6 +62,7 @@ mod orders;
 mod paid_once;
 mod payments;
 mod people;
+mod policy_trials;
 mod profiles;
 mod proposals;
 mod providers;

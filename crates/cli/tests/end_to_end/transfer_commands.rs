@@ -338,6 +338,9 @@ async fn payout_files(backend: &Backend) {
     assert_eq!(import(&redirected, "--batch dec --allow-repeats --dry-run", 0)["sent_earlier"], 1);
 
     let denied = format!("to,amount,reference\n{unlisted},7,inv-7");
+    let mixed = import(&format!("{denied}\n{b},1,inv-8"), "--dry-run", 4);
+    assert_eq!(mixed["rows"][0]["policy"]["reasons"][0]["code"], "no_rule");
+    assert_eq!(mixed["rows"][1]["policy"]["verdict"], "signed");
     let void = import(&denied, "--yes", 9);
     assert!(text(&void["rows"][0]["transfer"]["next_step"]).contains("only with --resend-unpaid"));
     let corrected = denied.replace(&unlisted, &b);
