@@ -16,6 +16,7 @@ mod amounts;
 mod approvals;
 mod block_lists;
 mod blockhash;
+mod budget_changes;
 mod chains;
 mod comparison;
 mod contract_calls;

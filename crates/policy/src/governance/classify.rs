@@ -11,7 +11,7 @@
 //! * The cluster, policy id, governance table, members of its quorums, and people and their keys
 //!   are unchanged. More groups may be allowed to freeze.
 //! * Machines may be removed, unless they could freeze or reject. Nobody joins a group whose
-//!   approval an old rule requires.
+//!   approval an old rule or budget can require.
 //! * A group may have stricter credential options, unless it is part of a governance quorum.
 //! * Wallets may be removed, lose kinds or get lower fee caps. They may get a `max_change_index`,
 //!   or a lower one. Allow-list entries may be removed, lose assets or become usable later.
@@ -30,6 +30,8 @@
 //! * Each old deny rule is contained in a new one.
 //! * Wherever an old allow rule matched, new rules impose its conditions, or nothing is allowed any
 //!   more.
+//! * Each old budget remains, with its counters, and is at least as strict. No price is new or
+//!   lower.
 //!
 //! # Stability
 //! Nodes classify their stored history again at each start. For two documents that a release reads,
@@ -40,6 +42,8 @@
 
 mod address_lists;
 mod allow_list;
+mod approvals;
+mod budgets;
 #[cfg(feature = "ethereum")]
 mod decoding;
 mod defence;
@@ -54,6 +58,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::address_lists::compare_address_lists;
 use self::allow_list::compare_addresses;
+use self::budgets::{compare_budgets, compare_prices};
 use self::defence::compare_defence;
 use self::matches::Nesting;
 #[cfg(not(quorate_node_only))]
@@ -63,7 +68,7 @@ use self::rules::compare_rules;
 pub use self::tightening::{UnsafeTightening, check_tightening};
 use crate::base::id::{GroupId, MachineId};
 use crate::rules::document::relayer::relayers;
-use crate::rules::document::{Clause, Document, Gate, Requirement};
+use crate::rules::document::{Clause, Document, Gate, PolicyRule, Requirement};
 use crate::rules::installed::Change;
 
 /// The kind of a change, with the reasons if it is a loosening.
@@ -94,6 +99,8 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     // Rules have the meaning of the oldest build that reads both documents; see Stability above.
     let semantics = old.oldest_semantics().max(new.oldest_semantics());
     compare_rules(old, new, Nesting::between(old, new), semantics, &mut loosened);
+    compare_budgets(old, new, &mut loosened);
+    compare_prices(old, new, &mut loosened);
     compare_defence(old, new, &mut loosened);
     compare_relayers(old, new, &mut loosened);
     let change = if loosened.is_empty() { Change::Tighten } else { Change::Loosen };
@@ -226,16 +233,16 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
     }
 }
 
-/// Returns the groups whose approval a rule, the risk gate or a transfer's retry can require.
+/// Returns the groups whose approval a rule, a budget, the risk gate or a transfer's retry can
+/// require, also as an alternative.
 fn required_groups(document: &Document) -> BTreeSet<&GroupId> {
-    document
-        .policy_rules()
-        .iter()
-        .flat_map(|rule| &rule.require)
-        .chain(document.gate().into_iter().flat_map(Gate::ask))
-        .chain(relayers(document).flat_map(|relayer| &relayer.retry_approvals))
-        .map(|requirement| &requirement.group)
-        .collect()
+    let above = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
+    let rules = document.policy_rules().iter().chain(above);
+
+    let asked = document.gate().into_iter().flat_map(Gate::ask);
+    let retries = relayers(document).flat_map(|relayer| &relayer.retry_approvals);
+    let others = asked.chain(retries).map(|requirement| &requirement.group);
+    rules.flat_map(PolicyRule::approver_groups).chain(others).collect()
 }
 
 fn compare_groups(old: &Document, new: &Document, loosened: &mut Vec<String>) {

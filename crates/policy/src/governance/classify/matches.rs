@@ -65,6 +65,17 @@ pub(super) fn set_disjoint<T: Ord>(own: Option<&BTreeSet<T>>, other: Option<&BTr
     matches!((own, other), (Some(own), Some(other)) if own.is_disjoint(other))
 }
 
+/// Returns whether `wide` has all recipients of `narrow`, under the same allow-list and address
+/// lists.
+pub(super) fn recipients_contain(wide: &Recipients, narrow: &Recipients) -> bool {
+    match (wide, narrow) {
+        (Recipients::Any, _) | (Recipients::Allowlist, Recipients::Allowlist) => true,
+        (Recipients::Addresses(wide), Recipients::Addresses(named)) => named.is_subset(wide),
+        (Recipients::List(wide), Recipients::List(named)) => wide == named,
+        _ => false,
+    }
+}
+
 /// Like [`Selection::contains`], ignoring destinations.
 fn rest_contains(wide: &RuleCriteria, narrow: &RuleCriteria) -> bool {
     let amounts = match (wide.amount_over, narrow.amount_over) {
@@ -163,13 +174,9 @@ impl<'m> Selection<'m> {
     /// Returns whether this matches every transfer that `narrow` matches, under the same allow-list
     /// and address lists.
     pub(super) fn contains(&self, narrow: &Selection<'_>) -> bool {
-        let destinations = match (&self.matches.to, &narrow.matches.to) {
-            (Recipients::Any, _) | (Recipients::Allowlist, Recipients::Allowlist) => true,
-            (Recipients::Addresses(wide), Recipients::Addresses(named)) => named.is_subset(wide),
-            (Recipients::List(wide), Recipients::List(named)) => wide == named,
-            _ => false,
-        };
-        destinations && target_contains(self, narrow) && rest_contains(self.matches, narrow.matches)
+        recipients_contain(&self.matches.to, &narrow.matches.to)
+            && target_contains(self, narrow)
+            && rest_contains(self.matches, narrow.matches)
     }
 
     /// Returns the named destinations whose family has token accounts.

@@ -9,10 +9,10 @@
 //! holders* are the nodes among which each rolling limit is divided. `Document::keepers` returns
 //! them.
 
+use super::rules::is_window_kept;
 use crate::rules::document::Document;
 use crate::rules::document::relayer::{Relayer, relayers};
 use crate::rules::document::semantics::policy_needs_closing;
-use crate::rules::ledger::bucket_ms;
 use crate::rules::transfers::initiation::new_initiators;
 use crate::rules::transfers::terms::default_fee_cap;
 
@@ -76,11 +76,9 @@ fn gains(before: &Relayer, after: &Relayer) -> impl Iterator<Item = &'static str
     let keeps_observers =
         after.observers.is_none_or(|new| before.observers.is_some_and(|old| new >= old));
     let keeps_cancellations = after.cancellations.is_none_or(|new| {
-        before.cancellations.is_some_and(|old| {
-            // Rounding could make a window that is longer by less than one step start later.
-            let longer_ms = old.window.as_ms().saturating_add(bucket_ms(old.window));
-            new.count <= old.count && (new.window == old.window || new.window.as_ms() >= longer_ms)
-        })
+        before
+            .cancellations
+            .is_some_and(|old| new.count <= old.count && is_window_kept(new.window, old.window))
     });
 
     let checks = [

@@ -15,10 +15,12 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::allow_list::Losses;
+use super::approvals::missing_approvals;
 use super::definitions::compare_definitions;
 use super::matches::{Nesting, Selection};
 use super::wrapped::coin_limits;
 use crate::base::id::{PrincipalId, WalletId};
+use crate::base::time::Period;
 use crate::rules::document::semantics::Semantics;
 use crate::rules::document::{
     Document, Effect, Limit, PolicyRule, PolicyWallet, Recipients, RuleCriteria,
@@ -121,6 +123,7 @@ type Selected<'d> = (&'d PolicyRule, Selection<'d>);
 
 /// The rules of one document by effect.
 struct Rules<'d> {
+    document: &'d Document,
     allow: Vec<Selected<'d>>,
     deny: Vec<Selected<'d>>,
     nesting: Nesting,
@@ -133,7 +136,7 @@ impl<'d> Rules<'d> {
         let (allow, deny) = all
             .map(|rule| (rule, Selection::of(document, rule)))
             .partition(|(rule, _)| rule.effect == Effect::Allow);
-        Self { allow, deny, nesting, semantics }
+        Self { document, allow, deny, nesting, semantics }
     }
 
     /// Returns whether one of these rules allows an operation wherever `narrow` matches it.
@@ -155,8 +158,8 @@ impl<'d> Rules<'d> {
         }
 
         let missing = |covering: &[&PolicyRule]| match self.semantics {
-            Semantics::Legacy => missing_conditions(&coin_limits(old), covering),
-            Semantics::Current => missing_conditions(old, covering),
+            Semantics::Legacy => missing_conditions(&coin_limits(old), covering, self.document),
+            Semantics::Current => missing_conditions(old, covering, self.document),
         };
         let covers = |(_, selection): &&Selected<'_>| selection.contains(reach);
         let successor = same_name(&self.allow, old).filter(covers).map(|(rule, _)| *rule);
@@ -181,7 +184,7 @@ impl<'d> Rules<'d> {
         reach: &Selection<'_>,
         is_list_shorter: bool,
     ) -> Vec<String> {
-        let missing = |covering: &[&PolicyRule]| missing_conditions(old, covering);
+        let missing = |covering: &[&PolicyRule]| missing_conditions(old, covering, self.document);
         let overlapping = || {
             let allow = self.allow.iter();
             allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))
@@ -250,9 +253,13 @@ pub(super) fn reach<'r>(
     (!empty).then_some(left)
 }
 
-/// Lists the old rule's conditions that none of the covering new rules imposes at least as
-/// strictly.
-fn missing_conditions(old: &PolicyRule, covering: &[&PolicyRule]) -> Vec<String> {
+/// Lists the old rule's conditions that none of the covering rules of `document` imposes at least
+/// as strictly.
+fn missing_conditions(
+    old: &PolicyRule,
+    covering: &[&PolicyRule],
+    document: &Document,
+) -> Vec<String> {
     let mut missing = Vec::new();
     for limit in &old.limits {
         let kept = |part: &Limit| {
@@ -264,13 +271,7 @@ fn missing_conditions(old: &PolicyRule, covering: &[&PolicyRule]) -> Vec<String>
         }
     }
 
-    for requirement in &old.require {
-        let new = covering.iter().flat_map(|rule| &rule.require);
-        if !new.into_iter().any(|new| new.group == requirement.group && new.min >= requirement.min)
-        {
-            missing.push(format!("fewer approvals of group {} are required", requirement.group));
-        }
-    }
+    missing.extend(missing_approvals(old, covering, document));
 
     if old.delay.as_ms() > 0 && !covering.iter().any(|rule| rule.delay >= old.delay) {
         missing.push("the delay is shortened or removed".to_owned());
@@ -287,17 +288,20 @@ fn missing_conditions(old: &PolicyRule, covering: &[&PolicyRule]) -> Vec<String>
 }
 
 /// Returns whether satisfying the new limit implies satisfying the old one, which has exactly one
-/// of `max` and `count`. A window slides in steps of `bucket_ms`. A longer window must be longer by
-/// a whole step of the old one, or rounding could make it start later.
+/// of `max` and `count`.
 fn implies(new: &Limit, old: &Limit) -> bool {
     let windows = match (new.window, old.window) {
         (None, None) => true,
-        (Some(new), Some(old)) => {
-            new == old || new.as_ms() >= old.as_ms().saturating_add(bucket_ms(old))
-        }
+        (Some(new), Some(old)) => is_window_kept(new, old),
         _ => false,
     };
     let max = old.max.is_none_or(|old| new.max.is_some_and(|new| new <= old));
     let count = old.count.is_none_or(|old| new.count.is_some_and(|new| new <= old));
     new.scope == old.scope && new.asset == old.asset && windows && max && count
+}
+
+/// Returns whether the new window never starts later than the old one. A window slides in steps of
+/// `bucket_ms`, so a longer one must be longer by a whole step of the old one.
+pub(super) fn is_window_kept(new: Period, old: Period) -> bool {
+    new == old || new.as_ms() >= old.as_ms().saturating_add(bucket_ms(old))
 }
