@@ -5,6 +5,7 @@ mod allowance;
 mod audit;
 pub mod backup;
 mod books;
+mod budgets;
 pub mod cert;
 pub mod check;
 pub mod cluster;

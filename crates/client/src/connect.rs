@@ -26,6 +26,7 @@ use quorate_proto::{
     internal::{books::books_client::BooksClient, quotes::quotes_client::QuotesClient},
     internal::{
         bounded,
+        budgets::budgets_client::BudgetsClient,
         closings::{TransferClosing, closings_client::ClosingsClient},
         renewals::renewals_client::RenewalsClient,
         summary_version,
@@ -191,6 +192,10 @@ impl Client {
 
     pub(crate) fn books_api(&self) -> BooksClient<Channel> {
         BooksClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    pub(crate) fn budgets_api(&self) -> BudgetsClient<Channel> {
+        BudgetsClient::new(self.channel.clone())
     }
 
     pub(crate) fn quotes_api(&self) -> QuotesClient<Channel> {

@@ -32,6 +32,7 @@
 //! | `books` | verified rows of the watcher's books, for crediting deposits; needs the feature `books` |
 //! | [`error`] | errors, grouped by what the caller should do next |
 //! | [`status`] | the status of a request, as the coordinator reports it |
+//! | [`budgets`] | what is left of the policy's budgets, and which of them a payment waits for |
 //! | [`order`] | payment requests, signed once and stored for retries |
 //! | [`initiator`] | an initiator's key in a key service: for [`Client::prepare_with`] and [`Signer::new_with`] |
 //! | [`input`] | the accepted file formats of transactions |
@@ -63,6 +64,7 @@
 pub mod admin;
 #[cfg(feature = "books")]
 pub mod books;
+pub mod budgets;
 pub mod ceremony;
 pub mod connect;
 mod delays;

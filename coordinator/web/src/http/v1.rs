@@ -17,6 +17,7 @@ use super::{
 mod addresses;
 mod audit;
 mod books;
+mod budgets;
 mod cluster;
 mod orders;
 mod payments;
@@ -41,6 +42,7 @@ pub(super) fn routes() -> Vec<Route> {
         summaries::routes,
         wallets::routes,
         policies::routes,
+        budgets::routes,
         restrictions::routes,
         addresses::routes,
         cluster::routes,

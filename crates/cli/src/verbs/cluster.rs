@@ -36,6 +36,8 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     let (info, readiness, waiting) = readiness::fetch(&client).await?;
     let waits = super::node::Waits::fetch(&client).await?;
     let former = quorate_client::internal::former_members(&client).await?;
+    // Budgets need the coordinator's store, and the status must also work while that is down.
+    let budgets = client.budgets().await.ok();
 
     let frozen = info.freeze.as_ref().is_some_and(|f| f.frozen);
     let policy = info.policy.clone().unwrap_or_default();
@@ -62,6 +64,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         human.push_str(&waits.lines(node));
         human.extend(readiness.snapshot_warning(node).map(|text| format!("  WARNING {text}\n")));
     }
+    human.extend(budgets.as_ref().map(super::budgets::status_lines));
     human.push_str(&waiting.lines(MAX_IN_STATUS));
     human.push_str(&alarms(&info));
     human.extend(former.iter().map(former_members::lines));
@@ -94,6 +97,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         })).collect::<Vec<_>>(),
         "software": info.software, "clock_ms": info.clock_ms, "clock": super::node::clock::object(info.clock.as_ref()),
         "convicted": info.convicted,
+        "budgets": budgets.as_ref().map(|list| super::budgets::objects(&list.budgets)),
         "former_members": former.iter().map(former_members::object).collect::<Vec<_>>(),
         "stopped": info.stopped.iter().map(|s| json!({
             "signers": s.signers, "failures": s.failures, "last_ms": s.at_ms,

@@ -25,7 +25,10 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::transfer::{cancellation_outcome, report, unproven};
+use super::{
+    budgets,
+    transfer::{cancellation_outcome, report, unproven},
+};
 pub use crate::transactions::solana::transfer;
 use crate::{
     args::{
@@ -73,6 +76,12 @@ async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
     if let Some(id) = transfer_of(&status) {
         return with_transfer(client, &status, id).await;
     }
+    if status.state == State::Announced {
+        let bounds = budgets::of_request(client, status.id).await;
+        let reply = shown(&status).field("budgets", budgets::objects(&bounds));
+        let lines = bounds.iter().map(|bound| format!("budget   {}", budgets::sentence(bound)));
+        return Ok(lines.fold(reply, |reply, line| reply.line(&line)));
+    }
     if status.state != State::Released {
         return Ok(shown(&status));
     }
@@ -93,7 +102,8 @@ pub(super) async fn with_transfer(
     id: RequestId,
 ) -> Result<Reply, Fail> {
     let transfer = client.transfer(id).await.map_err(|error| unproven(error.into()))?;
-    let mut human = report::text(client, &transfer).await;
+    let bounds = report::budgets_of(client, &transfer).await;
+    let mut human = report::text(client, &transfer, &bounds).await;
     if status.id != id && status.state.has_ended() && status.state != State::Released {
         human.push_str(&format!("\nretry {} is {}: {}", status.id, status.state, status.why()));
     }
@@ -101,7 +111,9 @@ pub(super) async fn with_transfer(
         Exit::Ended if status.state == State::Denied => Exit::Denied,
         exit => exit,
     };
-    let mut reply = Reply::new(human, object(status)).field("transfer", report::object(&transfer));
+    let mut reply = Reply::new(human, object(status))
+        .field("transfer", report::object(&transfer))
+        .field("budgets", budgets::objects(&bounds));
     if status.state.has_ended() && status.state != State::Released && !transfer.is_closing_verified
     {
         reply = reply.field("warning", NOT_PROOF.into());

@@ -177,8 +177,15 @@ pub(crate) fn decimal(amount: Amount, places: u8) -> String {
 
 /// Formats an amount with thousands separators.
 pub(crate) fn grouped(amount: Amount, decimals: u8) -> String {
-    let mut text = decimal(amount, decimals);
-    let mut end = text.find('.').unwrap_or(text.len());
+    group_digits(&decimal(amount, decimals))
+}
+
+/// Inserts commas between the thousands of a decimal number.
+#[doc(hidden)]
+#[must_use]
+pub fn group_digits(number: &str) -> String {
+    let mut text = number.to_owned();
+    let mut end = text.find(|digit: char| !digit.is_ascii_digit()).unwrap_or(text.len());
     while let Some(start @ 1..) = end.checked_sub(3) {
         text.insert(start, ',');
         end = start;

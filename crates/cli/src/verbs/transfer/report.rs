@@ -1,6 +1,6 @@
 //! A transfer's status as text and JSON.
 
-use quorate_client::{Client, TransferState, TransferStatus};
+use quorate_client::{Client, TransferState, TransferStatus, budgets::BudgetStatus};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
@@ -14,17 +14,35 @@ use super::active_policy;
 use crate::{
     output::{Reply, printable},
     verbs::{
+        budgets,
         policy::change::unlisted,
         request::{needs_object, reason_objects},
     },
 };
 
 pub(super) async fn reply(client: &Client, status: &TransferStatus) -> Reply {
-    Reply::new(text(client, status).await, object(status))
+    let bounds = budgets_of(client, status).await;
+    Reply::new(text(client, status, &bounds).await, object(status))
+        .field("budgets", budgets::objects(&bounds))
+}
+
+/// Returns the bounds of budgets that apply to a transfer while it waits.
+pub(in crate::verbs) async fn budgets_of(
+    client: &Client,
+    status: &TransferStatus,
+) -> Vec<BudgetStatus> {
+    if status.state != TransferState::Waiting {
+        return Vec::new();
+    }
+    budgets::of_request(client, status.id).await
 }
 
 /// Describes a transfer. The policy is fetched only for the unit of a fee, or to explain a denial.
-pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> String {
+pub(in crate::verbs) async fn text(
+    client: &Client,
+    status: &TransferStatus,
+    bounds: &[BudgetStatus],
+) -> String {
     let needs_policy = status.fee.is_some() || !status.reasons.is_empty();
     let policy = if needs_policy { active_policy(client).await.ok() } else { None };
 
@@ -64,6 +82,9 @@ pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> 
         row("remedy", &reason.remedy);
     }
     row("remedy", &policy.as_ref().and_then(|it| unlisted::advice(it, status)).unwrap_or_default());
+    for bound in bounds {
+        row("budget", &budgets::sentence(bound));
+    }
 
     let hash = &status.transaction_hash;
     if !hash.is_empty() {

@@ -1,0 +1,92 @@
+//! The use of budgets, as text and JSON. All of it is the coordinator's claim.
+
+use std::cmp::Reverse;
+
+use quorate_client::{
+    Client, RequestId,
+    budgets::{BudgetList, BudgetStatus},
+};
+use quorate_policy::{
+    internal::group_digits,
+    time::{Period, format_utc},
+};
+use serde_json::{Value, json};
+
+use crate::output::printable;
+
+/// The most counters in the text of the cluster's status.
+const MAX_IN_STATUS: usize = 10;
+
+/// Returns the bounds that apply to a waiting request. They only add to its status, so an error
+/// must not hide that status or change its exit code.
+pub(super) async fn of_request(client: &Client, id: RequestId) -> Vec<BudgetStatus> {
+    client.request_budgets(id).await.map(|list| list.budgets).unwrap_or_default()
+}
+
+/// Formats a number in the unit of a bound.
+fn amount(status: &BudgetStatus, number: &str) -> String {
+    let unit = match (status.unit.as_deref(), number) {
+        (Some(unit), _) => unit,
+        (None, "1") => "payment",
+        (None, _) => "payments",
+    };
+    format!("{} {unit}", group_digits(number))
+}
+
+/// Describes what is left of a bound, and whether the request fits it.
+fn usage(status: &BudgetStatus) -> String {
+    let amount = |number: &Option<String>| number.as_deref().map(|it| amount(status, it));
+    let (asked, max) = (amount(&status.asked), amount(&status.max).unwrap_or_default());
+    let Some((left, window_ms)) = amount(&status.left).zip(status.window_ms) else {
+        return match asked {
+            Some(asked) => format!("{asked} exceeds the {max} for one payment"),
+            None => "never fits, because the budget cannot determine its value".to_owned(),
+        };
+    };
+
+    let remainder = format!("{left} left of {max} in {}", Period::from_ms(window_ms));
+    let refill = status.refills_ms.map(format_utc);
+    match (asked, refill) {
+        (None, None) => remainder,
+        (None, Some(time)) => format!("{remainder}; refills from {time}"),
+        (Some(asked), _) if !status.is_exceeded => format!("{asked} fits the {remainder}"),
+        (Some(asked), None) => format!("{asked} exceeds the {remainder}"),
+        (Some(asked), Some(time)) => format!("{asked} exceeds the {remainder}; fits from {time}"),
+    }
+}
+
+/// Describes a bound on one line.
+pub(super) fn sentence(status: &BudgetStatus) -> String {
+    let owner = status.initiator.as_ref().or(status.wallet.as_ref());
+    let owner = owner.map(|owner| format!(" for {owner}")).unwrap_or_default();
+    let cap = if status.is_hard_cap { " (hard cap)" } else { "" };
+    let name = printable(&format!("{}{owner}{cap}", status.budget));
+    format!("{name}: {}", printable(&usage(status)))
+}
+
+/// Formats the counters for the cluster's status, those in use first.
+pub(super) fn status_lines(list: &BudgetList) -> String {
+    let mut counters = Vec::from_iter(&list.budgets);
+    counters.sort_by_key(|status| Reverse(status.left != status.max));
+    let shown = counters.into_iter().take(MAX_IN_STATUS);
+    let mut text: String = shown.map(|it| format!("budget    {}\n", sentence(it))).collect();
+
+    let omitted = usize::try_from(list.omitted).unwrap_or(usize::MAX);
+    let more = list.budgets.len().saturating_sub(MAX_IN_STATUS).saturating_add(omitted);
+    if more > 0 {
+        text.push_str(&format!("budget    and {more} more; --json lists up to 1,000\n"));
+    }
+    text
+}
+
+pub(super) fn objects(budgets: &[BudgetStatus]) -> Value {
+    let object = |it: &BudgetStatus| {
+        json!({
+            "budget": it.budget, "bound": it.bound, "unit": it.unit, "initiator": it.initiator,
+            "wallet": it.wallet, "window_ms": it.window_ms, "max": it.max, "used": it.used,
+            "left": it.left, "refills_ms": it.refills_ms, "hard_cap": it.is_hard_cap,
+            "asked": it.asked, "exceeded": it.is_exceeded,
+        })
+    };
+    budgets.iter().map(object).collect()
+}

@@ -1,0 +1,108 @@
+//! The use of the policy's budgets, as the coordinator reports it. Nobody has verified it.
+
+use std::time::Duration;
+
+use quorate_proto::internal::budgets as wire;
+use tonic::{Code, Response};
+
+use crate::{connect::Client, error::Error, requests::unknown_request, status::RequestId};
+
+/// One bound of a budget. Amounts are decimal numbers in [`unit`](Self::unit), such as `1.5`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BudgetStatus {
+    /// The budget's id in the policy.
+    pub budget: String,
+    /// `max` bounds the total in a window, `count` the number of payments in it, and `each` one
+    /// payment.
+    pub bound: String,
+    /// The symbol of an asset or a currency; `None` for `count`.
+    pub unit: Option<String>,
+    /// The counter's initiator, if the budget has a counter for each.
+    pub initiator: Option<String>,
+    /// The counter's wallet, if the budget has a counter for each.
+    pub wallet: Option<String>,
+    /// The length of the window in milliseconds; `None` for `each`.
+    pub window_ms: Option<u64>,
+    /// The bound's value. `None` for `each` if the budget has no such key: then it cannot
+    /// determine the payment's value.
+    pub max: Option<String>,
+    /// The charges in the window, including transfers that are about to be signed; `None` for
+    /// `each`.
+    pub used: Option<String>,
+    /// The remainder of `max`; `None` for `each`.
+    pub left: Option<String>,
+    /// The time at which `left` next rises, in Unix milliseconds. For a request, the time from
+    /// which it fits if nothing else is paid.
+    pub refills_ms: Option<u64>,
+    /// Whether no approval lets a payment exceed the budget.
+    pub is_hard_cap: bool,
+    /// The request's charge. `None` without a request, or if its value is unknown.
+    pub asked: Option<String>,
+    /// Whether the request does not fit.
+    pub is_exceeded: bool,
+}
+
+/// A list of the bounds of budgets.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BudgetList {
+    /// At most 1,000 bounds.
+    pub budgets: Vec<BudgetStatus>,
+    /// The number of further bounds.
+    pub omitted: u32,
+}
+
+fn from_wire(wire: wire::BudgetStatus) -> BudgetStatus {
+    let text = |text: String| Some(text).filter(|text| !text.is_empty());
+    let number = |number: u64| Some(number).filter(|number| *number > 0);
+    BudgetStatus {
+        budget: wire.budget,
+        bound: wire.bound,
+        unit: text(wire.unit),
+        initiator: text(wire.initiator),
+        wallet: text(wire.wallet),
+        window_ms: number(wire.window_ms),
+        max: text(wire.max),
+        used: text(wire.used),
+        left: text(wire.left),
+        refills_ms: number(wire.refills_ms),
+        is_hard_cap: wire.is_hard_cap,
+        asked: text(wire.asked),
+        is_exceeded: wire.is_exceeded,
+    }
+}
+
+impl Client {
+    /// Returns the counters of all budgets. The list is empty from a coordinator of an older build.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if the coordinator is unavailable.
+    pub async fn budgets(&self) -> Result<BudgetList, Error> {
+        self.list_budgets(wire::BudgetQuery::default()).await
+    }
+
+    /// Returns the bounds that apply to a request or transfer. The list is empty unless it waits.
+    ///
+    /// # Errors
+    /// As [`status`](Self::status).
+    pub async fn request_budgets(&self, id: RequestId) -> Result<BudgetList, Error> {
+        let query = wire::BudgetQuery { request_id: id.as_bytes().to_vec().into() };
+        self.list_budgets(query).await.map_err(unknown_request)
+    }
+
+    async fn list_budgets(&self, query: wire::BudgetQuery) -> Result<BudgetList, Error> {
+        let mut api = self.budgets_api();
+        let call = async move {
+            match api.list_budgets(query).await {
+                Err(status) if status.code() == Code::Unimplemented => {
+                    Ok(Response::new(wire::BudgetList::default()))
+                }
+                answer => answer,
+            }
+        };
+        let list = self.with_extended_timeout(Duration::ZERO, call).await?;
+        let budgets = list.budgets.into_iter().map(from_wire).collect();
+        Ok(BudgetList { budgets, omitted: list.omitted })
+    }
+}
