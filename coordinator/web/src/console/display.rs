@@ -22,6 +22,9 @@ use quorate_policy::{
 
 use super::text::Text;
 
+/// The use from which a limit or a budget is highlighted, in percent.
+const NEARLY_USED: usize = 80;
+
 /// A status colour. Its name is a CSS class.
 #[derive(Clone, Copy)]
 pub(super) enum Tone {
@@ -34,6 +37,15 @@ pub(super) enum Tone {
 }
 
 impl Tone {
+    /// Returns the colour for the use of a limit or a budget.
+    pub(super) const fn of_use(percent: usize) -> Self {
+        match percent {
+            100.. => Self::Bad,
+            NEARLY_USED.. => Self::Wait,
+            _ => Self::Calm,
+        }
+    }
+
     pub(super) fn says(self, text: impl Into<String>) -> Mark {
         Mark { tone: self, text: text.into() }
     }

@@ -5,6 +5,7 @@ pub(super) mod addresses;
 pub(super) mod allowances;
 mod balances;
 pub(super) mod batch;
+mod budgets;
 mod chart;
 pub(super) mod freeze;
 mod funds;

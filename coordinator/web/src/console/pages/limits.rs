@@ -27,8 +27,6 @@ use crate::{
 
 /// Limit counters per page.
 const COUNTERS: usize = 24;
-/// The use from which a limit is highlighted, in percent.
-const NEARLY_USED: usize = 80;
 
 #[derive(Template)]
 #[template(path = "limits.html")]
@@ -133,11 +131,7 @@ impl<'d> Counter<'d> {
                 ),
                 name: t.fill("overview.limit", &[&format(most), &window]),
                 percent,
-                tone: match percent {
-                    100.. => Tone::Bad,
-                    NEARLY_USED.. => Tone::Wait,
-                    _ => Tone::Calm,
-                },
+                tone: Tone::of_use(percent),
                 used: Rounded::new(&format(used)),
                 left: Rounded::new(&format(most.saturating_sub(used))),
             })
@@ -154,7 +148,8 @@ impl Limits {
         selected: Option<String>,
     ) -> Result<Self, Problem> {
         let (t, policy) = (visit.guest.t, Arc::clone(&visit.policy));
-        let all = run_blocking(move || standing(policy.document())).await?;
+        let mut all = run_blocking(move || standing(policy.document())).await?;
+        all.retain(|counter, _| !counter.is_budget());
         let next = Some(first.saturating_add(COUNTERS)).filter(|next| *next < all.len());
         let meters = Vec::from_iter(all.into_keys().skip(first).take(COUNTERS));
         let spending = visit.calls.spending(meters.clone()).await?;

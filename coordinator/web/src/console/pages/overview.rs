@@ -1,10 +1,10 @@
-//! The overview: totals per asset, and the use of each rolling limit.
+//! The overview: totals per asset, and the use of each budget and rolling limit.
 
 use std::sync::Arc;
 
 use askama::Template;
 
-use super::{balances::Balances, limits::Limits};
+use super::{balances::Balances, budgets::Budgets, limits::Limits};
 use crate::{
     console::{
         text::Text,
@@ -19,6 +19,7 @@ struct Page {
     t: Text,
     may_start_transfer: bool,
     balances: Balances,
+    budgets: Budgets,
     limits: Limits,
 }
 
@@ -31,6 +32,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         t,
         may_start_transfer: visit.may_start_transfer(),
         balances: Balances::load(&visit).await?,
+        budgets: Budgets::new(t, &visit.calls.budgets(None).await?),
         limits: Limits::load(&visit, first, chart).await?,
     };
     visit.show("overview", t.say("section.overview"), &page).await

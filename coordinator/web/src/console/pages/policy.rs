@@ -36,6 +36,8 @@ struct Page {
     pending: Option<Pending>,
     items: Vec<Item>,
     rules: Vec<Rule>,
+    /// The budgets, each with its id.
+    budgets: Vec<(String, Vec<Fact>)>,
     people: Vec<Person>,
     authority: [Fact; 4],
     governs: bool,
@@ -98,6 +100,21 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
     document.rules().iter().filter_map(rule).collect()
 }
 
+fn budgets(t: Text, document: &Document) -> Vec<(String, Vec<Fact>)> {
+    if document.budgets().is_empty() {
+        return Vec::new();
+    }
+    let entries = describe(document);
+    let budgets = entries.iter().filter(|entry| entry.part == "budget").map(|entry| {
+        let wording = Wording::new(t, document, document, entry);
+        let facts = entry.fields.iter().map(|field| {
+            Fact::new(t.name("key", field.key), wording.values(field.key, &field.after))
+        });
+        (entry.name.clone(), facts.collect())
+    });
+    budgets.collect()
+}
+
 fn person(visit: &Visit, person: &document::Person) -> Person {
     let (t, document) = (visit.guest.t, visit.document());
     let credentials = person.credentials.iter().map(|(id, key)| {
@@ -143,6 +160,7 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
         pending: pending(visit)?,
         items: proposed.map(|quorum| Item::of_quorum(t, quorum)).collect(),
         rules: rules(t, document),
+        budgets: budgets(t, document),
         people: document.people().values().map(|one| person(visit, one)).collect(),
         suspensions: suspensions(visit),
         authority: [

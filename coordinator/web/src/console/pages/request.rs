@@ -1,6 +1,10 @@
 //! The page of one request: its content, its status, and the buttons to approve or reject it.
 
-use std::{collections::BTreeMap, slice, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice,
+    sync::Arc,
+};
 
 use askama::Template;
 use quorate_coordinator_engine::clock;
@@ -22,6 +26,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     internal::{
+        budgets::BudgetStatus,
         closings::TransferClosing,
         states::{Stateful as _, TransferState},
     },
@@ -29,6 +34,7 @@ use quorate_proto::{
 };
 
 use super::{
+    budgets::BudgetRow,
     funds::Funds,
     inbox::deadline_ms,
     recipient_history::RecipientHistory,
@@ -69,6 +75,7 @@ struct Page<'a> {
     versions: Vec<VersionRow>,
     conflicts: &'a [RequestId],
     times: Vec<(&'static str, Time)>,
+    budgets: Vec<BudgetRow>,
     limits: Vec<Limit>,
     funds: Option<Funds>,
     history: Option<RecipientHistory>,
@@ -110,7 +117,7 @@ fn groups(record: &Record) -> impl Iterator<Item = &v1::GroupNeed> {
 }
 
 /// Explains why a request is waiting, or how it ended.
-fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
+fn why(t: Text, record: &Record, is_raw: bool, budgets: &[BudgetStatus]) -> Vec<Fact> {
     let status = &record.status;
     if record.state == State::Released && is_raw {
         return vec![Fact::new(
@@ -118,6 +125,14 @@ fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
             t.say("request.broadcast"),
         )];
     }
+
+    // These lines replace the budgets' own reasons, unless those say why nobody can approve.
+    let is_approvable = groups(record).next().is_some();
+    let exceeded = budgets.iter().filter(|it| it.is_exceeded && !it.is_hard_cap && is_approvable);
+    let exceeded = BTreeSet::from_iter(exceeded.map(|it| it.budget.as_str()));
+    let over_budget = exceeded
+        .iter()
+        .map(|id| Fact::new(t.one("budget.exceeds", id), t.say("budget.exceeds_lead")));
 
     let missing = groups(record).map(|need| {
         Fact::new(
@@ -128,6 +143,9 @@ fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
 
     let reasons = status.reasons.iter().filter_map(|reason| {
         let is = |code: Code| reason.code == code.as_str();
+        if is(Code::Limit) && exceeded.contains(reason.rule.as_str()) {
+            return None;
+        }
         // For these codes the page already shows the details in the reader's language.
         let detail = if is(Code::Delay) || is(Code::Rejected) || is(Code::Frozen) {
             ""
@@ -146,7 +164,7 @@ fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
     // The request of a transfer fails while the transfer may be paid.
     let failure = status.failure.iter().filter(|_| is_raw);
     let failure = failure.map(|failure| Fact::new(t.say("request.failure"), &failure.message));
-    missing.chain(reasons).chain(failure).collect()
+    over_budget.chain(missing).chain(reasons).chain(failure).collect()
 }
 
 /// Returns whether a group still lacks this person's approval.
@@ -324,6 +342,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let payment = review.payment.as_ref();
 
     let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
+    let budgets = if waits { calls.budgets(Some(id)).await?.budgets } else { Vec::new() };
     // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.
     let (funds, history) = match payment.filter(|_| waits && review.retry().is_none()) {
         Some(payment) => (
@@ -333,7 +352,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         None => (None, None),
     };
 
-    let mut why = why(t, &record, transfer.is_none() && review.retry().is_none());
+    let mut why = why(t, &record, transfer.is_none() && review.retry().is_none(), &budgets);
     if !is_asked && is_missing(&record, &visit.me.person) {
         why.push(Fact::new(t.say("request.no_passkey"), "quorate approve"));
     }
@@ -373,6 +392,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         conflicts: payment.map(|it| it.conflicts_with.as_slice()).unwrap_or_default(),
         // A signed transaction can be paid after its transfer has expired.
         times: if is_open && !waits { Vec::new() } else { times(t, &record) },
+        budgets: budgets.iter().map(|it| BudgetRow::new(t, it)).collect(),
         limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
         funds,
         history,
