@@ -1,5 +1,6 @@
 //! The steps of the main demo. Their order matters: each relies on the state left by earlier ones.
 
+mod budget;
 mod bumps;
 pub(in crate::demo) mod chains;
 mod limits;
@@ -85,7 +86,8 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
     let mut sample = policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref());
     sample.wallets.extend(tron::is_supported().then(|| tron::wallet(&ecdsa)));
-    let hash = install(cluster, &sample).await?;
+    let text = policy_text(&sample) + &budget::tables(cluster, &key)?;
+    let hash = cluster.install_text(&sample, &text).await?;
     report.check(
         "policy-installed",
         true,
@@ -123,6 +125,7 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
         story.usdt_on_tron().await?;
     }
 
+    story.budget().await?;
     story.freeze().await?;
     story.node_killed().await?;
     story.rest_without_a_node().await?;

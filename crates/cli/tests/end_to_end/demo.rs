@@ -44,6 +44,9 @@ const CHECKS: &[&str] = &[
     "ethereum-unlimited-approve",
     "bitcoin-over-limit",
     "tron-usdt",
+    "within-budget",
+    "over-budget",
+    "over-budget-approved",
     "freeze",
     "frozen",
     "unfreeze-needs-quorum",
@@ -109,7 +112,8 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
     assert_eq!(wallet["scheme"], "ed25519");
     let public = bytes(&wallet["public_key"]);
     assert_eq!(wallet["address"], bs58::encode(&public).into_string());
-    let children = [3, 4].map(|place| bytes(&told["wallets"][place]["public_key"]));
+    let others = &told["wallets"].as_array().expect("wallets")[3..];
+    let children = Vec::from_iter(others.iter().map(|wallet| bytes(&wallet["public_key"])));
 
     let (mut outcomes, mut to_mine) = (Vec::new(), Vec::new());
     let requests = told["requests"].as_array().expect("requests");
@@ -176,6 +180,8 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
             ("ethereum-not-on-allow-list", "denied"),
             ("ethereum-unlimited-approve", "denied"),
             ("bitcoin-over-limit", "denied"),
+            ("within-budget", "released"),
+            ("over-budget", "released"),
             ("frozen", "denied"),
             ("after-unfreeze", "released"),
             ("node-killed", "released"),

@@ -1,0 +1,119 @@
+//! A budget: a trader pays without approval until it is used up, and then the CFO approves.
+
+use std::time::Instant;
+
+use quorate_client::{Order, Prepared, State};
+use quorate_policy::credential::CredentialKey;
+
+use super::{EXCHANGE, SOL, Story, TIMEOUT};
+use crate::{
+    demo::report::CHAIN,
+    fail::Fail,
+    local::{Key, LocalCluster},
+    people,
+    sample::CREDENTIAL,
+    transactions::solana::transfer,
+};
+
+/// A child of the demo's first key. No other scene uses it.
+const WALLET: &str = "trading";
+const TRADER: &str = "tara";
+const CFO: &str = "fiona";
+
+/// Creates the keys of the trader and the CFO, and returns the scene's part of the policy.
+pub(super) fn tables(cluster: &LocalCluster, key: &Key) -> Result<String, Fail> {
+    let mut text = String::new();
+    for (person, group) in [(TRADER, "traders"), (CFO, "cfo")] {
+        let secret = people::generate_key()?;
+        people::write_key(&cluster.layout().person_key(person), &secret)?;
+        let public = CredentialKey::Ed25519(secret.verifying_key().to_bytes());
+        text.push_str(&format!(
+            "\n[[person]]\nid = \"{person}\"\ngroups = [\"{group}\"]\n\
+             [[person.credential]]\nid = \"{CREDENTIAL}\"\n{}\n",
+            public.toml_pairs().join("\n")
+        ));
+    }
+
+    let key_id = hex::encode(key.id);
+    text.push_str(&format!(
+        r#"
+[[wallet]]
+id = "{WALLET}"
+key_id = "{key_id}"
+path = "m/3"
+chain = "{CHAIN}"
+kinds = ["transfer"]
+max_fee = "0.001 SOL"
+
+[[rule]]
+id = "trading-payouts"
+effect = "allow"
+match = {{ wallet = "{WALLET}", kind = "transfer", to = "allowlist", initiator = {{ group = "traders" }} }}
+limits = [{{ scope = "wallet", window = "24h", asset = "native", max = "50 SOL" }}]
+
+[[budget]]
+id = "traders"
+match = {{ wallet = "{WALLET}", initiator = {{ group = "traders" }} }}
+per = "initiator"
+max = "3 SOL"
+window = "24h"
+above = {{ require = [{{ group = "cfo", min = 1 }}] }}
+"#
+    ));
+    Ok(text)
+}
+
+impl Story<'_> {
+    pub(super) async fn budget(&mut self) -> Result<(), Fail> {
+        self.report.heading("Each trader may pay 3 SOL in 24 hours; beyond that, the CFO approves");
+        let wallet = self.client.wallet(WALLET).await?;
+        self.report.wallet(&wallet);
+        let from = wallet.ed25519();
+        let from = from.ok_or_else(|| Fail::failed("the trading wallet has no ed25519 key"))?;
+
+        let started = Instant::now();
+        let (raw, prepared) = self.trade("within-budget", from).await?;
+        self.client.submit(&prepared).await?;
+        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
+        self.report.released("within-budget", CHAIN, &raw, &end, started);
+        self.report.check_and_show(
+            "within-budget",
+            true,
+            "tara pays 2 SOL without approval: signed",
+        );
+
+        let started = Instant::now();
+        let (raw, prepared) = self.trade("over-budget", from).await?;
+        let status = self.client.submit(&prepared).await?;
+        let budgets = self.client.request_budgets(prepared.id()).await?.budgets;
+        let is_short = budgets.iter().any(|it| it.is_exceeded && it.left.as_deref() == Some("1"));
+        let waits = status.state == State::Announced && is_short;
+        self.report.check("over-budget", waits, format!("{}: {}", status.state, status.why()));
+        self.report.summary("another 2 SOL exceeds the 1 SOL left of her budget: waiting");
+
+        let review = self.review(&prepared).await?;
+        let approval = self.approval(CFO, CREDENTIAL, &review)?;
+        self.client.decide(prepared.id(), &self.cluster.sign(CFO, &approval)?).await?;
+        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
+        self.report.released("over-budget", CHAIN, &raw, &end, started);
+
+        let budgets = self.client.budgets().await?.budgets;
+        let left = budgets.first().and_then(|it| it.left.as_deref()).unwrap_or("no");
+        self.report.check_and_show(
+            "over-budget-approved",
+            left == "1",
+            format!("  fiona, the CFO, approved: signed, and the budget still has {left} SOL"),
+        );
+        Ok(())
+    }
+
+    /// Builds the trader's next payment of 2 SOL, and its signed intent.
+    async fn trade(&mut self, name: &str, from: [u8; 32]) -> Result<(Vec<u8>, Prepared), Fail> {
+        self.payments = self.payments.saturating_add(1);
+        let raw = transfer(from, EXCHANGE, 2 * SOL, [self.payments; 32])?;
+        let key = people::read_key(&self.cluster.layout().person_key(TRADER))?;
+        let order = Order::new(WALLET, raw.clone(), name, TRADER);
+        let prepared = self.client.prepare(&order, &key).await?;
+        Ok((raw, prepared))
+    }
+}
