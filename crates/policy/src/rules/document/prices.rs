@@ -126,12 +126,18 @@ impl Document {
     }
 }
 
+/// Returns whether a token wraps its chain's coin, or is an interface to it.
+pub(super) fn counts_as_coin(entry: &AssetEntry) -> bool {
+    let contracts = entry.chain.implementation().contracts();
+    wrapping_mint(entry.asset).is_some()
+        || contracts.and_then(|hook| hook.coin_token(entry.chain)) == Some(entry.asset)
+}
+
 /// Returns the symbols, in upper case, by which budgets know the assets of these chains.
 pub(super) fn symbols_on(assets: &[AssetEntry], chains: &BTreeSet<Chain>) -> BTreeSet<String> {
     let coins = chains.iter().filter_map(|chain| network_unit_among(assets, *chain, Asset::Native));
-    let tokens = assets
-        .iter()
-        .filter(|entry| chains.contains(&entry.chain) && wrapping_mint(entry.asset).is_none());
+    let tokens =
+        assets.iter().filter(|entry| chains.contains(&entry.chain) && !counts_as_coin(entry));
 
     let symbols = coins.map(|(symbol, _)| symbol).chain(tokens.map(|entry| entry.name.as_str()));
     symbols.map(str::to_ascii_uppercase).collect()

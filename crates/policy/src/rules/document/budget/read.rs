@@ -17,7 +17,7 @@ use crate::chains::types::{Asset, Chain, Coin};
 use crate::rules::document::check::{Parts, Placed, named_groups};
 use crate::rules::document::group::{GroupMembers, read_initiators};
 use crate::rules::document::prices::{
-    BudgetUnit, Prices, read_prices, read_with_symbol, symbols_on,
+    BudgetUnit, Prices, counts_as_coin, read_prices, read_with_symbol, symbols_on,
 };
 use crate::rules::document::rule::{read_above, read_destinations};
 use crate::rules::document::units::format::network_unit_among;
@@ -264,15 +264,7 @@ impl BudgetReader<'_> {
         let (symbol, amount) = read_with_symbol(value, problems)?;
         let chains = chains.filter(|_| self.are_parts_valid)?;
 
-        // A coin without a name could be the budget's asset, and `other_assets` would exempt it.
-        let is_unnamed = |chain: &&Chain| {
-            let coin = network_unit_among(&self.assets, **chain, Asset::Native);
-            coin.is_none_or(|(name, _)| name == Coin::UNNAMED)
-        };
-        if let Some(chain) = chains.iter().find(is_unnamed) {
-            let message = format!(
-                "the coin of {chain} has no name; add an [[asset]] with chain = \"{chain}\" and asset = \"native\""
-            );
+        if let Some(message) = self.misnamed_coin(&symbol, chains) {
             return value.fault(message, problems);
         }
 
@@ -289,6 +281,25 @@ impl BudgetReader<'_> {
             );
             value.fault(message, problems)
         }
+    }
+
+    /// Returns the problem of a coin that could be the asset `symbol` under no or another name. The
+    /// budget would take it for another asset, which `other_assets` exempts.
+    fn misnamed_coin(&self, symbol: &str, chains: &BTreeSet<Chain>) -> Option<String> {
+        let is_unnamed = |chain: &&Chain| {
+            let coin = network_unit_among(&self.assets, **chain, Asset::Native);
+            coin.is_none_or(|(name, _)| name == Coin::UNNAMED)
+        };
+        if let Some(chain) = chains.iter().find(is_unnamed) {
+            return Some(format!(
+                "the coin of {chain} has no name; add an [[asset]] with chain = \"{chain}\" and asset = \"native\""
+            ));
+        }
+
+        let mut tokens = self.assets.iter().filter(|entry| chains.contains(&entry.chain));
+        let token = tokens
+            .find(|entry| entry.name.eq_ignore_ascii_case(symbol) && counts_as_coin(entry))?;
+        Some(format!("{symbol} counts as the coin of {}; use the coin's symbol", token.chain))
     }
 
     /// Reports the first of `names` that is not `known`.
