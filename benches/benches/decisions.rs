@@ -1,6 +1,6 @@
 //! Benchmarks the policy decision for each signature of a Bitcoin payment, with and without caching
-//! of the decoded transaction, the comparison of two large policies, a payment under a small and
-//! a large address book, and ABI decoding.
+//! of the decoded transaction, the cost of budgets, the comparison of two large policies, a payment
+//! under a small and a large address book, and ABI decoding.
 //!
 //! `cargo bench -p benches -F service --bench decisions` measures and prints a table; with `--
 //! --test` everything runs once; further words select rows by name, as in `-- "400 inputs"`.
@@ -11,10 +11,14 @@
 mod abi;
 #[path = "decisions/address_book.rs"]
 mod address_book;
+#[path = "decisions/budgets.rs"]
+mod budgets;
 #[path = "address_book/fixture.rs"]
 mod fixture;
 #[path = "decisions/policies.rs"]
 mod policies;
+
+use std::time::Duration;
 
 use benches::{Contestant, Effort, Filter, compare, timed};
 use bitcoin::{
@@ -56,6 +60,7 @@ fn main() {
             println!("{}", compare(name, effort, contestants(key, inputs)));
         }
     }
+    budgets::run(effort, &filter, key);
     policies::run(effort, &filter, &document(key));
     address_book::run(effort, &filter);
     abi::run(effort, &filter);
@@ -63,28 +68,31 @@ fn main() {
 
 fn contestants(key: &PublicKeyPackage, inputs: u32) -> Vec<Contestant<'_>> {
     let (text, signed) = (document(key), request(key, inputs));
-    let decide = move |keys: &dyn WalletKeys| {
-        let document = Document::parse(text.as_bytes()).expect("a policy");
-        let (signed, ledger) = (signed.clone(), Ledger::new());
-        let facts = Facts {
-            now_ms: NOW,
-            first_seen_ms: None,
-            frozen: false,
-            ledger: &ledger.view(signed.digest()),
-            share_of_limit: Fraction::WHOLE,
-        };
-        let hash = PolicyHash::of(text.as_bytes());
-        let (decision, took) = timed(|| explain(&document, &hash, keys, &signed, &[], &facts));
-        match decision {
-            Explanation::WouldSign { .. } => took,
-            other => panic!("{other:?}"),
-        }
-    };
+    let decide = move |keys: &dyn WalletKeys| time_decision(&text, keys, &signed);
     let (memory, again) = (Memory::default(), decide.clone());
     vec![
         ("read anew", Box::new(move || decide(&PackageKeys(key)))),
         ("remembered", Box::new(move || again(&PackageKeys(key).remembering(&memory)))),
     ]
+}
+
+/// Measures the decision on a request that a policy allows.
+fn time_decision(text: &str, keys: &dyn WalletKeys, signed: &SignedIntent) -> Duration {
+    let document = Document::parse(text.as_bytes()).expect("a policy");
+    let (signed, ledger) = (signed.clone(), Ledger::new());
+    let facts = Facts {
+        now_ms: NOW,
+        first_seen_ms: None,
+        frozen: false,
+        ledger: &ledger.view(signed.digest()),
+        share_of_limit: Fraction::WHOLE,
+    };
+    let hash = PolicyHash::of(text.as_bytes());
+    let (decision, took) = timed(|| explain(&document, &hash, keys, &signed, &[], &facts));
+    match decision {
+        Explanation::WouldSign { .. } => took,
+        other => panic!("{other:?}"),
+    }
 }
 
 fn signer() -> SigningKey {

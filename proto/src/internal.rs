@@ -5,9 +5,9 @@ pub mod batch;
 #[cfg(not(quorate_node_only))]
 pub mod books;
 pub mod bounded;
-pub mod cause;
 #[cfg(not(quorate_node_only))]
 pub mod budgets;
+pub mod cause;
 #[cfg(not(quorate_node_only))]
 pub mod closings;
 pub mod compat;

@@ -56,7 +56,7 @@ fn main() -> ExitCode {
     }
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     // These are not generated, but they too must stay valid.
-    for name in ["full", "optional-tables"] {
+    for name in ["budgets", "full", "optional-tables"] {
         let text = fs::read(folder.join("corpus/policy_document").join(name)).expect("a seed");
         Document::parse(&text).expect("a valid policy");
     }

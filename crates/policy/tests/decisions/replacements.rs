@@ -358,3 +358,20 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
         (it.lock_time, it.inputs[0].sequence) = (0, UNLOCKED);
     })));
 }
+
+#[test]
+fn only_a_fee_bump_inherits_the_approvals_of_a_budget() {
+    let budget = "[[budget]]\nid = \"b\"\neach = \"0 ETH\"\nabove = { require = [{ group = \"treasury\", min = 2 }] }\n";
+    let text = document_with("ethereum:1", &bound(), budget)
+        .edit("schema = 1", "schema = 3")
+        .edit_first("require = [{ group = \"treasury\", min = 2 }]\n", "");
+    let policy = installed(&text);
+    let first = pay_wei("first", 7, PRICE, (1, 5), &[]);
+    let decide = |next: SignedIntent| decide_after(&policy, &keys(), &first, &next, NOW);
+
+    assert!(is_approved(&decide(pay_wei("bump", 7, PRICE * 2, (1, 5), &[]))));
+    for (nonce, payment) in [(8, (1, 5)), (7, (1, 6)), (7, (2, 5))] {
+        let other = pay_wei("other", nonce, PRICE * 2, payment, &[]);
+        assert!(needs(&decide(other)).contains(&Code::ApprovalsMissing));
+    }
+}

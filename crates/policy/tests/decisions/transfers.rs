@@ -1,6 +1,7 @@
 //! Transfers, attempts and retries. The fixture has one wallet, `hot`, on the chain under test.
 
 mod bitcoin;
+mod budgets;
 mod ethereum;
 mod policies;
 mod retries;
@@ -152,6 +153,7 @@ impl Party {
         let (raw_digest, debits) = (*approved.raw_digest(), approved.debits().to_vec());
         self.ledger.hold(signed.digest(), approved.conflicts(), signed.intent().expires_ms);
         self.ledger.record(signed.digest(), Entry { at_ms: self.now_ms, raw_digest, debits });
+        self.ledger.charge(signed.digest(), approved.metered());
     }
 
     #[track_caller]

@@ -180,3 +180,20 @@ fn a_label_is_shown_if_a_threshold_signs_it_and_a_node_without_it_is_behind() {
     let labels = Labels::new(policy(&listed).document()).with_address_book(DUE);
     assert_eq!(labels.of(Chain::SolanaDevnet, MINT, to), Some("招商银行"));
 }
+
+#[test]
+fn a_budget_exempts_only_entries_in_force() {
+    let budget = "[[budget]]\nid = \"unlisted\"\nmatch = { except_to = { list = \"vendors\" } }\neach = \"0 SOL\"\n";
+    let open = book(&text(&format!("{ANYWHERE}{budget}")).edit("schema = 1", "schema = 3"));
+    let listed = add(&open, vec![entry(place(1))], NOW);
+    let payment = pay(place(1), SOL);
+    assert_eq!(denied(&decide(&listed, &payment, &[], DUE - 1)), [Code::Limit]);
+    assert!(is_approved(&decide(&listed, &payment, &[], DUE)));
+
+    let with_memo = with(&[(place(1), SOL)], Instruction::memo("forward it"));
+    for other in [pay(place(2), SOL), with_memo] {
+        assert_eq!(denied(&decide(&listed, &other, &[], DUE)), [Code::Limit]);
+    }
+    let removed = remove(&listed, &entry(place(1)), DUE);
+    assert_eq!(denied(&decide(&removed, &payment, &[], DUE)), [Code::Limit]);
+}

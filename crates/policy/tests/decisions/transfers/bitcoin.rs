@@ -9,31 +9,35 @@ use super::*;
 use crate::chains::keys::Local;
 use crate::chains::psbt::{CHAIN, Case as Psbt, Output, script, unknown_party};
 
-fn keys() -> Local {
+pub(super) fn keys() -> Local {
     Local::new(Scheme::Ecdsa, 7)
 }
 
-fn party(rules: &str) -> Party {
+pub(super) fn text(rules: &str) -> String {
     let wallet = "kinds = ['transfer']\npath = 'm/3'\nchildren = 'm/3/0/*'\nmax_fee = '50000'";
-    Party::new(&policy_text("bitcoin:regtest", wallet, rules), keys())
+    policy_text("bitcoin:regtest", wallet, rules)
 }
 
-fn transfer(party: &Party, to: &ScriptBuf, satoshi: u64) -> SignedIntent {
+fn party(rules: &str) -> Party {
+    Party::new(&text(rules), keys())
+}
+
+pub(super) fn transfer(party: &Party, to: &ScriptBuf, satoshi: u64) -> SignedIntent {
     let to = BitcoinAddress::new(Network::Regtest, BitcoinScript::read(to).unwrap());
     let payment = payment(Asset::Native, satoshi, Address::Bitcoin(to));
     party.transfer(&TransferIntent { fee_cap: Some(1_000.into()), ..payment }, &satoshi.to_string())
 }
 
-fn output(script: ScriptBuf, satoshi: u64) -> Output {
+pub(super) fn output(script: ScriptBuf, satoshi: u64) -> Output {
     Output { script, satoshi, hint: None }
 }
 
-fn change(path: &[u32], satoshi: u64) -> Output {
+pub(super) fn change(path: &[u32], satoshi: u64) -> Output {
     Output { script: script(&keys(), path), satoshi, hint: Some(path.to_vec()) }
 }
 
 /// Pays 40,000 and 30,000 satoshi, with a fee of 2,000.
-fn batch() -> Psbt {
+pub(super) fn batch() -> Psbt {
     let outputs = vec![
         output(unknown_party(1), 40_000),
         output(unknown_party(2), 30_000),
@@ -42,7 +46,7 @@ fn batch() -> Psbt {
     Psbt { outputs, ..Psbt::new(Scheme::Ecdsa) }
 }
 
-fn attempt(party: &Party, psbt: &Psbt, transfers: &[SignedIntent]) -> SignedIntent {
+pub(super) fn attempt(party: &Party, psbt: &Psbt, transfers: &[SignedIntent]) -> SignedIntent {
     let txid = psbt.previous(0).compute_txid().to_string();
     let key = ConflictKey::Outpoint { chain: CHAIN, txid, vout: 1 }.digest();
     party.attempt(psbt.maps(0).write(), 0, transfers.iter().map(|it| claim(it, key)).collect())

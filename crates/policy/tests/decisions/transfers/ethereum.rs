@@ -24,7 +24,7 @@ const USDC: Asset = Asset::Erc20(TOKEN);
 /// The default fee cap, in wei.
 const CAP: u64 = 1_000_000_000_000_000;
 
-fn keys() -> Local {
+pub(super) fn keys() -> Local {
     Local::new(Scheme::Ecdsa, 45)
 }
 
@@ -40,7 +40,7 @@ pub(super) fn party(rules: &str) -> Party {
     Party::new(&text(rules), keys())
 }
 
-fn account(path: &[u32]) -> [u8; 20] {
+pub(super) fn account(path: &[u32]) -> [u8; 20] {
     match address::at(CHAIN, Scheme::Ecdsa, &keys().public_key_at(path).unwrap()).unwrap() {
         Address::Ethereum(bytes) => bytes,
         other => panic!("{other}"),
@@ -55,7 +55,7 @@ pub(super) fn usdc(amount: u64) -> TransferIntent {
     payment(USDC, amount, at(DESK))
 }
 
-fn coins(to: [u8; 20], wei: u64, nonce: u64) -> TxEip1559 {
+pub(super) fn coins(to: [u8; 20], wei: u64, nonce: u64) -> TxEip1559 {
     TxEip1559 {
         chain_id: 1,
         nonce,
@@ -67,7 +67,7 @@ fn coins(to: [u8; 20], wei: u64, nonce: u64) -> TxEip1559 {
     }
 }
 
-fn call(signature: &str, words: &[[u8; 32]], nonce: u64) -> TxEip1559 {
+pub(super) fn call(signature: &str, words: &[[u8; 32]], nonce: u64) -> TxEip1559 {
     let input = [&keccak256(signature)[..4], &words.concat()].concat().into();
     TxEip1559 { input, ..coins(TOKEN, 0, nonce) }
 }

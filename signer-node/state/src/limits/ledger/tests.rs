@@ -391,3 +391,32 @@ fn equal_bytes_are_duplicates_only_for_the_same_sender() {
     assert_eq!(view.duplicate(&[7; 32], &[nonce(1)]), None);
     assert_eq!(view.duplicate(&[7; 32], &[nonce(2)]), Some([2; 32]));
 }
+
+#[test]
+fn a_budget_share_is_stored_and_counts_after_a_restart_and_under_another_window() {
+    let budget = |asked, days: u64| {
+        let window = Period::from_ms(days * DAY_MS);
+        let meter = LimitCounter::named("budget/daily/ETH", window, CountedQuantity::Amounts);
+        LimitDemand { meter: meter.unwrap(), ..demand(asked, 90) }
+    };
+    let holders = three();
+    let start = now(START_MS, START_MS);
+    let mut ledger = Ledger::default();
+
+    // The debit implies the share of the limit, and nothing implies that of the budget.
+    let demands = [demand(40, 90), budget(40, 1)];
+    let quota_shares = limit_check(&ledger, &holders, 1, start, &[]).quota_shares(&demands, 2);
+    assert_eq!(quota_shares, BTreeMap::from([(budget(40, 1).meter, units(20))]));
+    let row = LedgerRow::Reserved(Reservation { quota_shares, ..signed(1, 1, START_MS, 40) });
+    ledger.record(&LedgerRow::decode(&row.encode()).unwrap());
+
+    let other = limit_check(&ledger, &holders, 2, start, &[]);
+    for days in [1, 7] {
+        assert_eq!(other.weigh(&budget(20, days), &[]), Some(LimitOutcome::Fits));
+        assert_ne!(other.weigh(&budget(21, days), &[]), Some(LimitOutcome::Fits));
+    }
+
+    // A later approval ends the demand, but a share that may have been released stays charged.
+    let approved = limit_check(&ledger, &holders, 1, start, &[]).quota_shares(&demands[..1], 2);
+    assert_eq!(approved, BTreeMap::from([(budget(40, 1).meter, units(20))]));
+}
