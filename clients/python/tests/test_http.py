@@ -142,3 +142,19 @@ async def test_a_client_certificate_replaces_the_token_and_the_server_is_verifie
         assert (await client.call_unverified(RootModel[bool], "/v1/a")).root is False
         with pytest.raises(FixError, match="CERTIFICATE_VERIFY_FAILED"):
             await distrusting.status(ID)
+
+
+async def test_budgets_are_listed_for_the_cluster_or_one_request(servers: Servers) -> None:
+    calls = []
+    bound = {"budget": "daily", "bound": "max", "unit": "ETH", "left": "0.5", "hard_cap": False, "exceeded": True}
+
+    def answer(call: BaseHTTPRequestHandler) -> Reply:
+        calls.append(call.path)
+        return 200, {}, json.dumps({"items": [bound], "omitted": 0}).encode()
+
+    async with connect(servers.start(answer)) as client:
+        assert (await client.budgets()).items[0].left == "0.5"
+        assert (await client.budgets(ID)).items[0].exceeded
+        with pytest.raises(FixError):
+            await client.budgets("payout-7")
+    assert calls == ["/v1/budgets", f"/v1/budgets?request={ID}"]

@@ -4,7 +4,7 @@ import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { type BooksOptions, type RowBatch, readBooks } from "./books/reader.js";
 import { deadlineOf, isConflict, isNotFound, MAX_POLL_MS, paginate, remainingMs, submission, submit } from "./calls.js";
 import { identifier, matches, requestId } from "./codec.js";
-import { FixError, malformed, NOT_PROOF, outcomeUnknown, QuorateError, RetryError, words } from "./errors.js";
+import { FixError, malformed, NOT_PROOF, outcomeUnknown, QuorateError, RetryError, words, wrongAnswer } from "./errors.js";
 import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
 import { type Order, Prepared, signOrder } from "./intent.js";
 import { ACCOUNT, checkReplacement } from "./replacement.js";
@@ -41,6 +41,8 @@ export interface Waiting {
 
 /** `limit` is the size of a page. */
 export type Filter = Omit<NonNullable<paths["/v1/requests"]["get"]["parameters"]["query"]>, "cursor">;
+
+export type BudgetList = components["schemas"]["BudgetList"];
 
 /** A client for one initiator and one cluster. */
 export class Client {
@@ -138,6 +140,17 @@ export class Client {
     for await (const answer of paginate<Answer>(this.#http, "/v1/requests", filter)) {
       yield readStatus(answer?.id, answer);
     }
+  }
+
+  /**
+   * Returns what is left of each budget, or of those that apply to a waiting request or transfer. The figures are the
+   * coordinator's, and nobody has verified them.
+   */
+  async budgets(id?: string): Promise<BudgetList> {
+    const request = id === undefined ? undefined : requestId(id);
+    const list = await this.#http.call<BudgetList>(get("/v1/budgets", { request }));
+    if (!Array.isArray(list.items)) throw wrongAnswer("it has no list of budgets");
+    return list;
   }
 
   /**

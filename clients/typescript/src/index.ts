@@ -1,7 +1,7 @@
 export { type OpaqueOptions, signOpaque } from "./adapters/opaque.js";
 export type { ChainProgress, Row } from "./books/page.js";
 export type { BooksOptions, RowBatch } from "./books/reader.js";
-export { Client, type Filter, type Options, type Waiting } from "./client.js";
+export { type BudgetList, Client, type Filter, type Options, type Waiting } from "./client.js";
 export { AskError, FixError, QuorateError, RetryError, StopError } from "./errors.js";
 export type { Fetch } from "./http.js";
 export { type Intent, type Order, Prepared } from "./intent.js";

@@ -86,3 +86,12 @@ test("a client certificate replaces the token and the server is verified", async
   await assert.rejects(ask(fetchWithTls({ cert: pem, key: pem })), { code: "not_authorised" });
   await assert.rejects(ask(), { code: "not_authorised" });
 });
+
+test("budgets are listed for the cluster or for one request", async (t) => {
+  const bound = { budget: "daily", bound: "max", unit: "ETH", left: "0.5", hard_cap: false, exceeded: true };
+  const list = { items: [bound], omitted: 0 };
+  const { client, calls } = await answering(t, (response) => response.end(JSON.stringify(list)));
+  assert.deepEqual([await client.budgets(), await client.budgets(ID)], [list, list]);
+  await assert.rejects(client.budgets("payout-7"), { name: "FixError" });
+  assert.deepEqual(calls, ["/v1/budgets", `/v1/budgets?request=${ID}`]);
+});

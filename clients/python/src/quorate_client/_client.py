@@ -183,6 +183,14 @@ class Client:
             for answer in page.items:
                 yield read_status(answer.id, answer)
 
+    async def budgets(self, request: str | None = None) -> schema.BudgetList:
+        """Returns what is left of each budget, or of those that apply to a waiting request or transfer.
+
+        The figures are the coordinator's, and nobody has verified them.
+        """
+        query = None if request is None else request_id(request)
+        return await self._http.call(schema.BudgetList, get("/v1/budgets", request=query))
+
     def read_books(
         self, watcher_keys: Sequence[str], cursor: str | None = None, *, max_age: float = DEFAULT_MAX_AGE
     ) -> AsyncIterator[RowBatch]:

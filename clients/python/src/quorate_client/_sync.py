@@ -86,6 +86,7 @@ class SyncClient(_Wrapper[Client]):
     status = _blocking(Client.status)
     wait = _blocking(Client.wait)
     requests = _iterating(Client.requests)
+    budgets = _blocking(Client.budgets)
     read_books = _iterating(Client.read_books)
     cancel = _blocking(Client.cancel)
     decide = _blocking(Client.decide)
