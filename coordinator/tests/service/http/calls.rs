@@ -243,6 +243,39 @@ async fn order(served: &Served) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn budgets_are_listed_for_the_cluster_and_for_a_waiting_request() {
+    let served = serve("tls = \"none\"");
+    let policy = served.cluster.policy().edit("schema = 1", "schema = 3");
+    let budget = r#"
+[[budget]]
+id = "daily"
+each = "0.0000015 SOL"
+max = "1.5 SOL"
+window = "24h"
+above = { require = [{ group = "treasury", min = 1 }] }
+"#;
+    served.cluster.install(&served.running, policy + budget, 1).await;
+
+    let counter = json!({
+        "budget": "daily", "bound": "max", "unit": "SOL", "window_ms": 86_400_000, "max": "1.5",
+        "used": "0", "left": "1.5", "hard_cap": false, "exceeded": false,
+    });
+    let all = served.get(MACHINE, "/v1/budgets").await.ok();
+    assert_eq!(all, json!({ "items": [counter], "omitted": 0 }));
+
+    let intent = served.cluster.intent(1, 2_000);
+    let target = format!("/v1/budgets?request={}", hex::encode(intent.digest()));
+    served.get(MACHINE, &target).await.refused(404, "");
+    served.post(MACHINE, "/v1/requests", &submission(&intent)).await.ok();
+    let single_payment = json!({
+        "budget": "daily", "bound": "each", "unit": "SOL", "max": "0.0000015", "asked": "0.000002",
+        "hard_cap": false, "exceeded": true,
+    });
+    assert_eq!(served.get(MACHINE, &target).await.ok()["items"], json!([single_payment]));
+    served.get(MACHINE, "/v1/budgets?request=7").await.refused(400, "request");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_polls_are_bounded_and_answered_at_shutdown() {
     let served = serve("tls = \"none\"\n[limits]\nwatchers = 1");
     served.cluster.install_policy(&served.running).await;
