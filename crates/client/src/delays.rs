@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_policy::{
     document::{Document, Rule},
-    internal::lifetime_with_delay,
+    internal::{escalation_rules, lifetime_with_delay},
 };
 
 use crate::{connect::Client, error::Error, requests::with_retries};
@@ -24,7 +24,8 @@ impl Delays {
         let policy = policy.and_then(|info| Document::parse(&info.document).ok());
         let restrictions = if_readable(Box::pin(with_retries(|| client.restrictions())).await)?;
 
-        let of_policy = policy.iter().flat_map(Document::rules);
+        let of_budgets = policy.as_ref().map(escalation_rules).unwrap_or_default();
+        let of_policy = policy.iter().flat_map(Document::rules).chain(&of_budgets);
         let of_restrictions = restrictions.iter().flatten().filter_map(|it| it.restriction.rule());
         let delaying = of_policy.chain(of_restrictions).filter(|rule| rule.delay.as_ms() > 0);
         Ok(Self(delaying.cloned().collect()))

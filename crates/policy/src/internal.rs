@@ -77,17 +77,25 @@ pub use crate::rules::statement::keys::KeyExport;
 pub use crate::rules::statement::order::NamedUnfreeze;
 pub use crate::rules::statement::pair_setups::PairSetups;
 #[cfg(not(quorate_node_only))]
+pub use crate::tools::compare::explanation::{ExplainedEntry, explain_policy};
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::compare::first_governors::{GovernorMismatch, governor_mismatches};
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lifetime::lifetime_with_delay;
+#[cfg(not(quorate_node_only))]
+pub use crate::tools::lint::budgets::lint_budgets;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::defaults::lint_defaults;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::limits::lint_limit_chains;
 #[cfg(not(quorate_node_only))]
+pub use crate::tools::lint::overlaps::lint_overlaps;
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::semantics::lint_semantics;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::wallets::{lint_change_bounds, lint_change_branches};
+#[cfg(not(quorate_node_only))]
+pub use crate::tools::rule_keys::{RuleKeys, escalation_rules, price_ceilings, rule_keys};
 
 /// Address lists, their additions and removals, and the replication of those records.
 pub mod address_book {

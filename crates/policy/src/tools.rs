@@ -11,6 +11,7 @@ pub(crate) mod prepare;
 pub(crate) mod recipients;
 pub(crate) mod report;
 mod round_key;
+pub(crate) mod rule_keys;
 #[cfg(feature = "ethereum")]
 pub(crate) mod spending;
 pub(crate) mod tally;

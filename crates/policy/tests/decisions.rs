@@ -17,6 +17,7 @@ mod approvals;
 mod block_lists;
 mod blockhash;
 mod budget_changes;
+mod budget_words;
 mod chains;
 mod comparison;
 mod contract_calls;

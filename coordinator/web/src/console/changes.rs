@@ -81,7 +81,8 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
     let quota_holders = cautions.several_keepers_change.then(|| t.say("change.keepers").to_owned());
     let from_ms = new.not_before_ms();
     let late = (from_ms > clock::now_ms()).then(|| t.one("change.not_before", format_utc(from_ms)));
-    reinstated.chain(quota_holders).chain(late).collect()
+    let budgets = cautions.fresh_budgets.iter().map(|id| t.one("change.fresh_budget", id));
+    reinstated.chain(quota_holders).chain(budgets).chain(late).collect()
 }
 
 fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {
@@ -183,12 +184,21 @@ impl<'d> Wording<'d> {
             (Value::Allowlist, _) => t.say("wallets.allowed").to_owned(),
             (Value::Amount(amount), _) => self.amount(self.asset, *amount),
             (Value::Any, _) => t.say("value.any").to_owned(),
+            (Value::AfterApprovals(period), _) => {
+                t.one("value.after_approvals", display::period(t, *period))
+            }
+            (Value::Either(first, other), _) => {
+                let [first, other] = [first, other].map(|asked| display::requirement(t, asked));
+                t.fill("value.either", &[&first, &other])
+            }
+            (Value::HardCap, _) => t.say("value.hard_cap").to_owned(),
             (Value::Flag(true), _) => t.say("value.yes").to_owned(),
             (Value::Flag(false), _) => t.say("value.no").to_owned(),
             (Value::Limit(limit), _) => self.limit(limit),
             (Value::Period(period), _) => display::period(t, *period),
             (Value::Quorum(asked), _) => display::requirement(t, asked),
             (Value::Text(word), "effect") => t.name("effect", word).to_owned(),
+            (Value::Text(word), "per" | "delay_from") => t.name("keyword", word).to_owned(),
             (Value::Text(word), "kinds" | "match.kind") => t.name("kind", word).to_owned(),
             (Value::Text(word), "match.asset") => {
                 Asset::parse(word).map_or_else(|_| word.clone(), |asset| self.asset(asset))

@@ -13,7 +13,7 @@ use quorate_policy::{
     intent::Intent,
     internal::{
         deposit::wallet_id,
-        format_amount, lifetime_with_delay,
+        escalation_rules, format_amount, lifetime_with_delay,
         passkeys::{authorize, transfer_challenge},
         pasted::{PastedAddress, pasted_recipient},
         transfers::{self, PrepareError, TransferIntent},
@@ -133,7 +133,8 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     let intent = Intent { note, ..intent };
     intent.check().map_err(|error| invalid("note", error))?;
 
-    let rules = document.rules().iter().chain(document.bounds());
+    let of_budgets = escalation_rules(document);
+    let rules = document.rules().iter().chain(document.bounds()).chain(&of_budgets);
     let lifetime = lifetime_with_delay(LIFETIME, rules, &intent.wallet, &intent.initiator);
 
     let wallet = display::wallet(document, &intent.wallet);

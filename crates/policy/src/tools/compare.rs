@@ -5,6 +5,7 @@
 //! least one difference that loosens; a tightening has none.
 
 mod cautions;
+pub(crate) mod explanation;
 pub(crate) mod first_governors;
 mod words;
 

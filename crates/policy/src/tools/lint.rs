@@ -1,10 +1,12 @@
 //! Warnings about a valid document that may not mean what its author intended.
 
 mod address_lists;
+pub(crate) mod budgets;
 mod calls;
 mod credentials;
 pub(crate) mod defaults;
 pub(crate) mod limits;
+pub(crate) mod overlaps;
 pub(crate) mod semantics;
 mod smart_accounts;
 pub(crate) mod transfers;
@@ -20,9 +22,11 @@ use crate::chains::types::{Asset, Chain, Family, Kind};
 use crate::governance::classify::rule_contains;
 use crate::rules::document::relayer::{relayer_of, relayers};
 use crate::rules::document::{
-    AddressEntry, Document, Effect, Gate, PolicyRule, PolicyWallet, Recipients, RuleCriteria, Scope,
+    AddressEntry, Document, Effect, Gate, PolicyRule, PolicyWallet, Recipients, Requirement,
+    RuleCriteria, Scope,
 };
 use crate::rules::evaluate::wrapped::covers_coins;
+use crate::tools::rule_keys::rule_keys;
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -215,7 +219,8 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
 /// Notes that without named quota holders, the quota shares change with the cluster file.
 fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
     let mut limits = document.policy_rules().iter().flat_map(|rule| &rule.limits);
-    let windowed = limits.any(|limit| limit.scope != Scope::Tx);
+    let windowed = limits.any(|limit| limit.scope != Scope::Tx)
+        || document.budgets().iter().any(|budget| budget.window.is_some());
     (windowed && document.keepers().is_none()).then(|| Warning {
         lint: Lint::KeepersUnnamed,
         rule: None,
@@ -313,6 +318,17 @@ fn wallets_of<'d>(document: &'d Document, matches: &RuleCriteria) -> Vec<&'d Pol
     document.wallets_matching(matches).collect()
 }
 
+/// The `to` of every rule, and the `except_to` of every budget.
+fn named_recipients(document: &Document) -> impl Iterator<Item = &Recipients> {
+    let exempt = document.budgets().iter().filter_map(|budget| budget.except_to.as_ref());
+    document.policy_rules().iter().map(|rule| &rule.matches.to).chain(exempt)
+}
+
+/// Returns whether two criteria have a value in common. An absent one matches everything.
+fn intersects<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) -> bool {
+    one.zip(other).is_none_or(|(one, other)| !one.is_disjoint(other))
+}
+
 /// The opaque wallets that a rule names.
 fn undecoded_wallets<'d>(
     document: &'d Document,
@@ -350,6 +366,7 @@ fn lint_approvals(document: &Document, rule: &PolicyRule, report: &mut impl FnMu
     } else if rule.require.is_empty()
         && rule.matches.to == Recipients::Any
         && !stays_in_wallet(rule)
+        && !budgets::stop_every_payment(document, rule)
     {
         report(
             Lint::Unattended,
@@ -366,24 +383,8 @@ fn lint_approvals(document: &Document, rule: &PolicyRule, report: &mut impl FnMu
         );
     }
 
-    let initiators = rule.matches.initiators.as_ref();
-    for requirement in &rule.require {
-        let members = document.members(&requirement.group);
-        let size = u32::try_from(members.len()).unwrap_or(u32::MAX);
-        let may_ask = |id: &PrincipalId| initiators.is_none_or(|ids| ids.contains(id));
-        if size < requirement.min {
-            let message = format!(
-                "{} of group {} must approve and it has {size}",
-                requirement.min, requirement.group
-            );
-            report(Lint::UnreachableGroup, message);
-        } else if size == requirement.min && members.iter().any(may_ask) {
-            let message = format!(
-                "all {size} of group {} must approve, so a request initiated by a member can never be signed",
-                requirement.group
-            );
-            report(Lint::UnreachableGroup, message);
-        }
+    for message in unreachable_requirements(document, rule, rule.matches.initiators.as_ref()) {
+        report(Lint::UnreachableGroup, message);
     }
 
     for (index, requirement) in rule.require.iter().enumerate() {
@@ -406,6 +407,48 @@ fn lint_approvals(document: &Document, rule: &PolicyRule, report: &mut impl FnMu
     }
 }
 
+/// Describes each group of a rule that is too small, and each requirement that one of these
+/// initiators can never meet.
+fn unreachable_requirements(
+    document: &Document,
+    rule: &PolicyRule,
+    initiators: Option<&BTreeSet<PrincipalId>>,
+) -> Vec<String> {
+    let may_ask = |id: &PrincipalId| initiators.is_none_or(|ids| ids.contains(id));
+    let is_reachable = |requirement: &Requirement, initiator: &PrincipalId| {
+        let mut members = document.members(&requirement.group);
+        members.remove(initiator);
+        u32::try_from(members.len()).unwrap_or(u32::MAX) >= requirement.min
+    };
+
+    let mut messages = Vec::new();
+    for (Requirement { group, min }, alternative) in rule.requirements() {
+        let members = document.members(group);
+        let size = u32::try_from(members.len()).unwrap_or(u32::MAX);
+        let is_stuck = |initiator: &PrincipalId| {
+            may_ask(initiator) && alternative.is_none_or(|other| !is_reachable(other, initiator))
+        };
+
+        if size < *min {
+            messages.push(format!("{min} of group {group} must approve and it has {size}"));
+        } else if size == *min && members.iter().any(is_stuck) {
+            messages.push(format!(
+                "all {size} of group {group} must approve, so a request initiated by a member can never be signed"
+            ));
+        }
+
+        if let Some(Requirement { group, min }) = alternative {
+            let size = document.members(group).len();
+            if u32::try_from(size).is_ok_and(|size| size < *min) {
+                messages.push(format!(
+                    "its alternative needs {min} of group {group}, which has {size}"
+                ));
+            }
+        }
+    }
+    messages
+}
+
 fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
     let mut report = |lint, message: String| {
         warnings.push(Warning { lint, rule: None, message, details: Vec::new() });
@@ -422,8 +465,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
         }
     }
 
-    let list_used =
-        document.policy_rules().iter().any(|rule| rule.matches.to == Recipients::Allowlist);
+    let list_used = named_recipients(document).any(|to| *to == Recipients::Allowlist);
     if !document.addresses().is_empty() && !list_used {
         report(
             Lint::AllowlistUnused,
@@ -441,13 +483,14 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
     smart_accounts::check(document, &mut report);
     named.extend(
         document
-            .policy_rules()
-            .iter()
-            .flat_map(|rule| &rule.require)
-            .chain(document.gate().into_iter().flat_map(Gate::ask))
+            .gate()
+            .into_iter()
+            .flat_map(Gate::ask)
             .chain(relayers(document).flat_map(|relayer| &relayer.retry_approvals))
             .map(|requirement| &requirement.group),
     );
+    named.extend(document.approval_rules().flat_map(PolicyRule::approver_groups));
+    named.extend(rule_keys(document).filter_map(|keys| keys.initiator_group));
 
     let people = document.people().values().flat_map(|person| &person.groups);
     let groups: BTreeSet<&GroupId> =

@@ -15,7 +15,7 @@ use crate::chains::payload::Payload;
 use crate::chains::transaction::Transaction;
 use crate::chains::types::{Address, Kind};
 use crate::governance::records::addresses::{EntryWarning, WarningKind};
-use crate::rules::document::{Destinations, Document, Effect};
+use crate::rules::document::{Destinations, Document, Effect, Recipients};
 
 /// The reason for which an address is known, most trusted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -163,6 +163,12 @@ impl KnownAddresses {
 
         for rule in document.rules().iter().filter(|rule| rule.effect == Effect::Allow) {
             if let Destinations::Addresses(addresses) = &rule.matches.to {
+                addresses.iter().for_each(|to| self.add(AddressSource::Listed, *to, ""));
+            }
+        }
+
+        for budget in document.budgets() {
+            if let Some(Recipients::Addresses(addresses)) = &budget.except_to {
                 addresses.iter().for_each(|to| self.add(AddressSource::Listed, *to, ""));
             }
         }

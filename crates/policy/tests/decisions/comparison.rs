@@ -16,6 +16,34 @@ use crate::decisions::support::{address, document, parse, place, public, wallet}
 const FULL: &str = include_str!("../data/full.toml");
 const LISTED: &str = "2026-11-20T00:00:00Z";
 
+/// Entries with the keys that need schema 3.
+const SPENDING_CONTROLS: &str = "
+[[rule]]
+id = 'by-group'
+effect = 'allow'
+match = { wallet = 'cold-sol', initiator = { group = 'risk' } }
+require = [{ group = 'security', min = 1 }]
+delay = '1h'
+delay_from = 'approval'
+
+[[budget]]
+id = 'in-sol'
+match = { wallet = 'cold-sol', except_to = 'allowlist' }
+per = 'wallet'
+max = '1 SOL'
+count = 1
+window = '1d'
+other_assets = 'ignore'
+
+[[budget]]
+id = 'in-dollars'
+match = { wallet = 'cold-sol' }
+each = '1 USD'
+
+[prices]
+SOL = '300 USD'
+";
+
 fn reported(edits: &[(&str, &str)]) -> Vec<String> {
     let new = edits.iter().fold(FULL.to_owned(), |text, (old, new)| text.edit_first(old, new));
     let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
@@ -118,7 +146,7 @@ fn every_section_and_key_has_an_english_name() {
          max_fee = '9000'\nmax_change_index = 19\nkey_id = '{}'\n",
         "45".repeat(32)
     );
-    let full = full.edit_first("schema     = 1", "schema = 3") + &bitcoin;
+    let full = full.edit_first("schema     = 1", "schema = 3") + &bitcoin + SPENDING_CONTROLS;
     let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());

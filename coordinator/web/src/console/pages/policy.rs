@@ -22,8 +22,19 @@ use crate::{
     http::Problem,
 };
 
-/// The most informative keys of a rule, which stay visible while it is collapsed.
-const SUMMARY_KEYS: [&str; 4] = ["match.amount_over", "limits", "require", "delay"];
+/// The most informative keys of a rule or a budget, which stay visible while it is collapsed.
+const SUMMARY_KEYS: [&str; 10] = [
+    "match.amount_over",
+    "limits",
+    "require",
+    "delay",
+    "delay_from",
+    "each",
+    "max",
+    "count",
+    "window",
+    "above",
+];
 
 #[derive(Template)]
 #[template(path = "policy.html")]
@@ -76,11 +87,11 @@ fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
     Ok(Some(Pending { version, from: Time::until(info.effective_ms), changes }))
 }
 
+/// Lists the rules, then the budgets.
 fn rules(t: Text, document: &Document) -> Vec<Rule> {
     let entries = describe(document);
-    let rule = |rule: &document::Rule| {
-        let entry =
-            entries.iter().find(|entry| entry.part == "rule" && entry.name == rule.id.as_str())?;
+    let listed = |part: &str, id: &str, effect: Mark| {
+        let entry = entries.iter().find(|entry| entry.part == part && entry.name == id)?;
         let wording = Wording::new(t, document, document, entry);
         let (mut facts, mut gist) = (Vec::new(), Vec::new());
         for field in &entry.fields {
@@ -90,29 +101,21 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
             }
             facts.push(fact);
         }
+        Some(Rule { id: entry.name.clone(), effect, gist: gist.join(" · "), facts })
+    };
+
+    let rules = document.rules().iter().filter_map(|rule| {
         let effect = match rule.effect {
             Effect::Deny => Tone::Bad.says(t.say("effect.deny")),
             Effect::Allow if rule.require.is_empty() => Tone::Good.says(t.say("effect.allow")),
             Effect::Allow => Tone::Wait.says(t.say("policy.needs_approval")),
         };
-        Some(Rule { id: entry.name.clone(), effect, gist: gist.join(" · "), facts })
-    };
-    document.rules().iter().filter_map(rule).collect()
-}
-
-fn budgets(t: Text, document: &Document) -> Vec<(String, Vec<Fact>)> {
-    if document.budgets().is_empty() {
-        return Vec::new();
-    }
-    let entries = describe(document);
-    let budgets = entries.iter().filter(|entry| entry.part == "budget").map(|entry| {
-        let wording = Wording::new(t, document, document, entry);
-        let facts = entry.fields.iter().map(|field| {
-            Fact::new(t.name("key", field.key), wording.values(field.key, &field.after))
-        });
-        (entry.name.clone(), facts.collect())
+        listed("rule", rule.id.as_str(), effect)
     });
-    budgets.collect()
+    let budgets = document.budgets().iter().filter_map(|budget| {
+        listed("budget", budget.id().as_str(), Tone::Calm.says(t.say("policy.budget")))
+    });
+    rules.chain(budgets).collect()
 }
 
 fn person(visit: &Visit, person: &document::Person) -> Person {

@@ -172,3 +172,12 @@ pub(super) fn read_initiators(
     };
     value.fault(message, problems)
 }
+
+/// Returns the group that a valid `match` table names as its initiators, if it names one.
+pub(super) fn initiator_group(
+    criteria: &Value<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<GroupId> {
+    let initiator = criteria.table(problems)?.take("initiator").filter(Value::is_table)?;
+    initiator.table(problems)?.take("group")?.parsed(problems, GroupId::parse)
+}

@@ -20,6 +20,8 @@ pub(crate) struct PolicyRule {
     pub(crate) id: RuleId,
     pub(crate) effect: Effect,
     pub(crate) matches: RuleCriteria,
+    /// The group whose members `matches.initiators` are, if the document names one.
+    pub(crate) initiator_group: Option<GroupId>,
     /// The function, creation code or typed-data domain that the rule names.
     pub(crate) target: RuleTarget,
     /// The spending limits; empty for a deny rule.
@@ -72,6 +74,7 @@ impl PolicyRule {
             id,
             effect: Effect::Allow,
             matches: RuleCriteria::default(),
+            initiator_group: None,
             target: RuleTarget::default(),
             limits: Vec::new(),
             require,

@@ -76,7 +76,7 @@ pub enum Destinations {
 
 impl PolicyRule {
     /// Returns the public view of this rule.
-    pub(super) fn to_released(&self) -> Rule {
+    pub(crate) fn to_released(&self) -> Rule {
         Rule {
             id: self.id.clone(),
             effect: self.effect,

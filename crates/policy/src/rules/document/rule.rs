@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::address_list::read_reference;
-use super::group::{GroupMembers, read_initiators};
+use super::group::{GroupMembers, initiator_group, read_initiators};
 use super::notation::{AmountContext, only, read_amount};
 use super::target::{RuleTarget, add_transfers};
 use super::typed::{parse_type, read_fields};
@@ -111,6 +111,7 @@ pub(super) fn read_rule(
 
     let mut matches =
         table.required("match", problems, |v, p| read_rule_match(v, context, members, p));
+    let written_match = table.take("match");
     let units = matches
         .as_ref()
         .map_or_else(|| context.on([]), |(criteria, _)| context.of(criteria.wallets.as_ref()));
@@ -147,6 +148,7 @@ pub(super) fn read_rule(
         id: id?,
         effect: effect?,
         matches,
+        initiator_group: written_match.and_then(|value| initiator_group(&value, problems)),
         target,
         limits: limits?.unwrap_or_default(),
         require,

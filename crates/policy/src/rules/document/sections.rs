@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::address_list::AddressList;
-use super::budget::Budget;
-use super::prices::Price;
+use super::budget::{Budget, BudgetSplit};
+use super::prices::{BUDGET_DECIMALS, BudgetUnit, Price};
 use super::relayer::{Observer, Relayer};
 use super::words::Value;
 use super::{
     AddressEntry, Allowed, DelayStart, Document, Effect, Gate, GroupOptions, Guardian, Machine,
     Person, PolicyRule, PolicyWallet, Recipients, Requirement,
 };
-use crate::base::amount::Amount;
+use crate::base::amount::{Amount, grouped};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{CredentialId, GroupId};
 use crate::base::path::path_text;
@@ -66,24 +66,28 @@ pub(crate) fn visit(visitor: &mut impl Visitor) {
 }
 
 /// Declares keys, each with its field, the function that renders it, and optionally the condition
-/// under which an entry has it.
+/// under which an entry has it. Fields that are joined by `&` form one key, and the function gets
+/// them as a tuple.
 macro_rules! keys {
-    ($($name:literal $(if $has:path)?: $($field:ident).+ => $read:expr,)+) => {
+    ($($name:literal $(if $has:path)?: $($($field:ident).+)&+ => $read:expr,)+) => {
         &[$(Key {
             name: $name,
             read: |entry| {
                 $(if !$has(entry) {
                     return Vec::new();
                 })?
-                apply(&entry.$($field).+, $read)
+                let fields = ($(&entry.$($field).+),+);
+                apply(fields, $read)
             },
-            swap: |first, other| swap(&mut first.$($field).+, &mut other.$($field).+),
+            swap: |first, other| {
+                $(swap(&mut first.$($field).+, &mut other.$($field).+);)+
+            },
         }),+]
     };
 }
 
-fn apply<'f, F>(field: &'f F, read: impl Fn(&'f F) -> Vec<Value>) -> Vec<Value> {
-    read(field)
+fn apply<F>(fields: F, read: impl Fn(F) -> Vec<Value>) -> Vec<Value> {
+    read(fields)
 }
 
 /// A section that occurs exactly once in every document.
@@ -349,6 +353,7 @@ const RULE: Section<PolicyRule> = Section {
         "match.kind": matches.kinds => named_or_any,
         "match.to": matches.to => destinations,
         "match.initiator": matches.initiators => named_or_any,
+        "match.initiator.group": initiator_group => texts,
         "match.asset": matches.assets => named_or_any,
         "match.amount_over": matches.amount_over => |over| Vec::from_iter(over.map(Value::Amount)),
         "match.contract": matches.contracts => |key| texts(key.iter()),
@@ -360,8 +365,7 @@ const RULE: Section<PolicyRule> = Section {
         "match.fields": matches.fields => |all| texts(all.iter().map(allowed)),
         "transfers": target.transfers => texts,
         "limits": limits => |all| all.iter().cloned().map(Value::Limit).collect(),
-        "require": require => quorum,
-        "require.or": alternatives => |all| texts(all.iter().map(|(group, other)| format!("{} of {} instead of {group}", other.min, other.group))),
+        "require": require & alternatives => |(require, alternatives)| approvals(require, alternatives),
         "delay": delay => period,
         "delay_from": delay_from => |start| texts((*start == DelayStart::Approval).then_some(start.as_str())),
         "expires": expires => |after| Vec::from_iter(after.map(Value::Period)),
@@ -373,73 +377,20 @@ const BUDGET: Section<Budget> = Section {
     name: "budget",
     entries: |document| by_name(&document.budgets, budget_name),
     put: |document, name, entry| put_by_name(&mut document.budgets, budget_name, name, entry),
-    keys: &[
-        Key {
-            name: "match.wallet",
-            read: |budget| named_or_any(&budget.wallets),
-            swap: |first, other| swap(&mut first.wallets, &mut other.wallets),
-        },
-        Key {
-            name: "match.initiator",
-            read: |budget| {
-                let group = budget.initiator_group.iter().map(|id| format!("group {id}"));
-                [texts(group), named_or_any(&budget.initiators)].concat()
-            },
-            swap: |first, other| {
-                swap(&mut first.initiators, &mut other.initiators);
-                swap(&mut first.initiator_group, &mut other.initiator_group);
-            },
-        },
-        Key {
-            name: "match.except_to",
-            read: |budget| budget.except_to.iter().flat_map(destinations).collect(),
-            swap: |first, other| swap(&mut first.except_to, &mut other.except_to),
-        },
-        Key {
-            name: "per",
-            read: |budget| texts(budget.per()),
-            swap: |first, other| swap(&mut first.per, &mut other.per),
-        },
-        Key {
-            name: "unit",
-            read: |budget| texts(budget.unit()),
-            swap: |first, other| swap(&mut first.unit, &mut other.unit),
-        },
-        Key {
-            name: "each",
-            read: |budget| budget_amount(budget, budget.each),
-            swap: |first, other| swap(&mut first.each, &mut other.each),
-        },
-        Key {
-            name: "max",
-            read: |budget| budget_amount(budget, budget.max),
-            swap: |first, other| swap(&mut first.max, &mut other.max),
-        },
-        Key {
-            name: "count",
-            read: |budget| texts(budget.count),
-            swap: |first, other| swap(&mut first.count, &mut other.count),
-        },
-        Key {
-            name: "window",
-            read: |budget| Vec::from_iter(budget.window.map(Value::Period)),
-            swap: |first, other| swap(&mut first.window, &mut other.window),
-        },
-        Key {
-            name: "other_assets",
-            read: |budget| texts(budget.ignores_other_assets.then_some("ignore")),
-            swap: |first, other| {
-                swap(&mut first.ignores_other_assets, &mut other.ignores_other_assets);
-            },
-        },
-        Key {
-            name: "above",
-            read: |budget| {
-                [budget.above.iter().flat_map(approvals).collect(), period(&budget.delay())]
-                    .concat()
-            },
-            swap: |first, other| swap(&mut first.above, &mut other.above),
-        },
+    keys: keys![
+        "match.wallet": wallets => named_or_any,
+        "match.initiator": initiators => named_or_any,
+        "match.initiator.group": initiator_group => texts,
+        "match.except_to": except_to => |to| to.iter().flat_map(destinations).collect(),
+        "per": per => |per| texts(per.map(BudgetSplit::as_str)),
+        "unit" if is_in_asset: unit => |unit| texts(unit.as_ref().map(BudgetUnit::symbol)),
+        "currency" if is_in_currency: unit => |unit| texts(unit.as_ref().map(BudgetUnit::symbol)),
+        "each": each & unit => |(each, unit)| budget_amount(*each, unit.as_ref()),
+        "max": max & unit => |(max, unit)| budget_amount(*max, unit.as_ref()),
+        "count": count => texts,
+        "window": window => |window| Vec::from_iter(window.map(Value::Period)),
+        "other_assets": ignores_other_assets => |is_set| if *is_set { flag(is_set) } else { Vec::new() },
+        "above": above => |above| above.as_ref().map_or_else(|| vec![Value::HardCap], escalation),
     ],
 };
 
@@ -454,20 +405,37 @@ fn budget_name(budget: &Budget) -> String {
     budget.id.to_string()
 }
 
-fn budget_amount(budget: &Budget, amount: Option<Amount>) -> Vec<Value> {
-    texts(amount.map(|amount| budget.format(amount)))
+const fn is_in_asset(budget: &Budget) -> bool {
+    matches!(budget.unit, Some(BudgetUnit::Asset(_)))
 }
 
-/// Returns a rule's requirements, each with its alternative.
-fn approvals(rule: &PolicyRule) -> Vec<Value> {
-    let values = rule.requirements().map(|(first, alternative)| {
-        let first = Value::Quorum(first.clone());
-        match alternative {
-            Some(other) => Value::Text(format!("{first} or {}", Value::Quorum(other.clone()))),
-            None => first,
-        }
-    });
-    values.collect()
+const fn is_in_currency(budget: &Budget) -> bool {
+    matches!(budget.unit, Some(BudgetUnit::Currency(_)))
+}
+
+fn budget_amount(amount: Option<Amount>, unit: Option<&BudgetUnit>) -> Vec<Value> {
+    let written = amount.zip(unit);
+    texts(
+        written.map(|(amount, unit)| {
+            format!("{} {}", grouped(amount, BUDGET_DECIMALS), unit.symbol())
+        }),
+    )
+}
+
+/// Returns the requirements, each with its alternative.
+fn approvals(require: &[Requirement], alternatives: &BTreeMap<GroupId, Requirement>) -> Vec<Value> {
+    let value = |first: &Requirement| match alternatives.get(&first.group) {
+        Some(other) => Value::Either(first.clone(), other.clone()),
+        None => Value::Quorum(first.clone()),
+    };
+    require.iter().map(value).collect()
+}
+
+/// Returns the approvals and the wait of a budget's `above`.
+fn escalation(above: &PolicyRule) -> Vec<Value> {
+    let mut values = approvals(&above.require, &above.alternatives);
+    values.extend(above.approval_delay().map(Value::AfterApprovals));
+    values
 }
 
 fn by_id<K: ToString, T: Clone>(all: &BTreeMap<K, T>) -> BTreeMap<String, T> {

@@ -21,6 +21,12 @@ pub enum Value {
     Amount(Amount),
     /// Everything matches.
     Any,
+    /// A wait that starts with the approvals.
+    AfterApprovals(Period),
+    /// The approvals of either of two groups.
+    Either(Requirement, Requirement),
+    /// No approval lets a payment exceed the budget.
+    HardCap,
     /// Yes or no.
     Flag(bool),
     /// A limit of a rule.
@@ -40,6 +46,15 @@ impl fmt::Display for Value {
             Self::Amount(amount) => write!(f, "{} base units", grouped(*amount, 0)),
             // This cannot be mistaken for a name, because names contain no spaces.
             Self::Any => f.write_str("any (unrestricted)"),
+            Self::AfterApprovals(period) => write!(f, "a wait of {period} after the approvals"),
+            Self::Either(first, other) => {
+                write!(
+                    f,
+                    "either {} of {} or {} of {}",
+                    first.min, first.group, other.min, other.group
+                )
+            }
+            Self::HardCap => f.write_str("denied (hard cap)"),
             Self::Flag(true) => f.write_str("yes"),
             Self::Flag(false) => f.write_str("no"),
             Self::Limit(limit) => f.write_str(&limit_text(limit, None)),

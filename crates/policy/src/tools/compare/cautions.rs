@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::base::cluster::ClusterFile;
 use crate::base::credential::CredentialKey;
+use crate::base::id::RuleId;
 use crate::base::record_id::RecordId;
 use crate::rules::document::Document;
+use crate::rules::document::budget::Budget;
 
 /// The items to confirm before signing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,9 @@ pub struct Cautions {
     /// More than one quota holder is added, or more than one is removed. If some nodes miss the
     /// update, the old and the new holders can each spend the quota that they do not share.
     pub several_keepers_change: bool,
+    /// The budgets with a new counter. Earlier payments do not count against it, so its whole
+    /// allowance is available at once.
+    pub fresh_budgets: Vec<RuleId>,
 }
 
 /// A key that its holder did not have before.
@@ -40,7 +45,22 @@ pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&Cluster
         new_keys: new_keys(old, new),
         reinstated: new.reinstates().iter().filter(is_new).copied().collect(),
         several_keepers_change: old.is_some_and(|old| several_holders_change(old, new, cluster)),
+        fresh_budgets: old.map(|old| fresh_budgets(old, new)).unwrap_or_default(),
     }
+}
+
+/// A counter keeps its history only if the old document charges the same quantity under the same
+/// id, unit and `per`.
+fn fresh_budgets(old: &Document, new: &Document) -> Vec<RuleId> {
+    let continues = |before: &Budget, budget: &Budget| {
+        (&before.id, &before.unit, before.per) == (&budget.id, &budget.unit, budget.per)
+            && (before.max.is_some() || budget.max.is_none())
+            && (before.count.is_some() || budget.count.is_none())
+    };
+    let is_fresh = |budget: &&Budget| {
+        budget.window.is_some() && !old.budgets().iter().any(|before| continues(before, budget))
+    };
+    new.budgets().iter().filter(is_fresh).map(|budget| budget.id.clone()).collect()
 }
 
 fn new_keys(old: Option<&Document>, new: &Document) -> Vec<NewKey> {

@@ -25,6 +25,8 @@ pub const PARTS: &[(&str, &str)] = &[
     ("address", "allow-list entry"),
     ("address_list", "address list"),
     ("rule", "rule"),
+    ("budget", "budget"),
+    ("price", "price of"),
 ];
 
 /// Every [`FieldChange::key`], with its English name.
@@ -86,6 +88,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("match.kind", "kinds of transfer (transfer includes stake and own_account)"),
     ("match.to", "recipients"),
     ("match.initiator", "initiators"),
+    ("match.initiator.group", "initiators are whoever is in group"),
     ("match.asset", "assets"),
     ("match.amount_over", "applies to amounts over"),
     ("match.contract", "contracts"),
@@ -99,8 +102,20 @@ pub const KEYS: &[(&str, &str)] = &[
     ("limits", "limits"),
     ("require", "approvals"),
     ("delay", "signing delay"),
+    ("delay_from", "signing delay starts at (if none, submission)"),
     ("expires", "expiry"),
     ("acknowledgements", "acknowledgements of transfers (if none, a majority)"),
+    ("match.except_to", "exempt recipients"),
+    ("per", "counted separately for each (if none, one total)"),
+    ("unit", "counted asset, on all its chains"),
+    ("currency", "all assets, at their ceiling prices in"),
+    ("each", "most in one request"),
+    ("max", "most in the window"),
+    ("count", "most payments in the window"),
+    ("window", "rolling window"),
+    ("other_assets", "other assets and unknown calls are exempt"),
+    ("above", "beyond the budget"),
+    ("ceiling", "ceiling for budgets"),
 ];
 
 fn english(table: &[(&str, &'static str)], name: &'static str) -> &'static str {
@@ -108,7 +123,7 @@ fn english(table: &[(&str, &'static str)], name: &'static str) -> &'static str {
     found.map_or(name, |(_, words)| words)
 }
 
-fn list(format: &AmountFormat, values: &[Value]) -> String {
+pub(super) fn list(format: &AmountFormat, values: &[Value]) -> String {
     if values.is_empty() {
         return "none".to_owned();
     }

@@ -1,6 +1,6 @@
 //! Findings about address lists.
 
-use super::{Lint, wallets_of};
+use super::{Lint, named_recipients, wallets_of};
 use crate::rules::document::{Document, PolicyRule};
 
 /// Explains why a rule's list can have no entry that the rule matches.
@@ -14,7 +14,7 @@ pub(super) fn never_matches(document: &Document, rule: &PolicyRule) -> Option<St
 
 pub(super) fn check(document: &Document, report: &mut impl FnMut(Lint, String)) {
     for (id, list) in document.address_lists() {
-        if document.policy_rules().iter().all(|rule| rule.matches.to.list_id() != Some(id)) {
+        if named_recipients(document).all(|to| to.list_id() != Some(id)) {
             report(Lint::AllowlistUnused, format!("no rule says to = {{ list = \"{id}\" }}"));
         }
         if list.add.min == 1 {

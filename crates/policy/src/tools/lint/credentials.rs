@@ -25,7 +25,10 @@ pub struct Advice {
 }
 
 impl Advice {
-    pub(super) fn new(level: Level, message: String, details: &[&str]) -> Self {
+    /// Creates a finding that is about no rule.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(level: Level, message: String, details: &[&str]) -> Self {
         let details = details.iter().copied().map(str::to_owned).collect();
         Self { level, rule: None, message, details }
     }
@@ -117,17 +120,26 @@ fn single_domain(document: &Document, domain: &str) -> Option<Advice> {
     ))
 }
 
+/// Returns whether passkeys alone can meet a requirement.
+pub(super) fn is_met_by_passkeys(document: &Document, asked: &Requirement) -> bool {
+    let options = document.group_options(&asked.group);
+    let counts = |key: &CredentialKey| key.passkey().is_some() && options.may_count(key);
+    let able = document.people().values().filter(|person| {
+        person.groups.contains(&asked.group) && person.credentials.values().any(counts)
+    });
+    u32::try_from(able.count()).unwrap_or(u32::MAX) >= asked.min
+}
+
+/// The risk of a quorum that passkeys alone can meet, and the remedy.
+pub(super) const PASSKEYS_ALONE: [&str; 2] = [
+    "a passkey has no screen, so whoever controls the console chooses what it signs",
+    "set passkeys = false in the [[group]] table of a group in that quorum",
+];
+
 /// Warns of each quorum over the policy or the keys that can be met without anybody seeing the
 /// signed text.
 fn passkeys_alone(document: &Document) -> impl Iterator<Item = Advice> {
-    let is_met = |asked: &Requirement| {
-        let options = document.group_options(&asked.group);
-        let counts = |key: &CredentialKey| key.passkey().is_some() && options.may_count(key);
-        let able = document.people().values().filter(|person| {
-            person.groups.contains(&asked.group) && person.credentials.values().any(counts)
-        });
-        u32::try_from(able.count()).unwrap_or(u32::MAX) >= asked.min
-    };
+    let is_met = |asked: &Requirement| is_met_by_passkeys(document, asked);
 
     let authority = document.authority();
     let loosen = &authority.loosen.quorum;
@@ -141,14 +153,7 @@ fn passkeys_alone(document: &Document) -> impl Iterator<Item = Advice> {
         .into_iter()
         .filter(move |(_, quorum)| quorum.is_some_and(|quorum| quorum.iter().all(is_met)))
         .map(|(action, _)| {
-            Advice::new(
-                Level::Warning,
-                format!("passkeys alone can {action}"),
-                &[
-                    "a passkey has no screen, so whoever controls the console chooses what it signs",
-                    "set passkeys = false in the [[group]] table of a group in that quorum",
-                ],
-            )
+            Advice::new(Level::Warning, format!("passkeys alone can {action}"), &PASSKEYS_ALONE)
         })
 }
 

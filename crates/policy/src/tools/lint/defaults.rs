@@ -3,8 +3,8 @@
 use super::{Advice, Level};
 use crate::base::id::GroupId;
 use crate::base::time::Period;
-use crate::rules::document::Document;
 use crate::rules::document::semantics::policy_needs_closing;
+use crate::rules::document::{Document, PolicyRule};
 
 /// Returns a note for each weak default that a document has kept. None is a warning: each can be
 /// intended, and a warning fails `policy lint --strict`.
@@ -64,12 +64,8 @@ pub fn lint_defaults(document: &Document) -> Vec<Advice> {
 fn sole_group(document: &Document) -> Option<&GroupId> {
     let authority = document.authority();
     let group = &authority.loosen.quorum.first()?.group;
-    let approvals = document.rules().iter().flat_map(|rule| &rule.require);
-    let is_sole = authority
-        .loosen
-        .quorum
-        .iter()
-        .chain(approvals)
-        .all(|requirement| requirement.group == *group);
+    let approvers = document.approval_rules().flat_map(PolicyRule::approver_groups);
+    let governors = authority.loosen.quorum.iter().map(|requirement| &requirement.group);
+    let is_sole = governors.chain(approvers).all(|other| other == group);
     (is_sole && authority.freeze.contains(group)).then_some(group)
 }

@@ -115,7 +115,7 @@ fn check_assets(
 /// Returns a warning for each limit that reads like one total, but is counted on several chains.
 #[must_use]
 pub fn lint_limit_chains(document: &Document) -> Vec<Advice> {
-    let remedy = "for one total, write a rule for each chain and divide the limit among them";
+    let remedy = "for one total, write a [[budget]], which counts across chains";
     let mut found = Vec::new();
 
     for rule in document.policy_rules() {
@@ -146,7 +146,7 @@ fn chains_counted_apart(limit: &Limit, chains: &BTreeSet<Chain>) -> Vec<String> 
     chains.iter().filter(is_counted_apart).map(ToString::to_string).collect()
 }
 
-fn describe(limit: &Limit) -> String {
+pub(super) fn describe(limit: &Limit) -> String {
     let window = limit.window.map_or_else(String::new, |window| format!("{window} "));
     format!("{window}{}", limit.scope.as_str())
 }

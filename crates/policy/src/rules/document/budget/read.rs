@@ -15,7 +15,7 @@ use crate::base::toml_reader::{Table, Value};
 use crate::chains::context::entries::AssetEntry;
 use crate::chains::types::{Asset, Chain, Coin};
 use crate::rules::document::check::{Parts, Placed, named_groups};
-use crate::rules::document::group::{GroupMembers, read_initiators};
+use crate::rules::document::group::{GroupMembers, initiator_group, read_initiators};
 use crate::rules::document::prices::{
     BudgetUnit, Prices, counts_as_coin, read_prices, read_with_symbol, symbols_on,
 };
@@ -199,17 +199,14 @@ impl BudgetReader<'_> {
             self.check_names(v, "person or machine", names, people.chain(machines), p)?;
             Some(initiators)
         });
-        let written_group = table.take("initiator").filter(Value::is_table);
         let except_to = table.optional("except_to", problems, |v, p| self.read_except_to(v, p));
         table.finish(problems);
 
         let initiators = initiators?;
-        let initiator_group = written_group
-            .and_then(|v| v.table(problems)?.take("group")?.parsed(problems, GroupId::parse));
         Some(BudgetCriteria {
             wallets: wallets?,
             initiators,
-            initiator_group,
+            initiator_group: initiator_group(value, problems),
             except_to: except_to?,
         })
     }

@@ -1,0 +1,239 @@
+//! Says in English who may pay what under a policy, and who approves beyond that.
+//!
+//! Each entry has a sentence about its main keys. Every other key follows as signers read it, so a
+//! key that this module does not know is still shown.
+
+use std::collections::BTreeSet;
+
+use super::words::list;
+use super::{Difference, Value, describe};
+use crate::rules::document::budget::{Budget, BudgetSplit};
+use crate::rules::document::prices::BudgetUnit;
+use crate::rules::document::units::Units;
+use crate::rules::document::{Document, Effect, PolicyRule, Recipients};
+
+/// The explanation of one entry of a policy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExplainedEntry {
+    /// `rule`, `budget`, `price`, `address_list`, `gate` or `group`.
+    pub part: &'static str,
+    /// The entry's name.
+    pub name: String,
+    /// The main statement.
+    pub text: String,
+    /// Its conditions.
+    pub details: Vec<String>,
+}
+
+/// The keys that the sentence about a rule covers.
+const RULE_KEYS: [&str; 10] = [
+    "effect",
+    "match.wallet",
+    "match.to",
+    "match.initiator",
+    "match.initiator.group",
+    "match.asset",
+    "limits",
+    "require",
+    "delay",
+    "delay_from",
+];
+
+/// The keys that the sentence about a budget covers.
+const BUDGET_KEYS: [&str; 12] = [
+    "match.wallet",
+    "match.initiator",
+    "match.initiator.group",
+    "match.except_to",
+    "per",
+    "unit",
+    "currency",
+    "each",
+    "max",
+    "count",
+    "window",
+    "above",
+];
+
+/// Explains a policy's rules and budgets in document order, then the entries that they refer to.
+#[must_use]
+pub fn explain_policy(document: &Document) -> Vec<ExplainedEntry> {
+    let entries = describe(document);
+    let find = |part: &str, name: &str| {
+        entries.iter().find(|entry| entry.part == part && entry.name == name)
+    };
+
+    let mut explained = Vec::new();
+    for rule in document.policy_rules() {
+        let entry = find("rule", rule.id.as_str());
+        explained.extend(entry.map(|entry| explain_rule(document, rule, entry)));
+    }
+    for budget in document.budgets() {
+        let entry = find("budget", budget.id.as_str());
+        explained.extend(entry.map(|entry| explain_budget(budget, entry)));
+    }
+
+    for part in ["price", "address_list", "gate"] {
+        for entry in entries.iter().filter(|entry| entry.part == part) {
+            let text = other_keys(entry, &["key"]).join("; ");
+            explained.push(ExplainedEntry::new(entry, text, Vec::new()));
+        }
+    }
+    explained.extend(approver_groups(document));
+    explained
+}
+
+impl ExplainedEntry {
+    fn new(entry: &Difference, text: String, details: Vec<String>) -> Self {
+        Self { part: entry.part, name: entry.name.clone(), text, details }
+    }
+}
+
+fn explain_rule(document: &Document, rule: &PolicyRule, entry: &Difference) -> ExplainedEntry {
+    let verb = match rule.effect {
+        Effect::Allow => "may pay",
+        Effect::Deny => "may not pay",
+    };
+    let units = Units::of_wallets(document, rule.matches.wallets.as_ref());
+    let assets = rule.matches.assets.iter().flatten().map(|asset| match units.unit(*asset) {
+        Ok((symbol, _)) => symbol.to_owned(),
+        Err(_) => asset.to_string(),
+    });
+    let assets = Vec::from_iter(assets);
+    let assets = if assets.is_empty() { "any asset".to_owned() } else { assets.join(", ") };
+
+    let text = format!(
+        "{} {verb} {assets} from {} to {}",
+        initiators(entry),
+        wallets(entry),
+        recipients(&rule.matches.to, entry, "match.to")
+    );
+
+    let mut details = other_keys(entry, &RULE_KEYS);
+    details.extend(values(entry, "limits"));
+    if rule.effect == Effect::Allow {
+        details.push(match values(entry, "require").as_slice() {
+            [] => "this rule asks for no approval".to_owned(),
+            approvals => format!("needs approval by {}", approvals.join(", and by ")),
+        });
+    }
+    let start = if rule.approval_delay().is_some() { "the approvals" } else { "submission" };
+    details
+        .extend(values(entry, "delay").iter().map(|delay| format!("waits {delay} after {start}")));
+    ExplainedEntry::new(entry, text, details)
+}
+
+fn explain_budget(budget: &Budget, entry: &Difference) -> ExplainedEntry {
+    let mut bounds = Vec::new();
+    bounds.extend(budget.each.map(|each| format!("{} in one request", budget.format(each))));
+    if let Some(window) = budget.window {
+        let payments = |count| format!("{count} payment{}", if count == 1 { "" } else { "s" });
+        let totals = budget.max.map(|max| budget.format(max)).into_iter();
+        let totals = totals.chain(budget.count.map(payments));
+        bounds.extend(totals.map(|total| format!("{total} in any {window}")));
+    }
+
+    let split = match budget.per {
+        Some(BudgetSplit::Initiator) => ", counted for each initiator",
+        Some(BudgetSplit::Wallet) => ", counted for each wallet",
+        None if budget.window.is_some() => ", as one total",
+        None => "",
+    };
+    let text = format!(
+        "payments by {} from {} fit up to {}{split}",
+        initiators(entry),
+        wallets(entry),
+        bounds.join(" and ")
+    );
+
+    let mut details = Vec::new();
+    if let Some(to) = &budget.except_to {
+        let recipients = recipients(to, entry, "match.except_to");
+        details.push(format!("plain payments to {recipients} are exempt"));
+    }
+    match &budget.unit {
+        Some(BudgetUnit::Currency(_)) => details.push(
+            "assets count at their ceiling prices; others, and unknown calls, never fit".to_owned(),
+        ),
+        Some(BudgetUnit::Asset(_)) if !budget.ignores_other_assets => {
+            details.push("other assets and unknown calls never fit".to_owned());
+        }
+        _ => {}
+    }
+    details.extend(other_keys(entry, &BUDGET_KEYS));
+
+    details.push(if budget.is_hard_cap() {
+        "a payment that does not fit is denied".to_owned()
+    } else {
+        let conditions = values(entry, "above").join(", and ");
+        format!(
+            "a payment that does not fit needs approval by {conditions}; it is then not counted"
+        )
+    });
+    ExplainedEntry::new(entry, text, details)
+}
+
+/// Lists the members of each group that approves payments.
+fn approver_groups(document: &Document) -> Vec<ExplainedEntry> {
+    let groups: BTreeSet<_> =
+        document.approval_rules().flat_map(PolicyRule::approver_groups).collect();
+    let explained = groups.into_iter().map(|group| {
+        let members = Vec::from_iter(document.members(group).iter().map(ToString::to_string));
+        ExplainedEntry {
+            part: "group",
+            name: group.to_string(),
+            text: members.join(", "),
+            details: Vec::new(),
+        }
+    });
+    explained.collect()
+}
+
+fn initiators(entry: &Difference) -> String {
+    let names = values(entry, "match.initiator").join(", ");
+    match values(entry, "match.initiator.group").first() {
+        Some(group) => format!("group {group} ({names})"),
+        None if names.is_empty() => "any initiator".to_owned(),
+        None => names,
+    }
+}
+
+fn wallets(entry: &Difference) -> String {
+    match values(entry, "match.wallet").as_slice() {
+        [] => "any wallet".to_owned(),
+        [wallet] => format!("wallet {wallet}"),
+        several => format!("wallets {}", several.join(", ")),
+    }
+}
+
+fn recipients(to: &Recipients, entry: &Difference, key: &str) -> String {
+    match to {
+        Recipients::Any => "any address".to_owned(),
+        Recipients::List(list) => format!("address list {list}"),
+        Recipients::Addresses(_) | Recipients::Allowlist => values(entry, key).join(", "),
+    }
+}
+
+/// Formats the values of a key; none if the key is absent or matches everything.
+fn values(entry: &Difference, key: &str) -> Vec<String> {
+    let fields = entry.fields.iter().filter(|field| field.key == key);
+    let texts = fields.flat_map(|field| {
+        let [_, format] = &field.formats;
+        let named = field.after.iter().filter(|value| **value != Value::Any);
+        named.map(move |value| format.text(value))
+    });
+    texts.collect()
+}
+
+/// Formats the keys that restrict anything, except for those that are `covered`.
+fn other_keys(entry: &Difference, covered: &[&str]) -> Vec<String> {
+    let fields = entry.fields.iter();
+    let fields =
+        fields.filter(|field| !covered.contains(&field.key) && field.after != [Value::Any]);
+    let texts = fields.map(|field| {
+        let [_, format] = &field.formats;
+        format!("{}: {}", field.words(), list(format, &field.after))
+    });
+    texts.collect()
+}
