@@ -20,6 +20,7 @@ pub(crate) mod import_abi;
 pub(crate) mod incident;
 pub(crate) mod init;
 pub(crate) mod install;
+pub(crate) mod lint;
 pub(crate) mod login;
 mod message;
 pub(crate) mod moved;

@@ -12,6 +12,7 @@ mod time;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_coordinator::internal::{Row, Table, TableError, Valuation};
+use quorate_policy::amount::Amount;
 use quorate_proto::books::SignedAmount;
 
 use self::{
@@ -101,6 +102,20 @@ impl PriceList {
             value: price.times(amount, decimals),
             currency: self.currency.clone(),
         })
+    }
+
+    /// Returns the latest price and its time, if it is above a ceiling with these decimals.
+    pub(crate) fn latest_above(&self, ceiling: Amount, decimals: u8) -> Option<(u64, String)> {
+        let (time_ms, (price, _)) = self.prices.last_key_value()?;
+        price.exceeds(ceiling, decimals).then(|| (*time_ms, price.to_string()))
+    }
+
+    /// Checks that the file names this currency, or none.
+    pub(crate) fn check_priced_in(&self, currency: &str) -> Result<(), String> {
+        if self.currency.is_empty() || number::is_same_currency(&self.currency, currency) {
+            return Ok(());
+        }
+        Err(format!("its prices are in {}; use a file in {currency}", quoted(&self.currency)))
     }
 
     /// Checks that a currency, if one is named, is that of all other prices.

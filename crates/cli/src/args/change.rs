@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, Subcommand, builder::ArgPredicate};
+use clap::{Arg, Args, Subcommand, ValueEnum, builder::ArgPredicate};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
@@ -102,9 +102,22 @@ pub(crate) struct SpendingArgs {
     /// The time that such a payment waits [default: as for the wallet's coin, or 30m]
     #[arg(long, value_name = "DURATION", value_parser = Period::parse)]
     pub(crate) delay: Option<Period>,
+    /// The start of that time. Older backends cannot parse a policy with `approval` [default: as
+    /// for the wallet's coin, or submission]
+    #[arg(long, value_name = "EVENT")]
+    pub(crate) delay_from: Option<DelayStart>,
     /// Accept that existing rules will allow more, outside the new limit and approvals
     #[arg(long)]
     pub(crate) widen_existing_rules: bool,
+}
+
+/// The event from which a delay runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DelayStart {
+    /// The last approval, so that a late one leaves time to reject or freeze
+    Approval,
+    /// The submission of the request
+    Submission,
 }
 
 /// `quorate wallet`.

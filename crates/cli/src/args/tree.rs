@@ -22,8 +22,8 @@ use super::{
     NodeIndexArgs, NodeRecordArgs, NodeReplaceArgs, NodeStatusArgs, NonceAccountAdvanceArgs,
     NonceAccountCloseArgs, NonceAccountCreateArgs, NonceAccountShowArgs, OrderIdArgs,
     OrderListArgs, OrderSubmitArgs, PairRenewArgs, PolicyExportArgs, PolicyImportArgs,
-    PolicyInstallArgs, PolicyLintArgs, PolicySignArgs, RequestListArgs, RequestStatusArgs,
-    ServiceCommand, ServiceRunArgs, SuspendArgs,
+    PolicyInstallArgs, PolicySignArgs, RequestListArgs, RequestStatusArgs, ServiceCommand,
+    ServiceRunArgs, SuspendArgs,
     address::AddressCommand,
     amount::SubmitWithAmount,
     audit::AuditCommand,
@@ -474,7 +474,10 @@ pub(crate) enum PolicyCommand {
         after_help = "Examples:\n  quorate policy import-abi Disperse.json --wallet hot --contract 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed\n  quorate policy import-abi calldata-pool.json --wallet hot --function supply --draft next.toml"
     )]
     ImportAbi(Box<super::import_abi::ImportAbiArgs>),
-    Lint(PolicyLintArgs),
+    Lint(super::lint::FullLintArgs),
+    /// Say who may pay what under a policy, and who approves beyond that
+    #[command(after_help = "Examples:\n  quorate policy explain policy.toml")]
+    Explain(super::lint::PolicyExplainArgs),
     /// Show the verdict on one payment, without keys or a cluster
     ///
     /// Nothing has been spent yet. Exits with 0 if the payment would be signed, 4 if it would be

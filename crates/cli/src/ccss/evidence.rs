@@ -2,7 +2,9 @@
 
 use quorate_audit::{Kind, Query, Reader};
 use quorate_policy::{
-    document::{Destinations, Document, Effect, Requirement},
+    document::{Destinations, Document, Effect, Requirement, compare::Value},
+    id::RuleId,
+    internal::rule_keys,
     time::format_utc,
 };
 use quorate_proto::v1;
@@ -45,6 +47,16 @@ fn members(key: &v1::KeyInfo) -> Vec<u32> {
 fn quorum(groups: &[Requirement]) -> String {
     let each = groups.iter().map(|one| format!("{} of {}", one.min, one.group));
     Vec::from_iter(each).join(" and ")
+}
+
+/// Describes the approvals of a rule, with their alternatives.
+fn approvals(policy: &Document, rule: &RuleId) -> String {
+    let asked = rule_keys(policy).filter(|keys| keys.id == rule).flat_map(|keys| keys.approvals);
+    let each = Vec::from_iter(asked.map(|(first, alternative)| match alternative {
+        Some(other) => Value::Either(first.clone(), other.clone()).to_string(),
+        None => Value::Quorum(first.clone()).to_string(),
+    }));
+    if each.is_empty() { "no approval".to_owned() } else { each.join(" and ") }
 }
 
 impl Facts {
@@ -141,11 +153,7 @@ impl Facts {
                 for rule in policy.rules().iter().filter(|rule| rule.effect == Effect::Allow) {
                     let is_open = rule.matches.to == Destinations::Any;
                     let whom = if is_open { "any destination" } else { "listed destinations" };
-                    let approvals = if rule.require.is_empty() {
-                        "no approval".to_owned()
-                    } else {
-                        quorum(&rule.require)
-                    };
+                    let approvals = approvals(policy, &rule.id);
                     to.note(
                         !is_open || !rule.require.is_empty(),
                         format!("rule {} allows {whom} and itself requires {approvals}", rule.id),

@@ -4,6 +4,7 @@ use std::fmt;
 
 use alloy_primitives::U512;
 use quorate_coordinator::internal::decimal;
+use quorate_policy::amount::Amount;
 use quorate_proto::books::SignedAmount;
 
 use crate::{args::transfer::DecimalMark, payouts::amounts::AmountCell};
@@ -123,6 +124,15 @@ pub(super) struct Price {
 }
 
 impl Price {
+    /// Returns whether the price is above an amount with these decimals.
+    pub(super) fn exceeds(self, amount: Amount, decimals: u8) -> bool {
+        let scaled = |number: U512, places: usize| {
+            number.saturating_mul(U512::from(10).saturating_pow(U512::from(places)))
+        };
+        let amount = U512::from_be_slice(&amount.to_be_bytes());
+        scaled(U512::from(self.digits), decimals.into()) > scaled(amount, self.places)
+    }
+
     /// Returns the exact worth of an amount in base units, as a plain number.
     pub(super) fn times(self, amount: SignedAmount, decimals: u8) -> String {
         // 256 bits times 128 bits cannot saturate.

@@ -283,7 +283,14 @@ fn policy_command(context: Context, command: PolicyCommand) -> Running {
         PolicyCommand::Sign { args, flags, .. } => {
             return Box::pin(async move { policy::sign::run(&context, &args, &flags).await });
         }
-        PolicyCommand::Lint(it) => args::PolicyCommand::Lint(it),
+        PolicyCommand::Lint(it) => {
+            return Box::pin(
+                async move { policy::check::run(&context, &it.args, &it.prices).await },
+            );
+        }
+        PolicyCommand::Explain(it) => {
+            return Box::pin(async move { policy::explain::run(&context, &it) });
+        }
         PolicyCommand::Try(it) => {
             return Box::pin(async move { policy::trial::try_payment(&context, &it) });
         }

@@ -26,11 +26,13 @@ use crate::{
 pub(super) mod addition_summary;
 pub(super) mod blocklist;
 mod cancellations;
+mod ceilings;
 pub(super) mod change;
 mod changes;
-mod check;
+pub(super) mod check;
 pub(super) mod edit;
 pub(super) mod eval;
+pub(super) mod explain;
 mod labels;
 pub(super) mod listing;
 mod lookalikes;
@@ -50,7 +52,9 @@ mod warnings;
 /// The document is invalid, a signature is refused, or the coordinator is unreachable.
 pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
-        PolicyCommand::Lint(args) => check::run(context, &args).await,
+        PolicyCommand::Lint(args) => {
+            check::run(context, &args, &crate::args::books::PriceArgs::default()).await
+        }
         PolicyCommand::Eval(args) => {
             eval::run(context, &args, &crate::args::eval::EvalSources::default()).await
         }

@@ -1,5 +1,6 @@
 //! `approver`, `wallet`, `asset` and `limit` with `--draft`, which needs no cluster.
 
+mod budgets;
 mod services;
 mod spellings;
 

@@ -26,7 +26,7 @@ use quorate_client::Client;
 use quorate_policy::{
     document::{Document, PolicyHash, Wallet, compare::compare, draft},
     id::WalletId,
-    internal::implementation,
+    internal::{implementation, lint_budgets},
 };
 use serde_json::json;
 
@@ -137,10 +137,15 @@ impl Draft {
         context: &Context,
         args: &ChangeArgs,
         edited: Self,
-        notes: Vec<String>,
+        mut notes: Vec<String>,
     ) -> Result<Reply, Fail> {
         let name = args.draft.as_deref().unwrap_or_else(|| Path::new("draft"));
         check::cluster_of(context, &edited.document, name)?;
+
+        // A new wallet or token falls under existing budgets, which may be unable to measure it.
+        let known = lint_budgets(&self.document);
+        let findings = lint_budgets(&edited.document).into_iter();
+        notes.extend(findings.filter(|it| !known.contains(it)).map(|it| it.to_string()));
 
         let is_changed = edited.text != self.text;
         for note in &notes {

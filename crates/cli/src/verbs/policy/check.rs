@@ -7,22 +7,26 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},
     internal::{
-        governor_mismatches, lint_change_bounds, lint_change_branches, lint_defaults,
-        lint_limit_chains, lint_semantics, transfers::lint_transfers,
+        governor_mismatches, lint_budgets, lint_change_bounds, lint_change_branches, lint_defaults,
+        lint_limit_chains, lint_overlaps, lint_semantics, transfers::lint_transfers,
     },
     lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
 use serde_json::{Value, json};
 
-use super::{document_errors, networks, read};
+use super::{ceilings, document_errors, networks, read};
 use crate::{
-    args::PolicyLintArgs,
+    args::{PolicyLintArgs, books::PriceArgs},
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
 };
 
-pub(super) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    args: &PolicyLintArgs,
+    prices: &PriceArgs,
+) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
     let cluster = cluster_of(context, &document, &args.document)?;
 
@@ -37,6 +41,9 @@ pub(super) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Repl
     found.extend(lint_change_bounds(&document));
     found.extend(lint_change_branches(&document));
     found.extend(lint_limit_chains(&document));
+    found.extend(lint_overlaps(&document));
+    found.extend(lint_budgets(&document));
+    found.extend(ceilings::lint(&document, prices)?);
     let (shared_keys, are_keys_compared) = networks::lint(context, &document).await;
     found.extend(shared_keys);
     found.sort_by_key(|one| std::cmp::Reverse(one.level));
@@ -78,7 +85,7 @@ pub(super) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Repl
 }
 
 /// Formats a finding: its headline, then one line per detail.
-fn lines(found: &Advice) -> String {
+pub(super) fn lines(found: &Advice) -> String {
     let mut text = format!("{:<8} {}\n", found.level.as_str(), found.headline());
     for detail in &found.details {
         text.push_str(&format!("           {detail}\n"));
@@ -86,7 +93,7 @@ fn lines(found: &Advice) -> String {
     text
 }
 
-fn object(found: &Advice) -> Value {
+pub(super) fn object(found: &Advice) -> Value {
     json!({
         "level": found.level.as_str(), "rule": found.rule.as_ref().map(AsRef::<str>::as_ref),
         "message": found.message, "details": found.details,

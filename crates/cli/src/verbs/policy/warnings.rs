@@ -49,6 +49,11 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     }
 
     all.extend(large_change_bounds(old, new));
+    all.extend(
+        cautions.fresh_budgets.iter().map(|id| {
+            format!("budget {id} starts at zero: earlier payments do not count against it")
+        }),
+    );
 
     if !cautions.reinstated.is_empty() {
         let info = cluster_info(context).await.unwrap_or_default();

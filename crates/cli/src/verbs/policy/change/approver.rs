@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_policy::{
     document::{Document, Voter},
     id::{CredentialId, GroupId},
+    internal::{RuleKeys, rule_keys},
     statement::MACHINE_CREDENTIAL,
 };
 
@@ -176,25 +177,27 @@ fn check_credential(voter: Voter<'_>, credential: &str) -> Result<(), Fail> {
     Ok(())
 }
 
-/// Removes the holder from every rule's initiators.
+/// Removes the holder from the initiators of every rule and budget.
 fn remove_initiator(
     editor: &mut Editor<'_>,
     document: &Document,
     args: &ApproverRemoveArgs,
 ) -> Result<(), Fail> {
     let name = &args.name;
-    for rule in document.rules() {
-        let Some(initiators) = rule.matches.initiators.as_ref().filter(|it| it.contains(name))
-        else {
+    // The holder leaves a group of initiators together with their entry.
+    for keys in rule_keys(document).filter(|keys| keys.initiator_group.is_none()) {
+        let RuleKeys { part, id, .. } = keys;
+        let Some(initiators) = keys.initiators.filter(|it| it.contains(name)) else {
             continue;
         };
-        // Without the key, the rule would match every initiator.
+        // Without the key, it would match every initiator.
         if initiators.len() == 1 {
-            let message = format!("{name} is the only initiator of rule {}", rule.id);
-            return Err(Fail::new(Exit::Conflict, message)
-                .hint("change or remove that rule first, with `quorate policy edit`"));
+            let message = format!("{name} is the only initiator of {part} {id}");
+            return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+                "change or remove that {part} first, with `quorate policy edit`"
+            )));
         }
-        let table = editor.root().key("rule").find(rule.id.as_str());
+        let table = editor.root().key(part).find(id.as_str());
         editor.remove(table.key("match").key("initiator"), name.as_str())?;
     }
     Ok(())

@@ -3,7 +3,7 @@
 use quorate_policy::{
     chain::{Asset, Kind},
     document::{Destinations, Document, Effect, Rule, Wallet},
-    internal::{Units, all_kinds, kind_class, token_at},
+    internal::{Units, all_kinds, kind_class, rule_keys, token_at},
     time::Period,
 };
 
@@ -50,7 +50,7 @@ pub(in crate::verbs) async fn run(
         .with("wallet", string(&wallet.id))
         .with("kind", string(kind))
         .with("to", destinations(document, like))
-        .with_optional("initiator", like.matches.initiators.as_ref().map(strings));
+        .with_optional("initiator", initiators(document, like));
 
     let payments = Payments {
         prefix: rule_prefix(wallet, &args.name),
@@ -59,12 +59,15 @@ pub(in crate::verbs) async fn run(
         like: grants::rules_of(document, wallet)
             .filter(|rule| grants::covers(document, (rule, like), wallet, Asset::Native))
             .collect(),
-        large: Conditions::of(large),
+        large: Conditions::of(document, large),
     };
     let rules =
         payments.rules(document, &Units::of_chain(document, wallet.chain), &args.spending)?;
 
     let edited = named.edit(|editor| {
+        if spending::needs_schema(document, &args.spending) {
+            spending::raise_schema(editor)?;
+        }
         if !wallet.kinds.contains(&kind) {
             let table = editor.root().key("wallet").find(wallet.id.as_str());
             editor.add_value(table.key("kinds"), string(kind))?;
@@ -175,6 +178,15 @@ fn coin_rule<'d>(
         Fail::new(Exit::Usage, message)
             .hint("name one of them with --like, or write the rule with `quorate policy edit`")
     })
+}
+
+/// Copies a rule's initiators. A group stays a group, so that both rules follow its members.
+fn initiators(document: &Document, rule: &Rule) -> Option<String> {
+    let keys = rule_keys(document).find(|keys| *keys.id == rule.id)?;
+    match keys.initiator_group {
+        Some(group) => Some(NewTable::default().with("group", string(group)).inline()),
+        None => keys.initiators.map(strings),
+    }
 }
 
 fn destinations(document: &Document, rule: &Rule) -> String {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_policy::{
     document::{Document, Requirement, Voter},
     id::{GroupId, PrincipalId},
+    internal::rule_keys,
     statement::MACHINE_CREDENTIAL,
 };
 
@@ -39,6 +40,8 @@ fn signers(
 struct Quorum<'d> {
     purpose: String,
     requirement: &'d Requirement,
+    /// The requirement that meets it too: its `or`.
+    alternative: Option<&'d Requirement>,
     /// Whether machines count, as they can for payments.
     counts_machines: bool,
     /// The possible initiators, if they are known. One of them signs no approval.
@@ -46,18 +49,53 @@ struct Quorum<'d> {
 }
 
 impl Quorum<'_> {
-    /// Returns the number of members who can count towards it.
-    fn available(&self, document: &Document, is_usable: impl Fn(&str, &str) -> bool) -> usize {
-        let mut signers = signers(document, &self.requirement.group, is_usable);
+    /// Returns the number of members of a group who can count towards it.
+    fn available(
+        &self,
+        document: &Document,
+        group: &GroupId,
+        is_usable: impl Fn(&str, &str) -> bool,
+    ) -> usize {
+        let mut signers = signers(document, group, &is_usable);
         let is_person =
             |id: &PrincipalId| document.voter(id.as_str()).is_some_and(|it| it.is_person());
         signers.retain(|id| self.counts_machines || is_person(id));
-        let always_initiates = self.initiators.is_some_and(|all| all.is_subset(&signers));
+
+        let can_initiate = |id: &&PrincipalId| match document.voter(id.as_str()) {
+            Some(Voter::Person(person)) => {
+                person.credentials.keys().any(|name| is_usable(id.as_str(), name.as_str()))
+            }
+            _ => is_usable(id.as_str(), MACHINE_CREDENTIAL),
+        };
+        let initiators = Vec::from_iter(self.initiators.into_iter().flatten().filter(can_initiate));
+        let always_initiates =
+            !initiators.is_empty() && initiators.iter().all(|id| signers.contains(*id));
         signers.len().saturating_sub(always_initiates.into())
     }
 
-    fn min(&self) -> usize {
-        usize::try_from(self.requirement.min).unwrap_or(usize::MAX)
+    /// Returns the signers available for the requirement and for its alternative, if neither has
+    /// enough.
+    fn shortfall(
+        &self,
+        document: &Document,
+        is_usable: impl Fn(&str, &str) -> bool,
+    ) -> Option<Vec<usize>> {
+        let counts = self.requirements().map(|asked| {
+            let available = self.available(document, &asked.group, &is_usable);
+            u32::try_from(available).is_ok_and(|it| it < asked.min).then_some(available)
+        });
+        counts.collect()
+    }
+
+    fn requirements(&self) -> impl Iterator<Item = &Requirement> {
+        [self.requirement].into_iter().chain(self.alternative)
+    }
+
+    fn describe(&self, shortfall: &[usize]) -> String {
+        let needs = self.requirements().zip(shortfall).map(|(asked, available)| {
+            format!("{} of {} and would have {available}", asked.min, asked.group)
+        });
+        format!("{} needs {}", self.purpose, Vec::from_iter(needs).join(", or "))
     }
 }
 
@@ -67,6 +105,7 @@ fn quorums(document: &Document) -> Vec<Quorum<'_>> {
     let of_people = |purpose: String, requirement| Quorum {
         purpose,
         requirement,
+        alternative: None,
         counts_machines: false,
         initiators: None,
     };
@@ -84,16 +123,19 @@ fn quorums(document: &Document) -> Vec<Quorum<'_>> {
     let lists = document.address_lists().values();
     all.extend(lists.map(|list| of_people(format!("address list {}", list.id), &list.add)));
 
-    let rules = document.rules().iter();
-    let rules =
-        rules.map(|rule| (&rule.id, rule.require.as_slice(), rule.matches.initiators.as_ref()));
-    let gate = document.gate().map(|gate| (gate.id(), gate.ask(), None));
-    for (id, require, initiators) in rules.chain(gate) {
-        all.extend(require.iter().map(|requirement| Quorum {
-            purpose: format!("rule {id}"),
+    for keys in rule_keys(document) {
+        all.extend(keys.approvals.iter().map(|&(requirement, alternative)| Quorum {
+            purpose: format!("{} {}", keys.part, keys.id),
             requirement,
+            alternative,
             counts_machines: true,
-            initiators,
+            initiators: keys.initiators,
+        }));
+    }
+    if let Some(gate) = document.gate() {
+        all.extend(gate.ask().iter().map(|requirement| Quorum {
+            counts_machines: true,
+            ..of_people(format!("rule {}", gate.id()), requirement)
         }));
     }
     all
@@ -111,9 +153,9 @@ pub(super) fn check_removal(
         is_usable(id, name) && (id != holder || credential.is_some_and(|removed| removed != name))
     };
     let unreachable = quorums(document).into_iter().filter_map(|quorum| {
-        let left = quorum.available(document, remains);
-        (left < quorum.min() && left < quorum.available(document, is_usable))
-            .then(|| shortfall(&quorum, left))
+        let left = quorum.shortfall(document, remains)?;
+        let is_worse = quorum.shortfall(document, is_usable).as_ref() != Some(&left);
+        is_worse.then(|| quorum.describe(&left))
     });
     refuse(&Vec::from_iter(unreachable))
 }
@@ -123,15 +165,10 @@ pub(super) fn check_added(before: &Document, after: &Document) -> Result<(), Fai
     let known = BTreeSet::from_iter(quorums(before).into_iter().map(|quorum| quorum.purpose));
     let added = quorums(after).into_iter().filter(|quorum| !known.contains(&quorum.purpose));
     let unreachable = added.filter_map(|quorum| {
-        let available = quorum.available(after, |_, _| true);
-        (available < quorum.min()).then(|| shortfall(&quorum, available))
+        let shortfall = quorum.shortfall(after, |_, _| true)?;
+        Some(quorum.describe(&shortfall))
     });
     refuse(&Vec::from_iter(unreachable))
-}
-
-fn shortfall(quorum: &Quorum<'_>, available: usize) -> String {
-    let (purpose, Requirement { group, min }) = (&quorum.purpose, quorum.requirement);
-    format!("{purpose} needs {min} of {group} and would have {available}")
 }
 
 fn refuse(unreachable: &[String]) -> Result<(), Fail> {

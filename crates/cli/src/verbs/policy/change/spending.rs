@@ -1,24 +1,24 @@
 //! The rules that `wallet add` and `wallet asset add` write: one with the daily limit, and one with the
 //! approvals for large payments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
-    document::{Document, Limit, Rule, Scope},
+    document::{Document, Limit, Requirement, Rule, Scope},
     id::{GroupId, WalletId},
-    internal::{Units, WrittenAmount},
+    internal::{Units, WrittenAmount, policy_needs_closing, rule_keys},
     time::Period,
 };
 
 use super::{
     Draft,
-    editor::{NewTable, array, string},
+    editor::{Editor, NewTable, array, string},
     grants, listed, quorums,
 };
 use crate::{
-    args::change::SpendingArgs,
+    args::change::{DelayStart, SpendingArgs},
     fail::{Exit, Fail},
 };
 
@@ -104,27 +104,69 @@ pub(super) fn copy_limit(units: &Units<'_>, limit: &Limit) -> NewTable {
         .with_optional("count", limit.count.map(|count| count.to_string()))
 }
 
+/// Returns whether the flags ask for a key that needs a higher schema than the document has.
+pub(super) const fn needs_schema(document: &Document, args: &SpendingArgs) -> bool {
+    matches!(args.delay_from, Some(DelayStart::Approval)) && !policy_needs_closing(document)
+}
+
+/// Sets the schema that the keys for spending controls need.
+pub(super) fn raise_schema(editor: &mut Editor<'_>) -> Result<(), Fail> {
+    editor.set(editor.root(), "schema", "3")
+}
+
+/// The approvals that one group must give, and the requirement that may replace them.
+#[derive(Debug)]
+struct Approvals {
+    min: u32,
+    alternative: Option<Requirement>,
+}
+
+impl Approvals {
+    /// Makes this at least as strict as `other`. An alternative stays only if both name its group.
+    fn combine(&mut self, other: Self) {
+        self.min = self.min.max(other.min);
+        let both = self.alternative.take().zip(other.alternative);
+        let both = both.filter(|(own, other)| own.group == other.group);
+        self.alternative =
+            both.map(|(own, other)| Requirement { min: own.min.max(other.min), ..own });
+    }
+}
+
 /// The approvals and times of a rule.
 #[derive(Debug, Default)]
 pub(super) struct Conditions {
-    require: BTreeMap<GroupId, u32>,
+    require: BTreeMap<GroupId, Approvals>,
     delay: Period,
+    delays_from_approval: bool,
     expires: Option<Period>,
 }
 
 impl Conditions {
-    /// Combines the conditions of rules as evaluation does: the strictest of each kind applies.
-    pub(super) fn of<'d>(rules: impl IntoIterator<Item = &'d Rule>) -> Self {
+    /// Combines the conditions of a document's rules: the strictest of each kind applies.
+    pub(super) fn of<'d>(document: &Document, rules: impl IntoIterator<Item = &'d Rule>) -> Self {
         let mut all = Self::default();
         for rule in rules {
-            for one in &rule.require {
-                let min = all.require.entry(one.group.clone()).or_default();
-                *min = one.min.max(*min);
-            }
             all.delay = all.delay.max(rule.delay);
             all.expires = all.expires.into_iter().chain(rule.expires).min();
+
+            for keys in rule_keys(document).filter(|keys| *keys.id == rule.id) {
+                all.delays_from_approval |= keys.delays_from_approval;
+                for (first, alternative) in keys.approvals {
+                    all.require(first, alternative);
+                }
+            }
         }
         all
+    }
+
+    fn require(&mut self, first: &Requirement, alternative: Option<&Requirement>) {
+        let approvals = Approvals { min: first.min, alternative: alternative.cloned() };
+        match self.require.entry(first.group.clone()) {
+            Entry::Occupied(known) => known.into_mut().combine(approvals),
+            Entry::Vacant(free) => {
+                free.insert(approvals);
+            }
+        }
     }
 
     /// Applies the flags to the conditions for large payments, and fills in defaults.
@@ -136,14 +178,23 @@ impl Conditions {
         let is_new = self.require.is_empty();
         let default_delay = if is_new { self.delay.max(DEFAULT_DELAY) } else { self.delay };
         self.delay = args.delay.unwrap_or(default_delay);
+        if let Some(start) = args.delay_from {
+            self.delays_from_approval = start == DelayStart::Approval;
+        }
+        if args.delay_from == Some(DelayStart::Approval) && self.delay == Period::ZERO {
+            return Err(Fail::new(Exit::Usage, "--delay-from approval needs a delay")
+                .hint("pass a --delay above zero, or omit --delay-from"));
+        }
+
         if is_new || args.group.is_some() || args.approvals.is_some() {
             let inherited = self.require.first_key_value().filter(|_| self.require.len() == 1);
             let group = match (&args.group, inherited) {
                 (None, Some((group, _))) => group,
                 _ => group(document, args)?,
             };
-            let min = args.approvals.or_else(|| self.require.get(group).copied());
-            self.require = BTreeMap::from([(group.clone(), min.unwrap_or(DEFAULT_APPROVALS))]);
+            let min = args.approvals.or_else(|| self.require.get(group).map(|known| known.min));
+            let approvals = Approvals { min: min.unwrap_or(DEFAULT_APPROVALS), alternative: None };
+            self.require = BTreeMap::from([(group.clone(), approvals)]);
         }
         if self.expires.is_none_or(|expires| expires <= self.delay) {
             self.expires = Some(DAY.max(Period::from_ms(self.delay.as_ms().saturating_mul(2))));
@@ -152,11 +203,19 @@ impl Conditions {
     }
 
     pub(super) fn add_to(&self, rule: NewTable) -> NewTable {
-        let require = self.require.iter().map(|(group, min)| {
-            NewTable::default().with("group", string(group)).with("min", min).inline()
+        let table = |group: &GroupId, min: u32| {
+            NewTable::default().with("group", string(group)).with("min", min)
+        };
+        let require = self.require.iter().map(|(group, Approvals { min, alternative })| {
+            let alternative = alternative.as_ref().map(|it| table(&it.group, it.min).inline());
+            table(group, *min).with_optional("or", alternative).inline()
         });
+
+        let has_delay = self.delay != Period::ZERO;
+        let delay_from = (has_delay && self.delays_from_approval).then(|| string("approval"));
         rule.with_optional("require", (!self.require.is_empty()).then(|| array(require)))
-            .with_optional("delay", (self.delay != Period::ZERO).then(|| string(self.delay)))
+            .with_optional("delay", has_delay.then(|| string(self.delay)))
+            .with_optional("delay_from", delay_from)
             .with_optional("expires", self.expires.map(string))
     }
 }
@@ -206,7 +265,10 @@ impl Payments<'_> {
         };
         let payouts = rule("payouts", &matches).with("limits", array(limits.map(|it| it.inline())));
         let above = rule("large", &matches.with("amount_over", string(&args.approve_above)));
-        Ok([Conditions::of(like).add_to(payouts), large.with_flags(document, args)?.add_to(above)])
+        Ok([
+            Conditions::of(document, like).add_to(payouts),
+            large.with_flags(document, args)?.add_to(above),
+        ])
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_policy::{
     chain::{Asset, Chain, Kind},
     document::{Document, Scope},
     internal::{
-        Units, address_book::ListId, implementation, policy_needs_closing,
+        Units, address_book::ListId, implementation, policy_needs_closing, rule_keys,
         transfers::is_top_up_machine,
     },
 };
@@ -98,9 +98,9 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
         .with("max_fee", max_fee);
 
     let edited = named.edit(|editor| {
-        // The key needs schema 3.
-        if max_change_index.is_some() && !policy_needs_closing(document) {
-            editor.set(editor.root(), "schema", "3")?;
+        let is_bound_new = max_change_index.is_some() && !policy_needs_closing(document);
+        if is_bound_new || spending::needs_schema(document, &args.spending) {
+            spending::raise_schema(editor)?;
         }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
         list.iter().try_for_each(|list| add_list(editor, document, list, args))?;
@@ -119,7 +119,11 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
         gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
     let delay_note = spending::delay_note(document, &edited.document);
     let notes = [coin_note, Some(note), change_note, delay_note, unscreened];
-    let notes = notes.into_iter().flatten().collect();
+    let mut notes = Vec::from_iter(notes.into_iter().flatten());
+
+    let budgets =
+        rule_keys(document).filter(|keys| keys.part == "budget" && keys.wallets.is_some());
+    notes.extend(budgets.map(|keys| format!("budget {} does not cover this wallet", keys.id)));
 
     let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
@@ -155,6 +159,9 @@ async fn add_opaque(
         .with("kinds", strings(implementation(args.chain.family()).info().kinds));
 
     let edited = draft.edit(|editor| {
+        if spending::needs_schema(document, &args.spending) {
+            spending::raise_schema(editor)?;
+        }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
         editor.add_tables(editor.root(), "rule", &[rule])
     })?;
