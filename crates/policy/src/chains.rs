@@ -22,6 +22,8 @@ pub mod intent;
 pub mod message;
 #[cfg(feature = "opaque")]
 mod opaque;
+#[cfg(not(quorate_node_only))]
+pub(crate) mod pasted;
 pub(crate) mod payload;
 pub(crate) mod refusal;
 #[cfg(feature = "bitcoin")]

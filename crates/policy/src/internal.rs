@@ -170,7 +170,9 @@ pub mod networks {
 /// Addresses as people paste them.
 #[cfg(not(quorate_node_only))]
 pub mod pasted {
-    pub use crate::tools::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare, trim};
+    pub use crate::chains::pasted::{
+        MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare, trim,
+    };
     pub use crate::tools::prepare::pasted_recipient;
 }
 

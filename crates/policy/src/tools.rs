@@ -6,7 +6,6 @@ pub mod draft;
 pub(crate) mod labels;
 pub(crate) mod lifetime;
 pub mod lint;
-pub(crate) mod pasted;
 pub(crate) mod prepare;
 pub(crate) mod recipients;
 pub(crate) mod report;

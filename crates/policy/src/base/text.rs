@@ -17,7 +17,6 @@
 //! The set of assigned characters depends on the Unicode version of the built-in tables. Builds
 //! with older tables reject newer characters, so no text has two interpretations.
 
-#[cfg(not(quorate_node_only))]
 pub(crate) mod appearance;
 pub(crate) mod label;
 #[cfg(not(quorate_node_only))]

@@ -2,6 +2,7 @@
 
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
+use crate::chains::pasted::{PasteError, PastedAddress, parse_bare};
 use crate::chains::payload::TransferIntent;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::rules::deposit::{SenderError, resolve_selector};
@@ -10,7 +11,6 @@ use crate::rules::document::units::format::network_unit;
 use crate::rules::document::units::written::{UnitError, WrittenAmount};
 use crate::rules::document::{Document, Wallet};
 use crate::rules::transfers::terms::{TransferError, check_transfer, resolve_amount};
-use crate::tools::pasted::{PasteError, PastedAddress, parse_bare};
 
 /// Error converting text into a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

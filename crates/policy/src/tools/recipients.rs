@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::moment::Moment;
 use crate::base::text::appearance::appearance;
-use crate::chains::bitcoin::address::BitcoinScript;
 use crate::chains::family_of_address;
 use crate::chains::intent::Intent;
 use crate::chains::payload::Payload;
@@ -114,19 +113,6 @@ impl Payee {
     }
 }
 
-fn is_zero(address: &Address) -> bool {
-    match address {
-        Address::Bitcoin(address) => match address.script() {
-            BitcoinScript::P2pkh(hash)
-            | BitcoinScript::P2sh(hash)
-            | BitcoinScript::P2wpkh(hash) => *hash == [0; 20],
-            BitcoinScript::P2tr(bytes) | BitcoinScript::P2wsh(bytes) => *bytes == [0; 32],
-        },
-        Address::Solana(bytes) => *bytes == [0; 32],
-        _ => family_of_address(address).contracts().is_some_and(|hook| hook.is_null(address)),
-    }
-}
-
 fn is_off_curve(address: &Address) -> bool {
     family_of_address(address).token_accounts().is_some_and(|hook| hook.may_be_derived(address))
 }
@@ -196,7 +182,7 @@ impl KnownAddresses {
     #[must_use]
     pub fn warning(&self, payee: Payee) -> Option<RecipientWarning> {
         let Payee { address, is_token_account } = payee;
-        if is_zero(&address) {
+        if address.is_zero() {
             return Some(RecipientWarning::ZeroAddress);
         }
 

@@ -25,6 +25,7 @@ pub fn appearance(address: &str) -> String {
 
 /// Returns the texts with which a lookalike on the same network can start, in every letter case
 /// that its addresses have. An index of address texts can be searched for these.
+#[cfg(not(quorate_node_only))]
 #[must_use]
 pub fn lookalike_starts(address: &str) -> Vec<String> {
     let (prefix, rest) = split_prefix(address);
@@ -49,6 +50,7 @@ pub fn lookalike_starts(address: &str) -> Vec<String> {
 }
 
 /// An address, split around the part in which it differs from another.
+#[cfg(not(quorate_node_only))]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MarkedAddress {
@@ -60,6 +62,7 @@ pub struct MarkedAddress {
     pub end: String,
 }
 
+#[cfg(not(quorate_node_only))]
 impl MarkedAddress {
     /// Splits `address` by comparing it with `other`.
     #[must_use]

@@ -62,6 +62,22 @@ impl Address {
         self.family() == chain.family() && chain.implementation().is_on_network(self, chain)
     }
 
+    /// Returns whether the address's hash or key is all zeros, so that nobody controls it.
+    #[cfg(not(quorate_node_only))]
+    pub(crate) fn is_zero(&self) -> bool {
+        use crate::chains::bitcoin::address::BitcoinScript::{P2pkh, P2sh, P2tr, P2wpkh, P2wsh};
+        use crate::chains::family_of_address;
+
+        match self {
+            Self::Bitcoin(address) => match address.script() {
+                P2pkh(hash) | P2sh(hash) | P2wpkh(hash) => *hash == [0; 20],
+                P2tr(bytes) | P2wsh(bytes) => *bytes == [0; 32],
+            },
+            Self::Solana(bytes) => *bytes == [0; 32],
+            _ => family_of_address(self).contracts().is_some_and(|hook| hook.is_null(self)),
+        }
+    }
+
     pub(crate) const fn family(&self) -> Family {
         match self {
             Self::Bitcoin(_) => Family::Bitcoin,

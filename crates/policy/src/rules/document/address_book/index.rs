@@ -16,7 +16,6 @@ use crate::base::digest::{self, Tag};
 use crate::base::id::PersonId;
 use crate::base::moment::Moment;
 use crate::base::record_id::RecordId;
-#[cfg(not(quorate_node_only))]
 use crate::base::text::appearance::appearance;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::chains::{token_accounts, token_address};
@@ -152,7 +151,6 @@ pub(crate) struct AddressIndex {
     owners: BTreeSet<([u8; 8], Option<Address>)>,
     /// The [`appearance`] of each entry's address, then the positions of its addition and of the
     /// entry in it.
-    #[cfg(not(quorate_node_only))]
     appearances: BTreeSet<(String, usize, usize)>,
 }
 
@@ -172,7 +170,6 @@ impl AddressIndex {
             for asset in assets {
                 list.entries.entry((recipient.chain, *asset)).or_default().insert(key.clone());
             }
-            #[cfg(not(quorate_node_only))]
             self.appearances.insert((appearance(&recipient.address.to_string()), position, index));
         }
 
