@@ -33,8 +33,14 @@ instance : FromJson Destinations where
     | .str "allowlist" => pure .allowlist
     | json => .addresses <$> fromJson? json
 
-deriving instance FromJson for BuiltIn, Chains, Scope, Limit, Requirement, Rule, Principal, Wallet,
-  AddressEntry, Policy, Call, Transfer, Request, Debit, LedgerEntry, Facts
+instance : FromJson BudgetUnit where
+  fromJson? json :=
+    .asset <$> json.getObjValAs? String "asset" <|>
+      .currency <$> json.getObjValAs? String "currency"
+
+deriving instance FromJson for BuiltIn, Chains, Scope, Limit, Quorum, Requirement, Rule,
+  BudgetSplit, Budget, Denomination, Price, Principal, Wallet, AddressEntry, Policy, Call, Transfer,
+  Request, Debit, Quantity, Counter, Charge, LedgerEntry, Approval, Facts
 
 structure Submission where
   request : Request
@@ -62,21 +68,54 @@ def codeName : Code → String
 
 def sortedSet (names : List String) : List String := names.eraseDups.mergeSort
 
+/-- Lists the unmet requirements. Those with the same group and alternative count as one. -/
 def missingGroups (policy : Policy) (q : Query) : List Json :=
-  (sortedSet ((policy.requirements q).map (·.group))).filterMap fun (group : String) =>
-    let (required, given) := (policy.required q group, policy.approvals q group)
-    if required ≤ given then none
-    else some (.mkObj [("group", group), ("min", required), ("have", given)])
+  let all := (policy.matched q).flatMap (·.require)
+  let given := policy.approvals q 0
+  (all.map fun it => (it.group, it.alternative)).eraseDups.filterMap fun (group, alternative) =>
+    let required :=
+      greatest ((all.filter fun it => it.group = group && it.alternative = alternative).map (·.min))
+    if required ≤ given group || alternative.any fun it => it.min ≤ given it.group then none
+    else some (.mkObj [("group", toJson group), ("min", required), ("have", given group)])
+
+/-- Returns the first time at which the party held approvals that meet a rule. -/
+def approvedMs? (policy : Policy) (q : Query) (rule : Rule) : Option Nat :=
+  let heldMs (it : Approval) := it.heldMs.getD q.facts.nowMs
+  (q.facts.approvals.map heldMs).mergeSort.find? fun atMs =>
+    let held := { q with facts.approvals := q.facts.approvals.filter (heldMs · ≤ atMs) }
+    rule.isMetBy (policy.approvals held 0)
+
+/-- Returns the start that a waiting request is told. It includes the delay from approval that would
+end last, once that delay has started. -/
+def reportedStartMs (policy : Policy) (q : Query) : Nat :=
+  let endMs (rule : Rule) := (approvedMs? policy q rule).getD q.facts.nowMs + rule.delayMs
+  let delayed := (policy.matched q).filter (0 < ·.approvalDelayMs)
+  let last := (delayed.mergeSort (endMs · ≤ endMs ·)).getLast?
+  let running := last.filter fun it => q.facts.nowMs < endMs it && (approvedMs? policy q it).isSome
+  max (q.delayEndMs (policy.matched q)) ((running.map endMs).getD 0)
+
+def scopeText (counter : Counter) : String :=
+  let owner (per : String) (name : Option Name) := (name.map (s!"/{per}/{·}")).getD ""
+  s!"budget/{counter.budget}/{counter.unit.getD "*"}" ++
+    owner "initiator" counter.initiator ++ owner "wallet" counter.wallet
+
+/-- Describes what signing the request adds to each counter. -/
+def charges (policy : Policy) (q : Query) : List String :=
+  (policy.budgets.filter (policy.isCharged q)).flatMap fun budget =>
+    (Quantity.all.filter (budget.bound · |>.isSome)).map fun it =>
+      let quantity := if it = .amounts then "Amounts" else "Requests"
+      s!"{scopeText (budget.counter q it)} {quantity} {budget.charge policy q it}"
 
 def verdict (policy : Policy) (q : Query) : Json :=
   .mkObj <| match evaluate policy q with
     | .approved => [
       ("verdict", "approved"),
       ("expiresMs", policy.expiresMs q),
-      ("rules", toJson (sortedSet ((policy.applicable q).map (·.id))))]
+      ("rules", toJson (sortedSet ((policy.matched q).map (·.id)))),
+      ("charges", toJson (charges policy q))]
     | .needs => [
       ("verdict", "needs"),
-      ("notBeforeMs", policy.notBeforeMs q),
+      ("notBeforeMs", reportedStartMs policy q),
       ("expiresMs", policy.expiresMs q),
       ("groups", toJson (missingGroups policy q))]
     | .denied codes => [("verdict", "denied"), ("codes", toJson (sortedSet (codes.map codeName)))]

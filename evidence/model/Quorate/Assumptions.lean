@@ -14,6 +14,12 @@ def Rule.IsParsed (rule : Rule) (policy : Policy) : Prop :=
   (rule.contracts.isSome → rule.selectors.isSome ∨ policy.hasDecodingSyntax)
 deriving Decidable
 
+/-- Properties of every budget that the parser returns (`document/budget/read.rs`). -/
+def Budget.IsParsed (budget : Budget) : Prop :=
+  budget.exceptTo ≠ some .any ∧
+  (budget.ignoresOtherAssets → ∀ unit ∈ budget.unit, unit = .asset unit.symbol)
+deriving Decidable
+
 namespace Transfer
 
 variable (t : Transfer) (q : Query)
@@ -56,8 +62,16 @@ end Transfer
 /-- The hypotheses of the theorems about a tightening. -/
 def Assumptions (old new : Policy) (q : Query) : Prop :=
   (∀ rule ∈ old.rules, rule.IsParsed old) ∧ (∀ rule ∈ new.rules, rule.IsParsed new) ∧
+  (∀ budget ∈ old.budgets, budget.IsParsed) ∧
   ∀ t ∈ q.request.transfers,
     t.OwnerIsValid q ∧ t.WrappingIsValid q ∧ t.PasskeyIsValid q ∧ t.MergeIsValid q ∧
       -- Other calls are decoded only for smart accounts, whose table is decoding syntax.
       (old.hasDecodingSyntax ∨ new.hasDecodingSyntax ∨ t.NestsOnlyInBuiltIns q)
+deriving Decidable
+
+/-- No machine in a group of a budget's `above` rejects the request. Such a rejection counts only
+while that `above` is matched, and a stricter `above` is matched less often. -/
+def NoRejectionByBudget (policy : Policy) (q : Query) : Prop :=
+  ∀ it ∈ policy.principals, it.isPerson = false → it.id ∈ q.facts.rejecters →
+    ∀ budget ∈ policy.budgets, ∀ above ∈ budget.above, ∀ group ∈ above.groups, group ∉ it.groups
 deriving Decidable

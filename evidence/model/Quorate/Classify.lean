@@ -1,7 +1,7 @@
 import Quorate.Selection
 
 /-!
-Classifies a policy change (`classify.rs`, `classify/{rules,allow_list,tightening}.rs`).
+Classifies a policy change (`classify.rs`, `classify/*.rs`).
 
 Each function returns true where its Rust counterpart finds no loosening. The Rust code first tries
 the rule with the same id; that changes no result and is left out.
@@ -9,26 +9,40 @@ the rule with the same id; that changes no result and is left out.
 
 namespace Quorate
 
+/-- Returns whether the new window never starts later than the old one. -/
+def isWindowKept (new old : Nat) : Bool := new = old || old + bucketMs old ≤ new
+
 /-- Returns whether the new limit counts at least the outflow that the old one counts. -/
 def Limit.spans (new old : Limit) : Bool :=
   new.scope = old.scope && new.asset = old.asset &&
     match new.windowMs, old.windowMs with
     | none, none => true
-    | some new, some old => new = old || old + bucketMs old ≤ new
+    | some new, some old => isWindowKept new old
     | _, _ => false
 
 def Limit.isImpliedBy (old : Limit) (limits : List Limit) : Bool :=
   old.max.all (fun max => limits.any fun new => new.spans old && new.max.any (· ≤ max)) &&
     old.count.all fun count => limits.any fun new => new.spans old && new.count.any (· ≤ count)
 
-/-- Returns whether some rules together impose every condition of an old one (`missing`). -/
-def imposes (rules : List Rule) (old : Rule) : Bool :=
+def Quorum.implies (new old : Quorum) : Bool := new.group = old.group && old.min ≤ new.min
+
+def Requirement.implies (new old : Requirement) : Bool :=
+  new.toQuorum.implies old.toQuorum && new.alternative.all fun it => old.alternative.any it.implies
+
+/-- Returns whether some rules of a policy together impose every condition of an old rule
+(`missing_conditions`), and name each of its groups that has a machine. -/
+def Policy.imposes (policy : Policy) (rules : List Rule) (old : Rule) : Bool :=
   old.limits.all (·.isImpliedBy (rules.flatMap (·.limits))) &&
-  old.require.all (fun one =>
-    (rules.flatMap (·.require)).any fun new => new.group = one.group && one.min ≤ new.min) &&
+  old.require.all (fun one => rules.any fun new =>
+    old.approvalDelayMs ≤ new.approvalDelayMs && new.require.any (·.implies one)) &&
+  old.groups.all (fun group =>
+    policy.principals.all (fun it => it.isPerson || group ∉ it.groups) ||
+      rules.any (group ∈ ·.groups)) &&
   (old.delayMs = 0 || rules.any (old.delayMs ≤ ·.delayMs)) &&
   old.expiresMs.all (fun expires => rules.any (·.expiresMs.any (· ≤ expires))) &&
   (!old.isStrict || rules.any (·.isStrict))
+
+def isBoundKept (new old : Option Nat) : Bool := old.all fun old => new.any (· ≤ old)
 
 /-- Two versions of a policy. -/
 structure Change where
@@ -45,7 +59,10 @@ namespace Change
 
 variable (c : Change) (mode : Mode)
 
-def requiredGroups : List Name := (c.old.rules.flatMap (·.require)).map (·.group)
+/-- Returns the old rules, and the `above` of each old budget. -/
+def oldRules : List Rule := c.old.rules ++ c.old.budgets.filterMap (·.above)
+
+def requiredGroups : List Name := c.oldRules.flatMap (·.groups)
 
 def addsNoPrincipal : Bool :=
   c.new.principals.all fun new => c.old.principals.any fun old =>
@@ -103,13 +120,14 @@ def escapesList (old : Rule) : Bool :=
   old.to = .allowlist && !c.keepsAllowlist &&
     (c.overlapping mode old).any fun new =>
       new.to ≠ .allowlist ||
-        (mode.semantics = .current && c.mayNest mode new old && !imposes [new] old)
+        (mode.semantics = .current && c.mayNest mode new old && !c.new.imposes [new] old)
 
 /-- Returns whether an old rule's conditions remain wherever it matched (`dropped_conditions`). -/
 def keepsConditions (old : Rule) : Bool :=
   let covering := c.new.allowRules.filter fun new =>
     new.contains old && !(c.escapesList mode old && new.to = .allowlist)
-  c.new.denyRules.any (·.contains old) || (c.overlapping mode old).isEmpty || imposes covering old
+  c.new.denyRules.any (·.contains old) || (c.overlapping mode old).isEmpty ||
+    c.new.imposes covering old
 
 def mayAllowWrapped (new old : Rule) : Bool :=
   (new.wrappedPayers c.chains c.new mode.semantics).any (old.wallets.has ·.id) &&
@@ -122,7 +140,7 @@ def keepsWrappedConditions (old : Rule) : Bool :=
     | .legacy => { id := old.id, limits := old.limits.filter (·.asset = some .native) }
   mode.nesting = .ignored || !old.coversCoins ||
     c.new.allowRules.all (!c.mayAllowWrapped mode · old) ||
-    imposes (c.new.allowRules.filter (·.contains old)) conditions
+    c.new.imposes (c.new.allowRules.filter (·.contains old)) conditions
 
 /-- Narrows old rules to the senders that remain. -/
 def remaining (rules : List Rule) : List Rule := (rules.map (·.narrow c.new)).filter (·.hasSenders)
@@ -133,6 +151,28 @@ def narrowsRules : Bool :=
   c.new.allowRules.all (c.wasAllowed mode) &&
   (c.remaining c.old.allowRules).all fun old =>
     c.keepsConditions mode old && c.keepsWrappedConditions mode old
+
+/-- Returns whether a new budget is at least as strict as an old one (`compare_budgets`). -/
+def keepsBudget (old new : Budget) : Bool :=
+  new.id = old.id && new.unit = old.unit && new.per = old.per &&
+  new.wallets.includes (old.senders.narrow c.new).wallets &&
+  new.initiators.includes (old.senders.narrow c.new).initiators &&
+  (old.initiatorGroup.isNone || new.initiators.isNone || new.initiatorGroup = old.initiatorGroup) &&
+  new.exceptTo.all (fun exempt => old.exceptTo.any (·.includes exempt)) &&
+  (old.ignoresOtherAssets || !new.ignoresOtherAssets) &&
+  isBoundKept new.each old.each && isBoundKept new.max old.max && isBoundKept new.count old.count &&
+  old.windowMs.all (fun old => new.windowMs.any (isWindowKept · old)) &&
+  new.above.all fun above => old.above.any (c.new.imposes [above])
+
+def keepsBudgets : Bool :=
+  c.old.budgets.all fun old =>
+    !(old.senders.narrow c.new).hasSenders || c.new.budgets.any (c.keepsBudget old)
+
+/-- Returns whether no price is new or lower, and no symbol or decimals change. -/
+def keepsWorths : Bool :=
+  c.new.denominations = c.old.denominations &&
+    c.new.prices.all fun new => (c.old.price? new.symbol).any fun old =>
+      old.currency = new.currency && old.ceiling ≤ new.ceiling
 
 def hasDecodingSyntax : Bool := c.old.hasDecodingSyntax || c.new.hasDecodingSyntax
 
@@ -149,7 +189,8 @@ def submissionMode : Mode where
 /-- Returns whether `classify` answers `Tighten`. -/
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
-    c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds
+    c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds &&
+    c.keepsBudgets && c.keepsWorths
 
 /-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
 def keepsCountedAddresses : Bool :=

@@ -1,7 +1,6 @@
-import Quorate.Limits
-import Quorate.Matching
+import Quorate.Budgets
 
-/-! Decides whether a request may be signed now (`evaluate/{raw,conditions,votes}.rs`). -/
+/-! Decides whether a request may be signed now (`evaluate/{raw,budgets,conditions,quorums}.rs`). -/
 
 namespace Quorate
 
@@ -34,6 +33,14 @@ def countDistinct : List Name → Nat
   | [] => 0
   | name :: rest => countDistinct rest + if name ∈ rest then 0 else 1
 
+/-- Returns the end of the longest delay from submission. -/
+def Query.delayEndMs (q : Query) (rules : List Rule) : Nat :=
+  q.seenMs + greatest (rules.map (·.delayMs))
+
+/-- Returns whether each requirement is met, if each group gives this number of approvals. -/
+def Rule.isMetBy (rule : Rule) (given : Name → Nat) : Bool :=
+  rule.require.all (·.options.any fun it => it.min ≤ given it.group)
+
 namespace Policy
 
 variable (policy : Policy) (q : Query)
@@ -42,29 +49,54 @@ variable (policy : Policy) (q : Query)
 def applicable : List Rule :=
   policy.allowRules.filter fun rule => q.request.transfers.any (rule.applies policy q)
 
-def requirements : List Requirement := (policy.applicable q).flatMap (·.require)
-
-/-- Returns the number of approvals that the request needs from a group. -/
-def required (group : Name) : Nat :=
-  greatest (((policy.requirements q).filter (·.group = group)).map (·.min))
-
 /-- Returns the members of a group besides the initiator. -/
 def eligible (group : Name) : List Name := (policy.members group).filter (· ≠ q.request.initiator)
 
-def approvals (group : Name) : Nat :=
-  countDistinct ((policy.eligible q group).filter (· ∈ q.facts.approvers))
+/-- Returns the number of a group's approvals that the party has held for a delay. -/
+def approvals (delayMs : Nat) (group : Name) : Nat :=
+  countDistinct ((policy.eligible q group).filter (q.hasApproved delayMs))
 
-/-- Any person may reject; a machine only if one of its groups is required. -/
-def isRejected : Bool :=
-  policy.principals.any fun it =>
-    it.id ∈ q.facts.rejecters && (it.isPerson || (policy.requirements q).any (·.group ∈ it.groups))
+/-- Returns whether a rule's approvals are complete, and held for any delay from approval. -/
+def isApproved (rule : Rule) : Bool := rule.isMetBy (policy.approvals q rule.approvalDelayMs)
 
-/-- Returns the end of the longest delay. -/
-def notBeforeMs : Nat := q.seenMs + greatest ((policy.applicable q).map (·.delayMs))
+def meets (rule : Rule) : Bool :=
+  policy.isApproved q rule && q.seenMs + rule.delayMs ≤ q.facts.nowMs
+
+/-- Returns whether enough principals may approve to meet a rule. -/
+def isReachable (rule : Rule) : Bool :=
+  rule.isMetBy fun group => countDistinct (policy.eligible q group)
 
 /-- Returns the earliest expiry. -/
 def expiresMs : Nat :=
   (((policy.applicable q).filterMap (·.expiresMs)).map (q.seenMs + ·)).foldr min q.request.expiresMs
+
+/-- Returns whether signing the request charges a budget. The ledger has no part in this. -/
+def isCharged (budget : Budget) : Bool :=
+  budget.applies policy q && !budget.above.any (policy.meets q)
+
+def canMeet (rule : Rule) : Bool :=
+  policy.isReachable q rule && q.seenMs + rule.delayMs < policy.expiresMs q
+
+/-- Returns the rules that the request must meet to be signed now: those that apply, and the `above`
+of each budget that it does not fit. -/
+def required : List Rule :=
+  policy.applicable q ++ policy.aboveWhere fun budget _ => !budget.fits policy q
+
+/-- Returns the rules that the verdict names, and that can deny the request. An `above` that cannot
+be met is left out if the request can wait for its budget to refill. -/
+def matched : List Rule :=
+  policy.applicable q ++ policy.aboveWhere fun budget above =>
+    (budget.applies policy q && policy.meets q above) ||
+      (!budget.fits policy q && (!budget.mayFit policy q || policy.canMeet q above))
+
+/-- Any person may reject; a machine only if a matched rule names one of its groups. -/
+def isRejected : Bool :=
+  policy.principals.any fun it =>
+    it.id ∈ q.facts.rejecters &&
+      (it.isPerson || (policy.matched q).any (·.groups.any (· ∈ it.groups)))
+
+/-- Returns the time before which the request is not signed, unless a budget refills. -/
+def notBeforeMs : Nat := q.delayEndMs (policy.required q)
 
 def hasInitiator : Bool :=
   policy.principals.any fun it =>
@@ -92,9 +124,9 @@ def requestDenials (wallet : Wallet) : List Code :=
   q.request.transfers.flatMap (policy.transferDenials q wallet) ++
   check (!q.request.hasData || (policy.applicable q).any (·.to = .any)) .noRule ++
   check (!policy.isRejected q) .rejected ++
-  check ((policy.requirements q).all fun it => it.min ≤ countDistinct (policy.eligible q it.group))
-    .approvalsUnreachable ++
-  check (max q.facts.nowMs (policy.notBeforeMs q) < policy.expiresMs q) .expired
+  check (policy.budgets.all fun it => it.above.isSome || it.fits policy q) .limit ++
+  check ((policy.matched q).all (policy.isReachable q)) .approvalsUnreachable ++
+  check (max q.facts.nowMs (q.delayEndMs (policy.matched q)) < policy.expiresMs q) .expired
 
 def denials : List Code :=
   let initiator := check (policy.hasInitiator q) .initiator
@@ -106,8 +138,7 @@ def denials : List Code :=
 
 /-- Returns whether the approvals are complete and the delay has ended. -/
 def isReady : Bool :=
-  (policy.requirements q).all (fun it => it.min ≤ policy.approvals q it.group) &&
-    policy.notBeforeMs q ≤ q.facts.nowMs
+  (policy.required q).all (policy.isApproved q) && policy.notBeforeMs q ≤ q.facts.nowMs
 
 end Policy
 

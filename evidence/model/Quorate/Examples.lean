@@ -65,9 +65,13 @@ def query (wallet : Name) (t : Transfer) (nowMs : Nat) (approvers : List Name) :
   chains
   request := { wallet, chain := wallet, initiator := "bot", expiresMs := 9000, transfers := [t] }
   facts := {
-    nowMs, approvers
+    nowMs
+    approvals := approvers.map ({ approver := ·, heldMs := some 1005 })
     firstSeenMs := some 1000
-    ledger := [{ atMs := 900, debits := [⟨wallet, wallet, none, .native, 50⟩] }] }
+    ledger := [{
+      atMs := 900
+      debits := [⟨wallet, wallet, none, .native, 50⟩]
+      charges := [⟨{ budget := "daily", unit := "USD", quantity := .amounts }, 100⟩] }] }
 
 def lax := policy [coins 1 10 100, safeCalls, tokens]
 def strict := policy [coins 2 20 90, safeCalls, tokens, ban]
@@ -96,16 +100,18 @@ example := approved_meets_conditions (rule := coins 2 20 90) (t := nested) ready
   (.head _) (.head _) (by decide +kernel)
 
 example : evaluate lax ready = .approved :=
-  tightening_allows_nothing_new strict_is_tightening (by decide +kernel) ready_is_approved
+  tightening_allows_nothing_new strict_is_tightening (by decide +kernel) (by decide +kernel)
+    ready_is_approved
 
 example : (evaluate strict excessive).isDenied :=
   tightening_keeps_denials strict_is_tightening (by decide +kernel) (by decide +kernel)
+    (by decide +kernel)
 
 example := tightening_allows_nothing_sooner (q := early) strict_is_tightening
   (by decide +kernel) (by decide +kernel)
 
-example := tightening_needs_no_fewer_approvals (q := early) strict_is_tightening
-  (by decide +kernel) (by decide +kernel)
+example := tightening_needs_no_fewer_approvals (q := early) (rule := coins 1 10 100)
+  strict_is_tightening (by decide +kernel) (by decide +kernel) (.head _)
 
 /-- The two policies differ, and the reverse change is a loosening. -/
 example : evaluate lax early = .approved ∧ evaluate strict early = .needs ∧
@@ -114,6 +120,75 @@ example : evaluate lax early = .approved ∧ evaluate strict early = .needs ∧
 /-- Wrapped coins count against the coin's limit, until earlier spending leaves the window. -/
 example : evaluate lax excessive = .denied [.limit] ∧
     evaluate lax { excessive with facts.nowMs := 1510 } = .approved := by decide +kernel
+
+/-! ## Budgets, alternatives and delays from approval -/
+
+/-- A budget beyond which two of `ops` approve, or one of `alternative`. -/
+def daily (max delayMs : Nat) (alternative : Name := "cfo") : Budget where
+  id := "daily"
+  unit := some (.currency "USD")
+  max
+  windowMs := some 600
+  above := some {
+    id := "daily"
+    require := [{ group := "ops", min := 2, alternative := some ⟨alternative, 1⟩ }]
+    delayMs
+    isDelayFromApproval := true }
+
+def budgeted (budget : Budget) (ceiling : Nat) : Policy :=
+  let base := policy [{ id := "all" }]
+  { base with
+    schema := 3
+    principals := base.principals ++
+      [{ id := "cat", groups := ["cfo"] }, { id := "aml", isPerson := false, groups := ["aml"] }]
+    budgets := [budget]
+    denominations := [⟨"sol", .native, "SOL", 1⟩]
+    prices := [⟨"SOL", "USD", ceiling⟩] }
+
+def generous := budgeted (daily 200 10) 21
+def frugal := budgeted (daily 190 20) 22
+
+/-- A payment of wrapped coins, after 100 were charged. Its approvals were first held at 1005. -/
+def payment (amount nowMs : Nat) (approvers : List Name := []) : Query :=
+  query "sol" { wrapped with amount } nowMs approvers
+
+theorem frugal_is_tightening : Change.isTightening ⟨chains, generous, frugal⟩ := by decide +kernel
+
+/-- The charge is rounded up. Beyond the budget, either quorum approves, and the delay follows. -/
+example : (daily 190 20).charge frugal (payment 41 1000) .amounts = 91 ∧
+    evaluate frugal (payment 40 1000) = .approved ∧ evaluate frugal (payment 41 1000) = .needs ∧
+    evaluate frugal (payment 41 1025 ["ann"]) = .needs ∧
+    evaluate frugal (payment 41 1025 ["ann", "bob"]) = .approved ∧
+    evaluate frugal (payment 41 1024 ["cat"]) = .needs ∧
+    evaluate frugal (payment 41 1025 ["cat"]) = .approved := by decide +kernel
+
+example := approved_fits_or_meets_above (policy := frugal) (q := payment 41 1025 ["cat"])
+  (budget := daily 190 20) (by decide +kernel) (.head _)
+
+example := budgets_allow_nothing (policy := frugal) (q := payment 40 1000) (List.nil_subset _)
+  (by decide +kernel)
+
+example : evaluate generous (payment 60 1025 ["cat"]) = .approved :=
+  tightening_allows_nothing_new frugal_is_tightening (by decide +kernel) (by decide +kernel)
+    (by decide +kernel)
+
+example := tightening_charges_no_less (q := payment 40 1000) (budget := daily 200 10)
+  frugal_is_tightening (by decide +kernel) (by decide +kernel) (.head _) (by decide +kernel)
+
+/-- The delay of `above` counts only for a request that exceeds the budget. -/
+example : generous.notBeforeMs (payment 40 1000) = 1000 ∧
+    generous.notBeforeMs (payment 60 1000) = 1010 ∧
+    frugal.notBeforeMs (payment 60 1000) = 1020 := by decide +kernel
+
+/-- `NoRejectionByBudget` is needed. A payment that fits is rejected by a machine once it meets
+`above`, but not under a longer delay. The old policy approves it without the approvals, too. -/
+theorem a_stricter_above_can_ignore_a_machine :
+    let old := budgeted (daily 200 10 "aml") 21
+    let new := budgeted (daily 200 20 "aml") 21
+    let q := { payment 40 1015 ["ann", "bob"] with facts.rejecters := ["aml"] }
+    Change.isTightening ⟨chains, old, new⟩ ∧ evaluate old q = .denied [.rejected] ∧
+      evaluate new q = .approved ∧ evaluate old { q with facts.approvals := [] } = .approved := by
+  decide +kernel
 
 /-! ## Below schema 3, the theorems need `check_tightening` -/
 

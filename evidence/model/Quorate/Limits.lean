@@ -22,13 +22,17 @@ def Facts.shareOf (facts : Facts) (limit : Nat) : Nat :=
   limit * facts.shareNumerator / facts.shareDenominator
 
 /-- Adds up the weights of the requests since an instant. -/
-def usedSince (weight : List Debit → Nat) (sinceMs : Nat) (ledger : List LedgerEntry) : Nat :=
-  (ledger.map fun entry => if sinceMs ≤ entry.atMs then weight entry.debits else 0).sum
+def usedSince (weight : LedgerEntry → Nat) (sinceMs : Nat) (ledger : List LedgerEntry) : Nat :=
+  (ledger.map fun entry => if sinceMs ≤ entry.atMs then weight entry else 0).sum
 
-/-- Returns whether the request and those in the window weigh at most the party's share. -/
+/-- Returns whether an amount and the requests in the window weigh at most the party's share. -/
+def Facts.hasRoom (facts : Facts) (weight : LedgerEntry → Nat) (asked windowMs limit : Nat) :
+    Bool :=
+  usedSince weight (windowStart facts.nowMs windowMs) facts.ledger + asked ≤ facts.shareOf limit
+
+/-- Like `hasRoom`, for a weight that follows from the debits. -/
 def Query.fitsWindow (q : Query) (weight : List Debit → Nat) (windowMs limit : Nat) : Bool :=
-  usedSince weight (windowStart q.facts.nowMs windowMs) q.facts.ledger + weight q.debits
-    ≤ q.facts.shareOf limit
+  q.facts.hasRoom (weight ·.debits) (weight q.debits) windowMs limit
 
 namespace Limit
 

@@ -63,9 +63,17 @@ structure Limit where
 /-- The step by which a rolling window advances. -/
 def bucketMs (windowMs : Nat) : Nat := max 1 ((windowMs + 59) / 60)
 
-structure Requirement where
+structure Quorum where
   group : Name
   min : Nat
+  deriving DecidableEq
+
+structure Requirement extends Quorum where
+  /-- The quorum of its `or` key. -/
+  alternative : Option Quorum := none
+
+/-- Returns the quorums of which one must approve. -/
+def Requirement.options (it : Requirement) : List Quorum := it.toQuorum :: it.alternative.toList
 
 structure Rule where
   id : Name
@@ -81,9 +89,65 @@ structure Rule where
   limits : List Limit := []
   require : List Requirement := []
   delayMs : Nat := 0
+  isDelayFromApproval : Bool := false
   expiresMs : Option Nat := none
   /-- Whether it needs strict acknowledgements. Only the classifier reads this. -/
   isStrict : Bool := false
+
+/-- Returns the time for which a party must hold an approval before it counts for the rule. -/
+def Rule.approvalDelayMs (rule : Rule) : Nat := if rule.isDelayFromApproval then rule.delayMs else 0
+
+/-- Returns the groups of a rule's requirements and of their alternatives. -/
+def Rule.groups (rule : Rule) : List Name := (rule.require.flatMap (·.options)).map (·.group)
+
+inductive BudgetUnit
+  | asset (symbol : Name)
+  | currency (symbol : Name)
+  deriving DecidableEq
+
+def BudgetUnit.symbol : BudgetUnit → Name
+  | .asset symbol | .currency symbol => symbol
+
+/-- The parties that each have their own counter of a budget. -/
+inductive BudgetSplit
+  | initiator | wallet
+  deriving DecidableEq
+
+/-- Its amounts are in 10^-18 of its unit. -/
+structure Budget where
+  id : Name
+  wallets : Filter Name := none
+  initiators : Filter Name := none
+  /-- The group that `initiators` was written as. Only the classifier reads this. -/
+  initiatorGroup : Option Name := none
+  exceptTo : Option Destinations := none
+  per : Option BudgetSplit := none
+  unit : Option BudgetUnit := none
+  each : Option Nat := none
+  max : Option Nat := none
+  count : Option Nat := none
+  windowMs : Option Nat := none
+  ignoresOtherAssets : Bool := false
+  /-- The rule whose approvals and delay exempt a request. Without one, it is a hard cap. -/
+  above : Option Rule := none
+
+/-- Returns a rule that matches the wallets and initiators that a budget covers. -/
+def Budget.senders (budget : Budget) : Rule :=
+  { id := budget.id, wallets := budget.wallets, initiators := budget.initiators }
+
+/-- The symbol and decimals of a coin, or of a token with an `[[asset]]`. -/
+structure Denomination where
+  chain : Chain
+  asset : Asset
+  symbol : Name
+  decimals : Nat
+  deriving DecidableEq
+
+/-- The ceiling price of one whole token, in 10^-18 of a currency. -/
+structure Price where
+  symbol : Name
+  currency : Name
+  ceiling : Nat
 
 /-- A person or a machine. -/
 structure Principal where
@@ -119,6 +183,9 @@ structure Policy where
   wallets : List Wallet
   allowlist : List AddressEntry
   rules : List Rule
+  budgets : List Budget := []
+  denominations : List Denomination := []
+  prices : List Price := []
 
 namespace Policy
 
@@ -127,6 +194,13 @@ def allowRules (policy : Policy) : List Rule := policy.rules.filter (!·.isDeny)
 def denyRules (policy : Policy) : List Rule := policy.rules.filter (·.isDeny)
 
 def wallet? (policy : Policy) (id : Name) : Option Wallet := policy.wallets.find? (·.id = id)
+
+def price? (policy : Policy) (symbol : Name) : Option Price :=
+  policy.prices.find? (·.symbol = symbol)
+
+/-- Returns the `above` of each budget that has one and is selected. -/
+def aboveWhere (policy : Policy) (isSelected : Budget → Rule → Bool) : List Rule :=
+  policy.budgets.filterMap fun budget => budget.above.filter (isSelected budget)
 
 /-- Returns those whose approval counts in a group. -/
 def members (policy : Policy) (group : Name) : List Name :=

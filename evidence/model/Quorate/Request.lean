@@ -59,10 +59,39 @@ structure Debit where
   asset : Asset
   amount : Nat
 
+inductive Quantity
+  | amounts | payments
+  deriving DecidableEq
+
+def Quantity.all : List Quantity := [.amounts, .payments]
+
+/-- A counter of a budget. It has no window, so a new window keeps its history. -/
+structure Counter where
+  budget : Name
+  unit : Option Name
+  initiator : Option Name := none
+  wallet : Option Name := none
+  quantity : Quantity
+  deriving DecidableEq
+
+structure Charge where
+  counter : Counter
+  amount : Nat
+
 /-- The outflow of one earlier request. -/
 structure LedgerEntry where
   atMs : Nat
   debits : List Debit
+  charges : List Charge := []
+
+def LedgerEntry.charged (entry : LedgerEntry) (counter : Counter) : Nat :=
+  ((entry.charges.filter (·.counter = counter)).map (·.amount)).sum
+
+/-- An authentic approval of the request. -/
+structure Approval where
+  approver : Name
+  /-- The time at which the party first held it, if the party has recorded one. -/
+  heldMs : Option Nat := none
 
 structure Facts where
   nowMs : Nat
@@ -71,8 +100,7 @@ structure Facts where
   /-- With `shareDenominator`, the party's fraction of each rolling limit. -/
   shareNumerator : Nat := 1
   shareDenominator : Nat := 1
-  /-- The signers of authentic approvals of the request. -/
-  approvers : List Name := []
+  approvals : List Approval := []
   /-- The signers of authentic rejections of the request. -/
   rejecters : List Name := []
   ledger : List LedgerEntry := []
@@ -96,6 +124,11 @@ def total (q : Query) (asset : Asset) : Nat :=
   ((q.debits.filter (·.asset = asset)).map (·.amount)).sum
 
 def seenMs (q : Query) : Nat := q.facts.firstSeenMs.getD q.facts.nowMs
+
+/-- Returns whether the party has held an approval by this principal for a delay. -/
+def hasApproved (delayMs : Nat) (name : Name) (q : Query) : Bool :=
+  q.facts.approvals.any fun it =>
+    it.approver = name && (delayMs = 0 || it.heldMs.getD q.facts.nowMs + delayMs ≤ q.facts.nowMs)
 
 def explicitOperation (q : Query) (t : Transfer) : Option ExplicitOperation :=
   if q.request.isByPasskey then some .passkeyTransfer

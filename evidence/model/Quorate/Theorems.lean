@@ -7,7 +7,7 @@ and the ledger, so each theorem holds for all of them. `Examples.lean` meets eac
 
 namespace Quorate
 
-variable {policy old new : Policy} {q : Query} {t : Transfer} {rule : Rule}
+variable {policy old new : Policy} {q : Query} {t : Transfer} {rule : Rule} {budget : Budget}
 
 /-- A request is denied if no allow rule allows one of its transfers. -/
 theorem denied_without_allow_rule (paid : t ∈ q.request.transfers)
@@ -38,32 +38,54 @@ theorem deny_rule_wins (mem : rule ∈ policy.denyRules) (paid : t ∈ q.request
 theorem approved_meets_conditions (approved : evaluate policy q = .approved)
     (mem : rule ∈ policy.allowRules) (paid : t ∈ q.request.transfers)
     (applies : rule.applies policy q t) :
-    (∀ it ∈ rule.require, it.min ≤ policy.approvals q it.group) ∧
-      q.seenMs + rule.delayMs ≤ q.facts.nowMs ∧ ∀ limit ∈ rule.limits, limit.admits q t.to :=
-  have ⟨⟨_, passes⟩, approvals, delay⟩ := approved_iff.1 approved
-  have applicable := mem_applicable.2 ⟨mem, t, paid, applies⟩
-  ⟨fun it own => approvals it (List.mem_flatMap.2 ⟨rule, applicable, own⟩),
-    Nat.le_trans (Nat.add_le_add_left (le_greatest (List.mem_map_of_mem applicable)) _) delay,
+    policy.meets q rule ∧ ∀ limit ∈ rule.limits, limit.admits q t.to :=
+  have ⟨⟨_, passes⟩, _⟩ := approved_iff.1 approved
+  ⟨meets_of_approved approved (mem_required.2 (.inl (mem_applicable.2 ⟨mem, t, paid, applies⟩))),
     (passes.transfers t paid).limits rule mem applies⟩
+
+/-- An approved request fits each budget, or meets that budget's `above`. -/
+theorem approved_fits_or_meets_above (approved : evaluate policy q = .approved)
+    (mem : budget ∈ policy.budgets) :
+    budget.fits policy q ∨ ∃ above ∈ budget.above, policy.meets q above := by
+  have ⟨⟨_, passes⟩, _⟩ := approved_iff.1 approved
+  refine Decidable.or_iff_not_imp_left.2 fun beyond => ?_
+  have ⟨above, is⟩ := Option.isSome_iff_exists.1 ((passes.capped budget mem).resolve_right beyond)
+  exact ⟨above, is, meets_of_approved approved
+    (mem_required.2 (.inr ⟨budget, mem, is, Bool.eq_false_iff.2 beyond⟩))⟩
+
+/-- Whatever a policy approves, it also approves with fewer budgets. -/
+theorem budgets_allow_nothing {fewer : List Budget} (subset : fewer ⊆ policy.budgets)
+    (approved : evaluate policy q = .approved) :
+    evaluate { policy with budgets := fewer } q = .approved := by
+  have ⟨⟨wallet, passes⟩, approvals, delay⟩ := approved_iff.1 approved
+  have required : Policy.required { policy with budgets := fewer } q ⊆ policy.required q :=
+    fun _ mem => mem_required.2 <|
+      (mem_required.1 mem).imp_right (.imp fun _ => .imp_left (subset ·))
+  exact approved_iff.2 ⟨⟨wallet, passes.without_budgets subset⟩,
+    fun rule mem => approvals rule (required mem), Nat.le_trans (delayEndMs_mono required) delay⟩
 
 /-- Whatever a tightening approves, the old policy approves at the same time, with the same
 approvals and after the same spending. -/
 theorem tightening_allows_nothing_new (tightening : Change.isTightening ⟨q.chains, old, new⟩)
-    (assumptions : Assumptions old new q) (approved : evaluate new q = .approved) :
-    evaluate old q = .approved :=
+    (assumptions : Assumptions old new q) (unaffected : NoRejectionByBudget old q)
+    (approved : evaluate new q = .approved) : evaluate old q = .approved :=
   have ⟨⟨_, passes⟩, approvals, delay⟩ := approved_iff.1 approved
   have h := TightenedRequest.of tightening assumptions passes
-  approved_iff.2 ⟨h.old_passes, fun _ => h.approvals approvals, Nat.le_trans h.notBefore delay⟩
+  approved_iff.2 ⟨h.old_passes unaffected,
+    fun _ mem => (h.required mem).isApproved (h.eligible (required_mem_oldRules mem)) approvals,
+    Nat.le_trans h.notBefore delay⟩
 
 /-- Whatever the old policy denies, a tightening denies. -/
 theorem tightening_keeps_denials (tightening : Change.isTightening ⟨q.chains, old, new⟩)
-    (assumptions : Assumptions old new q) (denied : (evaluate old q).isDenied) :
-    (evaluate new q).isDenied :=
+    (assumptions : Assumptions old new q) (unaffected : NoRejectionByBudget old q)
+    (denied : (evaluate old q).isDenied) : (evaluate new q).isDenied :=
   Decidable.byContradiction fun undenied =>
     have ⟨_, passes⟩ := not_denied_iff.1 undenied
-    not_denied_iff.2 (TightenedRequest.of tightening assumptions passes).old_passes denied
+    have h := TightenedRequest.of tightening assumptions passes
+    not_denied_iff.2 (h.old_passes unaffected) denied
 
-/-- Unless a tightening denies a request, its delay ends no sooner and it expires no later. -/
+/-- Unless a tightening denies a request, its delays from submission end no sooner, including those
+of the budgets that it exceeds, and it expires no later. -/
 theorem tightening_allows_nothing_sooner (tightening : Change.isTightening ⟨q.chains, old, new⟩)
     (assumptions : Assumptions old new q) (undenied : ¬(evaluate new q).isDenied) :
     old.notBeforeMs q ≤ new.notBeforeMs q ∧ new.expiresMs q ≤ old.expiresMs q :=
@@ -71,12 +93,30 @@ theorem tightening_allows_nothing_sooner (tightening : Change.isTightening ⟨q.
   have h := TightenedRequest.of tightening assumptions passes
   ⟨h.notBefore, h.expires⟩
 
-/-- Unless a tightening denies a request, it needs at least as many approvals of each group, and
-nobody new can give those that the old policy required. -/
+/-- Unless a tightening denies a request, each requirement of an old rule or exceeded budget is
+implied by a new one whose approvals are held at least as long, and nobody new can give them. -/
 theorem tightening_needs_no_fewer_approvals (tightening : Change.isTightening ⟨q.chains, old, new⟩)
-    (assumptions : Assumptions old new q) (undenied : ¬(evaluate new q).isDenied) :
-    (∀ group, old.required q group ≤ new.required q group) ∧
-      ∀ it ∈ old.requirements q, new.eligible q it.group ⊆ old.eligible q it.group :=
+    (assumptions : Assumptions old new q) (undenied : ¬(evaluate new q).isDenied)
+    (mem : rule ∈ old.required q) :
+    (∀ one ∈ rule.require, ∃ stricter ∈ new.required q,
+      rule.approvalDelayMs ≤ stricter.approvalDelayMs ∧ ∃ it ∈ stricter.require, it.implies one) ∧
+      ∀ group ∈ rule.groups, new.eligible q group ⊆ old.eligible q group :=
   have ⟨_, passes⟩ := not_denied_iff.1 undenied
   have h := TightenedRequest.of tightening assumptions passes
-  ⟨h.required, fun _ mem => h.eligible mem⟩
+  ⟨(h.required mem).require, h.eligible (required_mem_oldRules mem)⟩
+
+/-- If a tightening approves a request that an old budget would charge, it charges the same counters
+no less. So no spending escapes the old budget, however many requests follow. -/
+theorem tightening_charges_no_less (tightening : Change.isTightening ⟨q.chains, old, new⟩)
+    (assumptions : Assumptions old new q) (approved : evaluate new q = .approved)
+    (mem : budget ∈ old.budgets) (charged : old.isCharged q budget) :
+    ∃ after ∈ new.budgets, new.isCharged q after ∧ after.counter q = budget.counter q ∧
+      ∀ quantity, budget.charge old q quantity ≤ after.charge new q quantity := by
+  have ⟨⟨_, passes⟩, _⟩ := approved_iff.1 approved
+  have h := TightenedRequest.of tightening assumptions passes
+  have ⟨after, known, kept⟩ := h.budget mem (Bool.and_eq_true_iff.1 charged).1
+  have still := h.isCharged mem kept charged
+  have fits := approved_fits_or_meets_above approved known
+  have measurable : after.isMeasurable new q := by
+    cases is : after.above <;> simp_all [Policy.isCharged, Budget.fits, Budget.mayFit]
+  exact ⟨after, known, still, kept.counter, kept.charge measurable⟩

@@ -5,36 +5,44 @@ import Quorate.Limits
 
 namespace Quorate
 
-variable {q : Query} {to : Address} {weight : List Debit → Nat}
+variable {q : Query} {to : Address}
 
 /-- A window that is longer by a whole step starts no later, despite rounding. -/
-theorem windowStart_le {new old : Nat} (nowMs : Nat) (h : new = old ∨ old + bucketMs old ≤ new) :
+theorem windowStart_le {new old : Nat} (nowMs : Nat) (h : isWindowKept new old) :
     windowStart nowMs new ≤ windowStart nowMs old := by
+  simp only [isWindowKept, Bool.or_eq_true, decide_eq_true_eq] at h
   rcases h with rfl | h
   · exact Nat.le_refl _
   · have := Nat.mod_lt (nowMs - old) (y := bucketMs old) (by unfold bucketMs; omega)
     unfold windowStart
     omega
 
-theorem usedSince_le {early late : Nat} (h : early ≤ late) (ledger : List LedgerEntry) :
+theorem usedSince_le {early late : Nat} (h : early ≤ late) (weight : LedgerEntry → Nat)
+    (ledger : List LedgerEntry) :
     usedSince weight late ledger ≤ usedSince weight early ledger := by
   unfold usedSince
   induction ledger <;> grind
 
-theorem Query.fitsWindow_mono {new old low high : Nat}
-    (window : new = old ∨ old + bucketMs old ≤ new) (bound : low ≤ high)
-    (h : q.fitsWindow weight new low) : q.fitsWindow weight old high := by
-  have := usedSince_le (weight := weight) (windowStart_le q.facts.nowMs window) q.facts.ledger
-  have : q.facts.shareOf low ≤ q.facts.shareOf high :=
+theorem Facts.hasRoom_mono {facts : Facts} {weight : LedgerEntry → Nat}
+    {new old low high less more : Nat} (window : isWindowKept new old) (bound : low ≤ high)
+    (asked : less ≤ more) (h : facts.hasRoom weight more new low) :
+    facts.hasRoom weight less old high := by
+  have := usedSince_le (windowStart_le facts.nowMs window) weight facts.ledger
+  have : facts.shareOf low ≤ facts.shareOf high :=
     Nat.div_le_div_right (Nat.mul_le_mul_right _ bound)
-  simp only [fitsWindow, decide_eq_true_eq] at *
+  simp only [hasRoom, decide_eq_true_eq] at *
   omega
+
+theorem Query.fitsWindow_mono {weight : List Debit → Nat} {new old low high : Nat}
+    (window : isWindowKept new old) (bound : low ≤ high) :
+    q.fitsWindow weight new low → q.fitsWindow weight old high :=
+  Facts.hasRoom_mono window bound (Nat.le_refl _)
 
 theorem Limit.spans_cases {new old : Limit} (h : new.spans old) :
     new.scope = old.scope ∧ new.asset = old.asset ∧
       (new.windowMs = none ∧ old.windowMs = none ∨
         ∃ long short, new.windowMs = some long ∧ old.windowMs = some short ∧
-          (long = short ∨ short + bucketMs short ≤ long)) := by
+          isWindowKept long short) := by
   unfold spans at h
   split at h <;> simp_all
 

@@ -21,6 +21,8 @@ structure TightenedRequest (c : Change) (q : Query) (wallet : Wallet) : Prop whe
   members : c.addsNoMember
   wallets : c.narrowsWallets
   allowlist : c.narrowsAllowlist
+  budgets : c.keepsBudgets
+  worths : c.keepsWorths
   denies : ∀ old ∈ c.remaining c.old.denyRules, c.new.denyRules.any (·.contains old)
   allows : ∀ new ∈ c.new.allowRules, c.wasAllowed c.submissionMode new
   conditions : ∀ old ∈ c.remaining c.old.allowRules,
@@ -28,7 +30,8 @@ structure TightenedRequest (c : Change) (q : Query) (wallet : Wallet) : Prop whe
 
 /-- Rules that apply to a transfer impose the conditions of an old rule. -/
 def Imposed (policy : Policy) (q : Query) (t : Transfer) (old : Rule) : Prop :=
-  ∃ rules, imposes rules old ∧ ∀ rule ∈ rules, rule ∈ policy.allowRules ∧ rule.applies policy q t
+  ∃ rules, policy.imposes rules old ∧
+    ∀ rule ∈ rules, rule ∈ policy.allowRules ∧ rule.applies policy q t
 
 namespace TightenedRequest
 
@@ -42,7 +45,7 @@ theorem of {old new : Policy} (tightening : Change.isTightening ⟨q.chains, old
     Bool.and_eq_true, List.all_eq_true] at rules
   simp only [Change.isClassifiedTightening, Bool.and_eq_true, and_assoc] at classified
   have ⟨⟨_, _⟩, _⟩ := rules.1
-  have ⟨_, _, _, _, _, _, _⟩ := classified
+  have ⟨_, _, _, _, _, _, _, _, _⟩ := classified
   constructor <;> first | assumption | rfl
 
 variable (h : TightenedRequest c q wallet)
@@ -58,9 +61,8 @@ theorem old_wallet : ∃ before, c.old.sender? q = some before ∧ before.chain 
   exact ⟨before, by rw [sender_iff]; grind⟩
 
 /-- Narrowing a rule to the remaining senders does not affect this request. -/
-theorem narrowed {rules : List Rule} (mem : old ∈ rules) (m : old.applies c.old q t) :
-    old.narrow c.new ∈ c.remaining rules ∧ (old.narrow c.new).applies c.old q t := by
-  have ⟨sender, rest⟩ := Bool.and_eq_true_iff.1 m
+theorem narrowed_sender (sender : old.matchesSender q) :
+    (old.narrow c.new).hasSenders ∧ (old.narrow c.new).matchesSender q := by
   have kept : (old.narrow c.new).matchesSender q := by
     have wallet : ∃ it ∈ c.new.wallets, it.id = q.request.wallet :=
       ⟨_, h.passes.wallet_mem, h.passes.wallet_id⟩
@@ -68,9 +70,15 @@ theorem narrowed {rules : List Rule} (mem : old ∈ rules) (m : old.applies c.ol
       have := List.any_eq_true.1 h.passes.initiator
       grind
     simpa [matchesSender, narrow, Filter.has, Option.all_map, wallet, initiator] using sender
-  refine ⟨List.mem_filter.2 ⟨List.mem_map_of_mem mem, ?_⟩, Bool.and_eq_true_iff.2 ⟨kept, rest⟩⟩
+  refine ⟨?_, kept⟩
   simp only [hasSenders, Bool.and_eq_true, decide_eq_true_eq]
   constructor <;> intro empty <;> simp [matchesSender, Filter.has, empty] at kept
+
+theorem narrowed {rules : List Rule} (mem : old ∈ rules) (m : old.applies c.old q t) :
+    old.narrow c.new ∈ c.remaining rules ∧ (old.narrow c.new).applies c.old q t :=
+  have ⟨sender, rest⟩ := Bool.and_eq_true_iff.1 m
+  have ⟨remains, kept⟩ := h.narrowed_sender sender
+  ⟨List.mem_filter.2 ⟨List.mem_map_of_mem mem, remains⟩, Bool.and_eq_true_iff.2 ⟨kept, rest⟩⟩
 
 theorem container (mem : new ∈ c.new.allowRules) : ∃ old ∈ c.old.allowRules, Contains old new := by
   have found := (Bool.and_eq_true_iff.1 (h.allows new mem)).1
@@ -101,7 +109,7 @@ theorem eligible_container (mem : new ∈ c.new.allowRules) (m : new.allows c.ne
     have ⟨old, known, contains⟩ := h.container mem
     exact ⟨old, known, contains, by simp [isEligible, is, contains.sender sender]⟩
   | some operation =>
-    have ⟨_, _, passkey, merge, _⟩ := h.assumptions.2.2 t paid
+    have ⟨_, _, passkey, merge, _⟩ := h.assumptions.2.2.2 t paid
     have may := mayMatch_of_allows h.passes paid passkey merge mem m is
     have each := (Bool.or_eq_true_iff.1 (Bool.and_eq_true_iff.1 (h.allows new mem)).2).resolve_left
       (by simp [Change.submissionMode])
@@ -115,7 +123,7 @@ theorem eligible_container (mem : new ∈ c.new.allowRules) (m : new.allows c.ne
 theorem imposed_as_coin (allow : old.isDeny = false) (sender : old.matchesSender q)
     (m : old.matchesAsCoin q t) (kept : c.keepsWrappedConditions c.submissionMode old) :
     Imposed c.new q t old := by
-  have ⟨owner, wrapping, _⟩ := h.assumptions.2.2 t paid
+  have ⟨owner, wrapping, _⟩ := h.assumptions.2.2.2 t paid
   have ⟨new, mem, allows⟩ := (h.passes.transfers t paid).allowed
   have ⟨wrapped, coins⟩ : t.asset ∈ q.chains.wrappedAssets ∧ old.coversCoins := by
     simp only [matchesAsCoin, Bool.and_eq_true, decide_eq_true_eq] at m
@@ -139,7 +147,7 @@ theorem same_view (allow : old.isDeny = false) (parsed : old.IsParsed c.old)
     (oldView : v ∈ old.views t) (newView : w ∈ new.views t) :
     v = t.toView ∧ w = t.toView ∧
       new.contracts.overlaps old.contracts ∧ new.selectors.overlaps old.selectors := by
-  have ⟨_, _, _, _, nests⟩ := h.assumptions.2.2 t paid
+  have ⟨_, _, _, _, nests⟩ := h.assumptions.2.2.2 t paid
   have ⟨before, found, chain, _⟩ := h.old_wallet
   have newParsed := h.assumptions.2.1 new (mem_allowRules.1 mem).1
   rw [Change.mayNest, Bool.or_eq_false_iff, h.chains] at flat
@@ -163,10 +171,10 @@ theorem imposed_by_view (allow : old.isDeny = false) (parsed : old.IsParsed c.ol
     refine List.mem_filter.2 ⟨mem, Bool.and_eq_true_iff.2 ⟨sharesSenders_of newSender sender, ?_⟩⟩
     cases flat : c.mayNest c.submissionMode new old
     · obtain ⟨rfl, rfl, calls⟩ := same flat
-      exact h.chains ▸ sharesTransfers_of (h.assumptions.2.2 t paid).1 (mem_allowRules.1 mem).2
+      exact h.chains ▸ sharesTransfers_of (h.assumptions.2.2.2 t paid).1 (mem_allowRules.1 mem).2
         allow (reaches_of_fits fit) m calls
     · rfl
-  by_cases alone : imposes [new] old
+  by_cases alone : c.new.imposes [new] old
   · exact ⟨[new], alone, by simp [mem, applies_of_allows allows]⟩
   -- Unless the transfer may escape the list, the old rule also applies under the new list.
   have stays (inside : c.escapesList c.submissionMode old = false) : old.applies c.new q t := by

@@ -1,13 +1,26 @@
-import Quorate.Proofs.Limits
+import Quorate.Proofs.Approvals
+import Quorate.Proofs.Budgets
 import Quorate.Proofs.Rules
 
 /-! A request that passes the checks of a tightened policy passes each check of the old one. -/
 
-namespace Quorate.TightenedRequest
+namespace Quorate
+
+theorem above_mem_oldRules {c : Change} {budget : Budget} {above : Rule}
+    (mem : budget ∈ c.old.budgets) (is : budget.above = some above) : above ∈ c.oldRules :=
+  List.mem_append_right _ (List.mem_filterMap.2 ⟨budget, mem, is⟩)
+
+theorem required_mem_oldRules {c : Change} {q : Query} {rule : Rule}
+    (mem : rule ∈ c.old.required q) : rule ∈ c.oldRules :=
+  (mem_required.1 mem).elim
+    (fun applies => List.mem_append_left _ (mem_allowRules.1 (mem_applicable.1 applies).1).1)
+    fun ⟨_, known, is, _⟩ => above_mem_oldRules known is
+
+namespace TightenedRequest
 
 open Rule
 
-variable {c : Change} {q : Query} {wallet : Wallet} {t : Transfer} {old : Rule} {one : Requirement}
+variable {c : Change} {q : Query} {wallet : Wallet} {t : Transfer} {old : Rule} {before : Budget}
   (h : TightenedRequest c q wallet)
 include h
 
@@ -24,61 +37,86 @@ theorem transfer_passes {before : Wallet} (kinds : ∀ kind ∈ wallet.kinds, ki
     ⟨old, known, contains.allows eligible (allows_old h.allowlist m)⟩
   limits old mem m limit own := by
     have ⟨rules, kept, apply⟩ := h.imposed paid mem m
-    simp only [imposes, Bool.and_eq_true, List.all_eq_true, and_assoc] at kept
+    simp only [Policy.imposes, Bool.and_eq_true, List.all_eq_true, and_assoc] at kept
     refine Limit.admits_of_implied (kept.1 limit own) fun new mem => ?_
     have ⟨rule, covering, own⟩ := List.mem_flatMap.1 mem
     have ⟨known, applies⟩ := apply rule covering
     exact (h.passes.transfers t paid).limits rule known applies new own
 
 theorem applicable (mem : old ∈ c.old.applicable q) :
-    ∃ rules, imposes rules old ∧ ∀ rule ∈ rules, rule ∈ c.new.applicable q :=
+    ∃ rules, c.new.imposes rules old ∧ ∀ rule ∈ rules, rule ∈ c.new.applicable q :=
   have ⟨known, t, paid, m⟩ := mem_applicable.1 mem
   have ⟨rules, kept, apply⟩ := h.imposed paid known m
   ⟨rules, kept, fun rule mem => mem_applicable.2 ((apply rule mem).imp_right (⟨t, paid, ·⟩))⟩
 
-theorem requirement (mem : one ∈ c.old.requirements q) :
-    one.group ∈ c.requiredGroups ∧
-      ∃ new ∈ c.new.requirements q, new.group = one.group ∧ one.min ≤ new.min := by
-  have ⟨old, applies, own⟩ := List.mem_flatMap.1 mem
-  have known := (mem_allowRules.1 (mem_applicable.1 applies).1).1
-  have ⟨rules, kept, apply⟩ := h.applicable applies
-  simp [imposes, and_assoc] at kept
-  have ⟨rule, covering, new, required, stricter⟩ := kept.2.1 one own
-  exact ⟨List.mem_map_of_mem (List.mem_flatMap.2 ⟨old, known, own⟩),
-    new, List.mem_flatMap.2 ⟨rule, apply rule covering, required⟩, stricter⟩
+/-- Each old budget that applies to the request is kept by a new one. -/
+theorem budget (mem : before ∈ c.old.budgets) (applies : before.applies c.old q) :
+    ∃ after ∈ c.new.budgets, KeptBudget c q before after := by
+  have ⟨remains, sender⟩ := h.narrowed_sender (Bool.and_eq_true_iff.1 applies).1
+  have found := List.all_eq_true.1 h.budgets before mem
+  simp only [remains, Bool.not_true, Bool.false_or, List.any_eq_true, Change.keepsBudget,
+    Bool.and_eq_true, decide_eq_true_eq, and_assoc] at found
+  have ⟨after, known, _, _, _, wallets, initiators, _, _, _, _, _, _, _, _⟩ := found
+  have sender := Bool.and_eq_true_iff.1 sender
+  have : after.senders.matchesSender q := Bool.and_eq_true_iff.2
+    ⟨Filter.has_of_includes wallets sender.1, Filter.has_of_includes initiators sender.2⟩
+  have := h.assumptions.2.2.1 before mem
+  have := h.worths
+  have := h.allowlist
+  exact ⟨after, known, by constructor <;> assumption⟩
 
-theorem eligible (mem : one ∈ c.old.requirements q) :
-    ∀ name ∈ c.new.eligible q one.group, name ∈ c.old.eligible q one.group := by
-  have := List.all_eq_true.1 h.members _ (h.requirement mem).1
+/-- A request beyond an old budget is beyond a new one, whose `above` is at least as strict. -/
+theorem exceeded (mem : before ∈ c.old.budgets) (beyond : before.fits c.old q = false) :
+    ∃ after ∈ c.new.budgets, KeptBudget c q before after ∧ after.fits c.new q = false ∧
+      ∃ new old, after.above = some new ∧ before.above = some old ∧ c.new.imposes [new] old := by
+  have ⟨after, known, kept⟩ := h.budget mem (by grind [Budget.fits])
+  have unfit := Bool.eq_false_iff.2 (mt kept.fits (Bool.eq_false_iff.1 beyond))
+  have ⟨new, is⟩ :=
+    Option.isSome_iff_exists.1 ((h.passes.capped after known).resolve_right (by simp [unfit]))
+  have ⟨old, was, imposes⟩ :=
+    (Option.any_eq_true _ _).1 ((Option.all_eq_true _ _).1 kept.above _ is)
+  exact ⟨after, known, kept, unfit, new, old, is, was, imposes⟩
+
+theorem required (mem : old ∈ c.old.required q) : Imposes c.new (c.new.required q) old := by
+  rcases mem_required.1 mem with applies | ⟨before, known, is, beyond⟩
+  · have ⟨_, kept, apply⟩ := h.applicable applies
+    exact .of kept fun rule mem => mem_required.2 (.inl (apply rule mem))
+  · obtain ⟨after, mem, _, unfit, new, _, above, was, kept⟩ := h.exceeded known beyond
+    cases is.symm.trans was
+    exact .of kept (List.forall_mem_singleton.2 (mem_required.2 (.inr ⟨after, mem, above, unfit⟩)))
+
+theorem eligible (mem : old ∈ c.oldRules) :
+    ∀ group ∈ old.groups, c.new.eligible q group ⊆ c.old.eligible q group := by
+  intro group named name
+  have := List.all_eq_true.1 h.members group (List.mem_flatMap.2 ⟨old, mem, named⟩)
   grind [Policy.eligible]
 
-theorem required (group : Name) : c.old.required q group ≤ c.new.required q group := by
-  refine greatest_le.2 (List.forall_mem_map.2 fun one mem => ?_)
-  have ⟨mem, named⟩ := List.mem_filter.1 mem
-  have ⟨_, new, required, same, more⟩ := h.requirement mem
-  exact Nat.le_trans more
-    (le_greatest (List.mem_map_of_mem (List.mem_filter.2 ⟨required, same ▸ named⟩)))
+/-- Approvals that do not meet an old `above` do not meet the new one. -/
+theorem isCharged {after : Budget} (mem : before ∈ c.old.budgets)
+    (kept : KeptBudget c q before after) (was : c.old.isCharged q before) :
+    c.new.isCharged q after := by
+  have ⟨applies, unmet⟩ := Bool.and_eq_true_iff.1 was
+  refine Bool.and_eq_true_iff.2 ⟨kept.applies applies, ?_⟩
+  cases is : after.above with
+  | none => rfl
+  | some new =>
+    have ⟨old, above, imposes⟩ :=
+      (Option.any_eq_true _ _).1 ((Option.all_eq_true _ _).1 kept.above _ is)
+    have imposes := Imposes.of imposes fun _ => id
+    have approved := imposes.isApproved (h.eligible (above_mem_oldRules mem above))
+    have delay := imposes.delayEnd (q := q)
+    simp [above, Policy.meets, Query.delayEndMs, greatest] at unmet approved delay ⊢
+    grind
 
-theorem approvals (met : ∀ it ∈ c.new.requirements q, it.min ≤ c.new.approvals q it.group)
-    (mem : one ∈ c.old.requirements q) : one.min ≤ c.old.approvals q one.group := by
-  have ⟨_, new, required, same, more⟩ := h.requirement mem
-  have := h.eligible mem
-  exact Nat.le_trans (Nat.le_trans more (met new required)) (countDistinct_mono (by grind))
-
-theorem notBefore : c.old.notBeforeMs q ≤ c.new.notBeforeMs q := by
-  refine Nat.add_le_add_left (greatest_le.2 (List.forall_mem_map.2 fun old mem => ?_)) _
-  have ⟨rules, kept, apply⟩ := h.applicable mem
-  simp [imposes, and_assoc] at kept
-  rcases kept.2.2.1 with zero | ⟨rule, covering, longer⟩
-  · omega
-  · exact Nat.le_trans longer (le_greatest (List.mem_map_of_mem (apply rule covering)))
+theorem notBefore : c.old.notBeforeMs q ≤ c.new.notBeforeMs q :=
+  delayEndMs_le.2 ⟨Nat.le_add_right _ _, fun _ mem => (h.required mem).delayEnd⟩
 
 theorem expires : c.new.expiresMs q ≤ c.old.expiresMs q := by
   have ⟨own, byRules⟩ := le_expiresMs.1 (Nat.le_refl (c.new.expiresMs q))
   refine le_expiresMs.2 ⟨own, fun old mem period is => ?_⟩
   have ⟨rules, kept, apply⟩ := h.applicable mem
-  simp [imposes, and_assoc, is, Option.any_eq_true] at kept
-  have ⟨rule, covering, shorter, is, _⟩ := kept.2.2.2.1
+  simp [Policy.imposes, and_assoc, is, Option.any_eq_true] at kept
+  have ⟨rule, covering, shorter, is, _⟩ := kept.2.2.2.2.1
   have := byRules rule (apply rule covering) shorter is
   omega
 
@@ -89,18 +127,55 @@ theorem initiator : c.old.hasInitiator q := by
   have := h.passes.wallet_mem
   exact List.any_eq_true.2 ⟨old, known, by grind⟩
 
-theorem rejected (was : c.old.isRejected q) : c.new.isRejected q := by
+theorem rejected (unaffected : NoRejectionByBudget c.old q) (was : c.old.isRejected q) :
+    c.new.isRejected q := by
   simp [Policy.isRejected] at was ⊢
   obtain ⟨old, known, rejects, may⟩ := was
   have kept := List.all_eq_true.1 h.rejecters old known
   split at kept
   · have ⟨new, _⟩ := List.any_eq_true.1 kept
     exact ⟨new, by grind⟩
-  · have ⟨one, required, member⟩ := may.resolve_left ‹_›
-    have ⟨group, _⟩ := h.requirement required
-    have ⟨new, _⟩ :=
-      List.any_eq_true.1 (List.all_eq_true.1 kept one.group (by simp [member, group]))
-    exact ⟨new, by grind⟩
+  have ⟨rule, matched, group, named, member⟩ := may.resolve_left ‹_›
+  have applies := (mem_matched.1 matched).resolve_right fun ⟨budget, mem, is, _⟩ =>
+    unaffected old known (Bool.eq_false_iff.2 ‹_›) rejects budget mem rule is group named member
+  have required : group ∈ c.requiredGroups :=
+    List.mem_flatMap.2 ⟨rule, required_mem_oldRules (mem_required.2 (.inl applies)), named⟩
+  have ⟨new, _⟩ := List.any_eq_true.1 (List.all_eq_true.1 kept group (by simp [member, required]))
+  have ⟨_, imposes, apply⟩ := h.applicable applies
+  have imposes := Imposes.of imposes fun rule mem => mem_matched.2 (.inl (apply rule mem))
+  have := imposes.rejecters _ named
+  exact ⟨new, by grind⟩
+
+/-- The old policy denies nothing for lack of approvers or of time. -/
+theorem canMeet (mem : old ∈ c.old.matched q) : c.old.canMeet q old := by
+  have unexpired := h.passes.unexpired
+  have expires := h.expires
+  have imposed (required : old ∈ c.old.required q) (kept : Imposes c.new (c.new.matched q) old) :
+      c.old.canMeet q old := by
+    have := kept.delayEnd (q := q)
+    have reachable :=
+      kept.isReachable (h.eligible (required_mem_oldRules required)) h.passes.reachable
+    exact Bool.and_eq_true_iff.2 ⟨reachable, decide_eq_true (by omega)⟩
+  rcases mem_matched.1 mem with applies | ⟨before, known, is, ⟨_, met⟩ | ⟨beyond, never | can⟩⟩
+  · have ⟨_, kept, apply⟩ := h.applicable applies
+    exact imposed (mem_required.2 (.inl applies))
+      (.of kept fun rule mem => mem_matched.2 (.inl (apply rule mem)))
+  · have ⟨approved, ended⟩ := Bool.and_eq_true_iff.1 met
+    have := of_decide_eq_true ended
+    exact Bool.and_eq_true_iff.2 ⟨isReachable_of_isApproved approved, decide_eq_true (by omega)⟩
+  · obtain ⟨after, mem, budget, unfit, new, _, above, was, kept⟩ := h.exceeded known beyond
+    cases is.symm.trans was
+    have never := Bool.eq_false_iff.2 (mt budget.mayFit (Bool.eq_false_iff.1 never))
+    exact imposed (mem_required.2 (.inr ⟨before, known, is, beyond⟩)) <| .of kept <|
+      List.forall_mem_singleton.2
+        (mem_matched.2 (.inr ⟨after, mem, above, .inr ⟨unfit, .inl never⟩⟩))
+  · exact can
+
+theorem capped (mem : before ∈ c.old.budgets) : before.above.isSome ∨ before.fits c.old q := by
+  cases beyond : before.fits c.old q
+  · have ⟨_, _, _, _, _, _, _, was, _⟩ := h.exceeded mem beyond
+    simp [was]
+  · exact .inr rfl
 
 theorem data : (∃ rule ∈ c.new.applicable q, rule.to = .any) →
     ∃ rule ∈ c.old.applicable q, rule.to = .any := by
@@ -112,7 +187,7 @@ theorem data : (∃ rule ∈ c.new.applicable q, rule.to = .any) →
   have includes := contains.to
   cases to : old.to <;> simp [to, anywhere, Destinations.includes] at includes ⊢
 
-theorem old_passes : ∃ before, Passes c.old q before :=
+theorem old_passes (unaffected : NoRejectionByBudget c.old q) : ∃ before, Passes c.old q before :=
   have ⟨before, sender, chain, kinds, fee, relayer⟩ := h.old_wallet
   ⟨before, {
     sender, chain
@@ -122,13 +197,15 @@ theorem old_passes : ∃ before, Passes c.old q before :=
     fee := Nat.le_trans h.passes.fee fee
     transfers := fun _ => h.transfer_passes kinds
     data := h.passes.data.imp_right h.data
-    unrejected := Bool.eq_false_iff.2 (mt h.rejected (Bool.eq_false_iff.1 h.passes.unrejected))
-    reachable := fun _ mem =>
-      have ⟨_, new, required, same, more⟩ := h.requirement mem
-      Nat.le_trans (Nat.le_trans more (h.passes.reachable new required))
-        (by rw [same]; exact countDistinct_mono (h.eligible mem))
+    unrejected :=
+      Bool.eq_false_iff.2 (mt (h.rejected unaffected) (Bool.eq_false_iff.1 h.passes.unrejected))
+    capped := fun _ => h.capped
+    reachable := fun _ mem => (Bool.and_eq_true_iff.1 (h.canMeet mem)).1
     unexpired := by
-      have := h.passes.unexpired
-      have := h.notBefore
-      have := h.expires
+      have unexpired := h.passes.unexpired
+      have expires := h.expires
+      have seen : q.seenMs ≤ q.delayEndMs (c.new.matched q) := Nat.le_add_right _ _
+      have : q.delayEndMs (c.old.matched q) ≤ c.old.expiresMs q - 1 :=
+        delayEndMs_le.2 ⟨by omega, fun _ mem =>
+          Nat.le_sub_one_of_lt (of_decide_eq_true (Bool.and_eq_true_iff.1 (h.canMeet mem)).2)⟩
       omega }⟩

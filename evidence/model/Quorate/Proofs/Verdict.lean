@@ -16,6 +16,21 @@ theorem mem_applicable : rule ∈ policy.applicable q ↔
     rule ∈ policy.allowRules ∧ ∃ t ∈ q.request.transfers, rule.applies policy q t := by
   simp [Policy.applicable]
 
+theorem mem_aboveWhere {isSelected : Budget → Rule → Bool} : rule ∈ policy.aboveWhere isSelected ↔
+    ∃ budget ∈ policy.budgets, budget.above = some rule ∧ isSelected budget rule := by
+  simp [Policy.aboveWhere, Option.filter_eq_some_iff]
+
+theorem mem_required : rule ∈ policy.required q ↔ rule ∈ policy.applicable q ∨
+    ∃ budget ∈ policy.budgets, budget.above = some rule ∧ budget.fits policy q = false := by
+  simp [Policy.required, mem_aboveWhere]
+
+theorem mem_matched : rule ∈ policy.matched q ↔ rule ∈ policy.applicable q ∨
+    ∃ budget ∈ policy.budgets, budget.above = some rule ∧
+      (budget.applies policy q ∧ policy.meets q rule ∨
+        budget.fits policy q = false ∧
+          (budget.mayFit policy q = false ∨ policy.canMeet q rule)) := by
+  simp [Policy.matched, mem_aboveWhere]
+
 theorem sender_iff : policy.sender? q = some wallet ↔
     policy.wallet? q.request.wallet = some wallet ∧
       (q.request.namesChild → wallet.hasChildren) := by
@@ -41,8 +56,9 @@ structure Passes (policy : Policy) (q : Query) (wallet : Wallet) : Prop where
   transfers : ∀ t ∈ q.request.transfers, TransferPasses policy q wallet t
   data : q.request.hasData = false ∨ ∃ rule ∈ policy.applicable q, rule.to = .any
   unrejected : policy.isRejected q = false
-  reachable : ∀ it ∈ policy.requirements q, it.min ≤ countDistinct (policy.eligible q it.group)
-  unexpired : max q.facts.nowMs (policy.notBeforeMs q) < policy.expiresMs q
+  capped : ∀ budget ∈ policy.budgets, budget.above.isSome ∨ budget.fits policy q
+  reachable : ∀ rule ∈ policy.matched q, policy.isReachable q rule
+  unexpired : max q.facts.nowMs (q.delayEndMs (policy.matched q)) < policy.expiresMs q
 
 @[simp] theorem check_eq_nil {passes : Bool} {code : Code} : check passes code = [] ↔ passes := by
   simp [check]
@@ -65,14 +81,14 @@ theorem denials_eq_nil : policy.denials q = [] ↔ ∃ wallet, Passes policy q w
       split <;> intro h
       · rename_i early
         simp [Policy.requestDenials, transferDenials_eq_nil] at h early
-        have ⟨_, _, _, _, _, _, _, _⟩ := h
+        have ⟨_, _, _, _, _, _, _, _, _⟩ := h
         have ⟨_, _⟩ := early
         exact ⟨wallet, by constructor <;> assumption⟩
       · contradiction
   · intro ⟨wallet, h⟩
     simp [h.sender, h.initiator, h.chain, Policy.requestDenials, transferDenials_eq_nil]
-    exact ⟨h.unfrozen, h.relayer, h.fee, h.transfers, h.data, h.unrejected, h.reachable,
-      h.unexpired⟩
+    exact ⟨h.unfrozen, h.relayer, h.fee, h.transfers, h.data, h.unrejected, h.capped,
+      h.reachable, h.unexpired⟩
 
 theorem not_denied_iff : ¬(evaluate policy q).isDenied ↔ ∃ wallet, Passes policy q wallet := by
   rw [← denials_eq_nil]
@@ -80,7 +96,7 @@ theorem not_denied_iff : ¬(evaluate policy q).isDenied ↔ ∃ wallet, Passes p
 
 theorem approved_iff : evaluate policy q = .approved ↔
     (∃ wallet, Passes policy q wallet) ∧
-      (∀ it ∈ policy.requirements q, it.min ≤ policy.approvals q it.group) ∧
+      (∀ rule ∈ policy.required q, policy.isApproved q rule) ∧
       policy.notBeforeMs q ≤ q.facts.nowMs := by
   have : evaluate policy q = .approved ↔ policy.denials q = [] ∧ policy.isReady q := by
     grind [evaluate]
@@ -99,6 +115,36 @@ theorem greatest_le {values : List Nat} {bound : Nat} :
 theorem le_greatest {values : List Nat} {value : Nat} (h : value ∈ values) :
     value ≤ greatest values :=
   greatest_le.1 (Nat.le_refl _) _ h
+
+theorem delayEndMs_le {rules : List Rule} {ms : Nat} :
+    q.delayEndMs rules ≤ ms ↔ q.seenMs ≤ ms ∧ ∀ rule ∈ rules, q.seenMs + rule.delayMs ≤ ms := by
+  unfold Query.delayEndMs
+  induction rules <;> grind [greatest]
+
+theorem delayEndMs_mono {few many : List Rule} (h : few ⊆ many) :
+    q.delayEndMs few ≤ q.delayEndMs many :=
+  have ⟨seen, each⟩ := delayEndMs_le.1 (Nat.le_refl (q.delayEndMs many))
+  delayEndMs_le.2 ⟨seen, fun rule mem => each rule (h mem)⟩
+
+theorem meets_of_approved (approved : evaluate policy q = .approved)
+    (mem : rule ∈ policy.required q) : policy.meets q rule :=
+  have ⟨_, approvals, delay⟩ := approved_iff.1 approved
+  Bool.and_eq_true_iff.2 ⟨approvals rule mem, decide_eq_true ((delayEndMs_le.1 delay).2 rule mem)⟩
+
+theorem Passes.without_budgets (h : Passes policy q wallet) {fewer : List Budget}
+    (subset : fewer ⊆ policy.budgets) : Passes { policy with budgets := fewer } q wallet :=
+  have matched : Policy.matched { policy with budgets := fewer } q ⊆ policy.matched q :=
+    fun _ mem => mem_matched.2 ((mem_matched.1 mem).imp_right (.imp fun _ => .imp_left (subset ·)))
+  { h with
+    transfers := fun t paid => { h.transfers t paid with }
+    unrejected := Bool.eq_false_iff.2 fun is => Bool.eq_false_iff.1 h.unrejected <| by
+      simp only [Policy.isRejected, List.any_eq_true, Bool.and_eq_true, Bool.or_eq_true] at is ⊢
+      have ⟨it, known, rejects, may⟩ := is
+      exact ⟨it, known, rejects, may.imp_right (.imp fun _ => .imp_left (matched ·))⟩
+    capped := fun budget mem => h.capped budget (subset mem)
+    reachable := fun rule mem => h.reachable rule (matched mem)
+    unexpired :=
+      Nat.lt_of_le_of_lt (by have := delayEndMs_mono (q := q) matched; omega) h.unexpired }
 
 theorem le_expiresMs {ms : Nat} : ms ≤ policy.expiresMs q ↔
     ms ≤ q.request.expiresMs ∧
