@@ -1,6 +1,7 @@
 //! Runs seeded policies, policy changes and requests through this crate and through the Lean model;
 //! see docs/internals/model-comparison.md.
 
+mod budget;
 mod case;
 mod changes;
 mod comparison;

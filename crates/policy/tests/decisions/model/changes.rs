@@ -24,6 +24,11 @@ impl Generator<'_> {
         let mut new = old.clone();
         while new == *old || self.random.percent(15) {
             match self.random.below(12) {
+                _ if self.uses_budgets(55) => self.change_budgets(&mut new),
+                _ if self.uses_budgets(35) => {
+                    let rule = new.rules.iter_mut().find(|it| !it.conditions.require.is_empty());
+                    rule.into_iter().for_each(|it| self.change_approvals(it));
+                }
                 0 | 1 => self.change_allowlist(&mut new),
                 2 => self.change_principals(&mut new),
                 3 => self.change_wallets(&mut new),
@@ -117,6 +122,20 @@ impl Generator<'_> {
             2 => conditions.expires_ms = other.expires_ms,
             3 => conditions.is_strict ^= true,
             _ => conditions.limits = other.limits,
+        }
+    }
+
+    /// Changes the delay of a rule that requires approvals, or one of its requirements.
+    pub(super) fn change_approvals(&self, rule: &mut RuleSpec) {
+        let random = &self.random;
+        let ConditionSpec { require, delay_ms, is_delay_from_approval, .. } = &mut rule.conditions;
+        let index = random.index(require);
+        let other = self.requirement(require[index].group);
+        match random.below(5) {
+            0 => *delay_ms = MINUTE * random.pick(&[0, 10, 20]),
+            1 => *is_delay_from_approval ^= true,
+            2 => require[index].min = other.min,
+            _ => require[index].alternative = other.alternative,
         }
     }
 

@@ -1,5 +1,7 @@
 //! The code and the model give the same verdicts and classifications.
 
+use std::ops::Range;
+
 use serde_json::json;
 
 use super::case::cases;
@@ -30,9 +32,65 @@ const DENIALS: [&str; 13] = [
 #[test]
 #[ignore = "slow: parses thousands of policies"]
 fn classifications_agree() {
-    let Some(mut driver) = ModelDriver::start() else { return };
-    let (fixtures, mut tally) = (Fixture::all(), Tally::default());
-    for case in cases(&fixtures, Features::Modelled, 0..100) {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_classifications(&fixtures, Features::Modelled, 0..100) else {
+        return;
+    };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "change", &["tighten", "loosen", "refused"]);
+    }
+}
+
+#[test]
+#[ignore = "slow: parses thousands of policies"]
+fn budget_classifications_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_classifications(&fixtures, Features::Budgets, 0..100) else {
+        return;
+    };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "change", &["tighten", "loosen"]);
+    }
+}
+
+#[test]
+#[ignore = "slow: evaluates thousands of signed requests"]
+fn verdicts_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_verdicts(&fixtures, Features::Modelled, 0..120) else { return };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require_verdicts(fixture);
+        tally.require(fixture, "approved", &["text", "transfer request", "passkey"]);
+        tally.require(fixture, "approved", fixture.labels);
+        tally.require(fixture, "denied", &DENIALS);
+    }
+}
+
+#[test]
+#[ignore = "slow: evaluates thousands of signed requests"]
+fn budget_verdicts_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_verdicts(&fixtures, Features::Budgets, 0..120) else { return };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require_verdicts(fixture);
+        tally.require(fixture, "budget", &["charged", "above met"]);
+        tally.require(fixture, "denied", &["approvals_unreachable", "limit"]);
+    }
+}
+
+/// Returns `None` if there is no driver.
+fn compare_classifications(
+    fixtures: &[Fixture],
+    features: Features,
+    seeds: Range<u64>,
+) -> Option<Tally> {
+    let mut driver = ModelDriver::start()?;
+    let mut tally = Tally::default();
+    for case in cases(fixtures, features, seeds) {
         let old = parse(&case.old.to_string());
         let changes = (0..8).map(|_| case.generator.change(&case.old));
         for new in changes.chain([name_initiators(&case.old)]) {
@@ -46,18 +104,14 @@ fn classifications_agree() {
             tally.add(case.generator.fixture, "change", code.name());
         }
     }
-    println!("\n{}", tally.table(&fixtures));
-    for fixture in &fixtures {
-        tally.require(fixture, "change", &["tighten", "loosen", "refused"]);
-    }
+    Some(tally)
 }
 
-#[test]
-#[ignore = "slow: evaluates thousands of signed requests"]
-fn verdicts_agree() {
-    let Some(mut driver) = ModelDriver::start() else { return };
-    let (fixtures, mut tally) = (Fixture::all(), Tally::default());
-    for case in cases(&fixtures, Features::Modelled, 0..120) {
+/// Returns `None` if there is no driver.
+fn compare_verdicts(fixtures: &[Fixture], features: Features, seeds: Range<u64>) -> Option<Tally> {
+    let mut driver = ModelDriver::start()?;
+    let mut tally = Tally::default();
+    for case in cases(fixtures, features, seeds) {
         let (generator, new) = (&case.generator, case.generator.change(&case.old));
         let policy = installed(&new.to_string());
         let scenarios = [(); 12].map(|()| generator.scenario(&case.old));
@@ -74,11 +128,5 @@ fn verdicts_agree() {
             tally.add_outcome(generator.fixture, &code, scenario.labels());
         }
     }
-    println!("\n{}", tally.table(&fixtures));
-    for fixture in &fixtures {
-        tally.require_verdicts(fixture);
-        tally.require(fixture, "approved", &["text", "transfer request", "passkey"]);
-        tally.require(fixture, "approved", fixture.labels);
-        tally.require(fixture, "denied", &DENIALS);
-    }
+    Some(tally)
 }

@@ -11,9 +11,12 @@ pub(super) const NATIVE: &str = "native";
 /// The policy features and payloads that are generated.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Features {
-    /// Those that the Lean model has.
+    /// Those that the Lean model has, without those of `Budgets`.
     Modelled,
-    /// Also typed data, defined functions, creations, the risk gate and changing fee allowances.
+    /// Also budgets, prices, alternatives, delays from approval and groups as initiators.
+    Budgets,
+    /// Those of `Modelled`, and typed data, defined functions, creations, the risk gate and
+    /// changing fee allowances.
     Extended,
 }
 
@@ -40,6 +43,9 @@ pub(super) struct Fixture {
     pub(super) chain: &'static str,
     /// Another chain of the family.
     pub(super) other_chain: &'static str,
+    /// The symbol of the native coin.
+    pub(super) coin: &'static str,
+    pub(super) coin_decimals: u32,
     pub(super) kinds: &'static [&'static str],
     /// Whether a wallet's kind `transfer` includes `stake` and `own_account`.
     pub(super) implies_staking: bool,
@@ -86,6 +92,11 @@ impl Generator<'_> {
 
     pub(super) fn fee(&self) -> u64 {
         self.fixture.unit * if self.random.percent(10) { 3 } else { 2 }
+    }
+
+    /// Decides whether to use one of the features of [`Features::Budgets`].
+    pub(super) fn uses_budgets(&self, probability: u64) -> bool {
+        self.features == Features::Budgets && self.random.percent(probability)
     }
 
     /// Decides whether to use a feature that the model does not have.

@@ -5,30 +5,33 @@ use std::collections::BTreeSet;
 use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Needs, Verdict};
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::check_tightening;
 use quorate_policy::internal::transfers::is_ready;
+use quorate_policy::internal::{LimitDemand, check_tightening};
 use serde::Deserialize;
 
 /// A verdict without its messages.
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "verdict", rename_all = "lowercase", rename_all_fields = "camelCase")]
 pub(super) enum Outcome {
-    /// A transfer request that is ready counts as approved. Its verdict has no `rules`.
+    /// A transfer request that is ready counts as approved. Its verdict has neither `rules` nor
+    /// `charges`.
     Approved {
         expires_ms: u64,
         rules: Option<BTreeSet<String>>,
+        /// The counter, quantity and amount of each demand on a budget.
+        charges: BTreeSet<String>,
     },
     Needs {
         not_before_ms: u64,
         expires_ms: u64,
-        groups: Vec<MissingApprovals>,
+        groups: BTreeSet<MissingApprovals>,
     },
     Denied {
         codes: BTreeSet<String>,
     },
 }
 
-#[derive(Debug, PartialEq, Deserialize)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(super) struct MissingApprovals {
     pub(super) group: String,
     pub(super) min: u32,
@@ -41,10 +44,13 @@ impl Outcome {
             Verdict::Approved(approved) => Self::Approved {
                 expires_ms: approved.expires_ms(),
                 rules: Some(approved.outline().rules.iter().map(ToString::to_string).collect()),
+                charges: approved.metered().iter().filter_map(describe_charge).collect(),
             },
-            Verdict::Needs(needs) if is_ready(&needs) => {
-                Self::Approved { expires_ms: needs.expires_ms, rules: None }
-            }
+            Verdict::Needs(needs) if is_ready(&needs) => Self::Approved {
+                expires_ms: needs.expires_ms,
+                rules: None,
+                charges: BTreeSet::new(),
+            },
             Verdict::Needs(Needs { not_before_ms, expires_ms, groups, .. }) => {
                 let groups = groups.iter().map(|it| MissingApprovals {
                     group: it.group.to_string(),
@@ -66,12 +72,17 @@ impl Outcome {
     pub(super) fn agrees_with(&self, model: &Self) -> bool {
         match (self, model) {
             (
-                Self::Approved { expires_ms, rules: None },
+                Self::Approved { expires_ms, rules: None, .. },
                 Self::Approved { expires_ms: other, .. },
             ) => expires_ms == other,
             _ => self == model,
         }
     }
+}
+
+fn describe_charge(demand: &LimitDemand) -> Option<String> {
+    let LimitDemand { meter, asked, .. } = demand;
+    meter.is_budget().then(|| format!("{} {:?} {asked}", meter.scope(), meter.counted()))
 }
 
 /// The treatment of a newly submitted version.

@@ -9,7 +9,8 @@ use quorate_testkit::edit::EditText as _;
 use serde::Serialize;
 use serde_json::json;
 
-use super::fixture::Generator;
+use super::budget::{BudgetSpec, PriceSpec, unify_currency};
+use super::fixture::{Features, Generator, NATIVE};
 use super::rule::{
     ConditionSpec, DestinationSpec, Names, RuleSpec, add_implied_kinds, written_kinds,
 };
@@ -39,11 +40,21 @@ pub(super) struct PolicySpec {
     pub(super) wallets: Vec<WalletSpec>,
     pub(super) allowlist: Vec<AddressSpec>,
     pub(super) rules: Vec<RuleSpec>,
+    pub(super) budgets: Vec<BudgetSpec>,
+    /// The coin, then the tokens with an `[[asset]]`. Without one, the rules would affect how EVM
+    /// calls decode.
+    pub(super) denominations: Vec<DenominationSpec>,
+    pub(super) prices: Vec<PriceSpec>,
     #[serde(skip)]
     pub(super) gate: Option<GateSpec>,
-    /// The tokens with an `[[asset]]`. Without one, the rules would affect how EVM calls decode.
-    #[serde(skip)]
-    named_tokens: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Serialize)]
+pub(super) struct DenominationSpec {
+    chain: &'static str,
+    asset: String,
+    pub(super) symbol: String,
+    pub(super) decimals: u32,
 }
 
 #[derive(Clone, PartialEq, Serialize)]
@@ -91,8 +102,12 @@ impl Generator<'_> {
     pub(super) fn policy(&self) -> PolicySpec {
         let Self { fixture, random, .. } = self;
         let mut rules = Vec::from_iter((0..=random.below(4)).map(|_| self.rule()));
+        // With fewer rules, the budgets decide more requests.
+        if self.uses_budgets(60) {
+            rules.clear();
+        }
         // Without a broad rule, nearly every request would be denied.
-        if random.percent(75) {
+        if random.percent(75) || rules.is_empty() {
             let initiators = random.percent(45).then(|| INITIATORS.into());
             let kinds = random.percent(40).then(|| fixture.kinds.iter().copied().collect());
             let conditions =
@@ -124,16 +139,31 @@ impl Generator<'_> {
             wallets: WALLETS.map(|id| self.wallet(id)).into(),
             allowlist: listed.map(|index| self.address(index)).collect(),
             rules,
-            named_tokens: fixture
-                .assets
-                .iter()
-                .filter(|it| it.starts_with("erc20:"))
-                .cloned()
-                .collect(),
+            budgets: Vec::new(),
+            denominations: self.denominations(),
+            prices: Vec::new(),
             gate: self.extends(25).then(|| self.gate()),
         };
+        if self.features == Features::Budgets {
+            policy.schema = 3;
+            self.add_budgets(&mut policy);
+        }
         policy.normalise();
         policy
+    }
+
+    fn denominations(&self) -> Vec<DenominationSpec> {
+        let fixture = self.fixture;
+        let named = |asset: &str, symbol, decimals| DenominationSpec {
+            chain: fixture.chain,
+            asset: asset.to_owned(),
+            symbol,
+            decimals,
+        };
+        let coin = named(NATIVE, fixture.coin.to_owned(), fixture.coin_decimals);
+        let tokens = fixture.assets.iter().filter(|it| it.starts_with("erc20:")).enumerate();
+        let tokens = tokens.map(|(number, token)| named(token, format!("T{number}"), 6));
+        [coin].into_iter().chain(tokens).collect()
     }
 
     pub(super) fn principal(&self, id: &'static str) -> PrincipalSpec {
@@ -213,11 +243,30 @@ impl PolicySpec {
             names.retain(|name| known.contains(name));
             !names.is_empty()
         };
+        let members = |group: &str| {
+            let listed = self.principals.iter().filter(|it| it.groups.contains(group));
+            Names::from_iter(listed.map(|it| it.id))
+        };
+
         self.rules.retain_mut(|rule| {
             rule.normalise();
+            if let Some(group) = rule.initiator_group {
+                rule.initiators = Some(members(group));
+            }
             rule.wallets.as_mut().is_none_or(|it| narrow(it, &wallets))
                 && rule.initiators.as_mut().is_none_or(|it| narrow(it, &principals))
         });
+
+        let currency = unify_currency(&mut self.prices);
+        self.budgets.retain_mut(|budget| {
+            if let Some(group) = budget.initiator_group {
+                budget.initiators = Some(members(group));
+            }
+            budget.normalise(currency)
+                && budget.wallets.as_mut().is_none_or(|it| narrow(it, &wallets))
+                && budget.initiators.as_mut().is_none_or(|it| narrow(it, &principals))
+        });
+
         self.gate.take_if(|gate| !narrow(&mut gate.wallets, &wallets));
         for wallet in &mut self.wallets {
             wallet.max_change_index.take_if(|_| self.schema < 3);
@@ -243,15 +292,20 @@ impl fmt::Display for PolicySpec {
             writeln!(f, "assets = {}\nadded = '2026-11-01T00:00:00Z'", json!(assets))?;
             writeln!(f, "usable_after = '{}'", format_utc(*usable_after_ms))?;
         }
-        for (number, token) in self.named_tokens.iter().enumerate() {
-            writeln!(f, "[[asset]]\nchain = '{}'\nasset = '{token}'", self.wallets[0].chain)?;
-            writeln!(f, "name = 'T{number}'\ndecimals = 6")?;
+        for DenominationSpec { chain, asset, symbol, decimals } in &self.denominations[1..] {
+            writeln!(f, "[[asset]]\nchain = '{chain}'\nasset = '{asset}'")?;
+            writeln!(f, "name = '{symbol}'\ndecimals = {decimals}")?;
         }
         if let Some(GateSpec { wallets, min, silence }) = &self.gate {
             writeln!(f, "[gate]\nid = 'gate'\nkey = '{}'", hex::encode(public("gate", "key")))?;
             writeln!(f, "wallet = {}\ntimeout = '5s'\nsilence = '{silence}'", json!(wallets))?;
             writeln!(f, "ask = [{{ group = 'risk', min = {min} }}]")?;
         }
+        if !self.prices.is_empty() {
+            writeln!(f, "[prices]")?;
+        }
+        self.prices.iter().try_for_each(|it| it.fmt(f))?;
+        self.budgets.iter().try_for_each(|it| it.fmt(f))?;
         self.rules.iter().try_for_each(|it| it.fmt(f))
     }
 }

@@ -1,24 +1,29 @@
 //! Generated requests with their votes and earlier spending. They serialise as the model's input.
 
+use std::collections::BTreeMap;
+
 use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain};
-use quorate_policy::evaluate::Fraction;
+use quorate_policy::evaluate::{Facts, Fraction};
 use quorate_policy::governance::Installed;
 use quorate_policy::id::WalletId;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::passkeys::{authorize, transfer_challenge};
 use quorate_policy::internal::summary::Summary;
+use quorate_policy::internal::transfers::{FirstSeen, evaluate_with};
 use quorate_policy::ledger::{Debit, Entry, Ledger};
 use quorate_policy::statement::{SignedStatement, Statement};
 use serde::Serialize;
 
+use super::budget::ChargeSpec;
 use super::fixture::{Fixture, Generator};
 use super::outcome::Outcome;
 use super::payload::{Payload, evm};
 use super::policy::{INITIATORS, PASSKEY_OWNER, PRINCIPALS, PolicySpec, WALLETS, key_id};
 use crate::decisions::passkeys::bobs_assertion;
-use crate::decisions::support::{Case, HOUR, MINUTE, NOW, common, intent_of, sign, submit};
+use crate::decisions::quorums::time_key;
+use crate::decisions::support::{HOUR, MINUTE, NOW, common, intent_of, sign, submit};
 use crate::decisions::webauthn::BOUND;
 
 /// A request and the facts under which it is evaluated.
@@ -51,7 +56,7 @@ struct FactsSpec {
     frozen: bool,
     share_numerator: u64,
     share_denominator: u64,
-    approvers: Vec<&'static str>,
+    approvals: Vec<ApprovalSpec>,
     rejecters: Vec<&'static str>,
     ledger: Vec<SpendingSpec>,
 }
@@ -61,6 +66,14 @@ struct FactsSpec {
 struct SpendingSpec {
     at_ms: u64,
     debits: Vec<DebitSpec>,
+    charges: Vec<ChargeSpec>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ApprovalSpec {
+    approver: &'static str,
+    held_ms: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -127,10 +140,10 @@ impl Generator<'_> {
             expires_ms,
             payload,
         };
-        Scenario { request, facts: self.facts(), signed }
+        Scenario { request, facts: self.facts(policy), signed }
     }
 
-    fn facts(&self) -> FactsSpec {
+    fn facts(&self, policy: &PolicySpec) -> FactsSpec {
         let random = &self.random;
         // Half a step later, the start of a window has to be rounded.
         let now_ms = NOW + random.pick(&[0, MINUTE / 2]);
@@ -140,6 +153,14 @@ impl Generator<'_> {
         let spending = |_| SpendingSpec {
             at_ms: NOW - random.pick(&ages),
             debits: (0..=random.below(2)).map(|_| self.debit()).collect(),
+            charges: self.charges(policy),
+        };
+        // A party records one time for an approval, however often it arrives.
+        let held = PRINCIPALS.into_iter().filter(|_| self.uses_budgets(85));
+        let held: BTreeMap<_, _> = held.map(|id| (id, now_ms - random.pick(&waited))).collect();
+        let approval = |approver: &'static str| ApprovalSpec {
+            approver,
+            held_ms: held.get(approver).copied(),
         };
         // Votes are slow, and a verdict without them shows every requirement of a tightening.
         let votes = if self.extends(75) { 0 } else { random.pick(&[0, 0, 2, 4, 6]) };
@@ -149,7 +170,7 @@ impl Generator<'_> {
             frozen: random.percent(1),
             share_numerator: random.pick(&[2, 3, 3, 3]),
             share_denominator: 3,
-            approvers: (0..votes).map(|_| random.pick(&PRINCIPALS)).collect(),
+            approvals: (0..votes).map(|_| approval(random.pick(&PRINCIPALS))).collect(),
             rejecters: Vec::from_iter(random.percent(5).then(|| random.pick(&PRINCIPALS))),
             ledger: (0..random.below(4)).map(spending).collect(),
         }
@@ -175,15 +196,23 @@ impl Scenario {
     /// Runs the real evaluator.
     pub(super) fn evaluate(&self, fixture: &Fixture, policy: &Installed) -> Outcome {
         let FactsSpec { now_ms, first_seen_ms, frozen, .. } = self.facts;
-        let share =
+        let share_of_limit =
             Fraction::new(self.facts.share_numerator, self.facts.share_denominator).unwrap();
-        let case = Case { policy, ledger: self.ledger(), now_ms, first_seen_ms, frozen, share };
-        Outcome::of(case.decide_with(&*fixture.keys, &self.signed, &self.votes(fixture, policy)))
+        let ledger = self.ledger();
+        let ledger = &ledger.view(self.signed.digest());
+        let facts = Facts { now_ms, first_seen_ms, frozen, ledger, share_of_limit };
+
+        // The approvals come first among the votes.
+        let votes = self.votes(fixture, policy);
+        let approvals = votes.iter().zip(&self.facts.approvals);
+        let times: FirstSeen =
+            approvals.filter_map(|(vote, it)| Some((time_key(vote), it.held_ms?))).collect();
+        Outcome::of(evaluate_with(policy, &*fixture.keys, &self.signed, &votes, &facts, &times))
     }
 
     /// Signs the votes anew for each policy, because they name its hash.
     fn votes(&self, fixture: &Fixture, policy: &Installed) -> Vec<SignedStatement> {
-        if self.facts.approvers.is_empty() && self.facts.rejecters.is_empty() {
+        if self.facts.approvals.is_empty() && self.facts.rejecters.is_empty() {
             return Vec::new();
         }
         let (intent, hash) = (self.signed.intent(), *policy.hash().as_bytes());
@@ -196,13 +225,13 @@ impl Scenario {
             let lines = summary.lines.all().into();
             sign(&Statement::Approval(Approval::new(common, intent, hash, decision, lines)))
         };
-        let approvals = self.facts.approvers.iter().map(|id| vote(id, Decision::Approve));
+        let approvals = self.facts.approvals.iter().map(|it| vote(it.approver, Decision::Approve));
         approvals.chain(self.facts.rejecters.iter().map(|id| vote(id, Decision::Reject))).collect()
     }
 
     fn ledger(&self) -> Ledger {
         let mut ledger = Ledger::new();
-        for (number, SpendingSpec { at_ms, debits }) in (0..).zip(&self.facts.ledger) {
+        for (number, SpendingSpec { at_ms, debits, charges }) in (0..).zip(&self.facts.ledger) {
             let debits = debits.iter().map(|it| Debit {
                 wallet: WalletId::parse(it.wallet).unwrap(),
                 chain: Chain::parse(it.chain).unwrap(),
@@ -212,6 +241,7 @@ impl Scenario {
             });
             let entry = Entry { at_ms: *at_ms, raw_digest: [number; 32], debits: debits.collect() };
             ledger.record([number; 32], entry);
+            ledger.charge([number; 32], &Vec::from_iter(charges.iter().map(ChargeSpec::demand)));
         }
         ledger
     }

@@ -22,6 +22,9 @@ pub(super) struct RuleSpec {
     pub(super) is_deny: bool,
     pub(super) wallets: Option<Names>,
     pub(super) initiators: Option<Names>,
+    /// If set, `initiators` has its members.
+    #[serde(skip)]
+    pub(super) initiator_group: Option<&'static str>,
     pub(super) kinds: Option<Names>,
     pub(super) assets: Option<BTreeSet<String>>,
     pub(super) contracts: Option<BTreeSet<String>>,
@@ -52,6 +55,7 @@ pub(super) struct ConditionSpec {
     pub(super) limits: Vec<LimitSpec>,
     pub(super) require: Vec<RequirementSpec>,
     pub(super) delay_ms: u64,
+    pub(super) is_delay_from_approval: bool,
     pub(super) expires_ms: Option<u64>,
     pub(super) is_strict: bool,
 }
@@ -70,6 +74,13 @@ pub(super) struct LimitSpec {
 pub(super) struct RequirementSpec {
     pub(super) group: &'static str,
     pub(super) min: u64,
+    pub(super) alternative: Option<QuorumSpec>,
+}
+
+#[derive(Clone, PartialEq, Serialize)]
+pub(super) struct QuorumSpec {
+    group: &'static str,
+    min: u64,
 }
 
 impl Generator<'_> {
@@ -79,6 +90,7 @@ impl Generator<'_> {
             is_deny: random.percent(15),
             wallets: random.percent(20).then(|| random.few(&WALLETS)),
             initiators: random.percent(25).then(|| random.few(&INITIATORS)),
+            initiator_group: self.uses_budgets(15).then(|| random.pick(&GROUPS)),
             kinds: random.percent(35).then(|| random.few(fixture.kinds)),
             assets: random.percent(30).then(|| random.few(&fixture.assets)),
             to: self.destinations(),
@@ -122,15 +134,24 @@ impl Generator<'_> {
 
     pub(super) fn conditions(&self) -> ConditionSpec {
         let random = &self.random;
-        let groups = random.subset(&GROUPS, 15).into_iter();
-        let requirement = |group| RequirementSpec { group, min: random.pick(&[1, 1, 2]) };
+        let groups = random.subset(&GROUPS, if self.uses_budgets(50) { 40 } else { 15 });
         ConditionSpec {
             limits: (0..random.pick(&[0, 0, 1, 1, 2])).map(|_| self.limit()).collect(),
-            require: groups.map(requirement).collect(),
+            require: groups.into_iter().map(|group| self.requirement(group)).collect(),
             delay_ms: MINUTE * random.pick(&[0, 0, 0, 0, 10, 20]),
+            is_delay_from_approval: self.uses_budgets(70),
             expires_ms: random.percent(25).then(|| MINUTE * random.pick(&[20, 30, 60])),
             is_strict: random.percent(8),
         }
+    }
+
+    pub(super) fn requirement(&self, group: &'static str) -> RequirementSpec {
+        let min = self.random.pick(&[1, 1, 2]);
+        let alternative = self.uses_budgets(60).then(|| QuorumSpec {
+            group: self.random.pick(&GROUPS),
+            min: self.random.pick(&[1, 1, 2]),
+        });
+        RequirementSpec { group, min, alternative: alternative.filter(|it| it.group != group) }
     }
 
     pub(super) fn limit(&self) -> LimitSpec {
@@ -170,22 +191,50 @@ impl RuleSpec {
         if self.is_deny {
             (self.conditions, self.has_fields) = (ConditionSpec::default(), false);
         }
-        let ConditionSpec { delay_ms, expires_ms, .. } = &mut self.conditions;
+        let ConditionSpec { require, delay_ms, is_delay_from_approval, expires_ms, .. } =
+            &mut self.conditions;
+        *is_delay_from_approval &= !require.is_empty() && *delay_ms > 0;
         expires_ms.take_if(|it| it <= delay_ms);
     }
 }
 
 /// Writes a key if it has a value. JSON's strings, numbers and arrays are also TOML.
-fn pair(key: &str, value: Option<impl Serialize>) -> Option<String> {
+pub(super) fn pair(key: &str, value: Option<impl Serialize>) -> Option<String> {
     value.map(|value| format!("{key} = {}", json!(value)))
 }
 
-fn inline_table(pairs: impl IntoIterator<Item = Option<String>>) -> String {
+pub(super) fn inline_table(pairs: impl IntoIterator<Item = Option<String>>) -> String {
     format!("{{ {} }}", Vec::from_iter(pairs.into_iter().flatten()).join(", "))
 }
 
-fn period(ms: u64) -> String {
+pub(super) fn period(ms: u64) -> String {
     format!("{}s", ms / 1_000)
+}
+
+pub(super) fn initiator_pair(group: Option<&str>, names: Option<&Names>) -> Option<String> {
+    let by_group = group.map(|group| format!("initiator = {{ group = '{group}' }}"));
+    by_group.or_else(|| pair("initiator", names))
+}
+
+fn list_pair(key: &str, items: &[String]) -> Option<String> {
+    (!items.is_empty()).then(|| format!("{key} = [{}]", items.join(", ")))
+}
+
+impl ConditionSpec {
+    pub(super) fn require_pair(&self) -> Option<String> {
+        let requirements =
+            self.require.iter().map(|RequirementSpec { group, min, alternative }| {
+                let alternative = alternative
+                    .as_ref()
+                    .map(|it| format!("or = {{ group = '{}', min = {} }}", it.group, it.min));
+                inline_table([pair("group", Some(group)), pair("min", Some(min)), alternative])
+            });
+        list_pair("require", &Vec::from_iter(requirements))
+    }
+
+    pub(super) fn delay_pair(&self) -> Option<String> {
+        pair("delay", (self.delay_ms > 0).then(|| period(self.delay_ms)))
+    }
 }
 
 impl fmt::Display for RuleSpec {
@@ -193,7 +242,7 @@ impl fmt::Display for RuleSpec {
         let target = self.target.as_ref();
         let matches = inline_table([
             pair("wallet", self.wallets.as_ref()),
-            pair("initiator", self.initiators.as_ref()),
+            initiator_pair(self.initiator_group, self.initiators.as_ref()),
             pair("kind", self.kinds.as_ref().map(written_kinds)),
             pair("asset", self.assets.as_ref()),
             pair("contract", self.contracts.as_ref()),
@@ -205,7 +254,8 @@ impl fmt::Display for RuleSpec {
         ]);
         let effect = if self.is_deny { "deny" } else { "allow" };
         writeln!(f, "[[rule]]\nid = '{}'\neffect = '{effect}'\nmatch = {matches}", self.id)?;
-        let ConditionSpec { limits, require, delay_ms, expires_ms, is_strict } = &self.conditions;
+        let ConditionSpec { limits, is_delay_from_approval, expires_ms, is_strict, .. } =
+            &self.conditions;
         let limits = limits.iter().map(|limit| {
             inline_table([
                 pair("scope", Some(limit.scope)),
@@ -215,16 +265,12 @@ impl fmt::Display for RuleSpec {
                 pair("count", limit.count),
             ])
         });
-        let require =
-            require.iter().map(|it| format!("{{ group = '{}', min = {} }}", it.group, it.min));
-        let list = |key, all: Vec<String>| {
-            (!all.is_empty()).then(|| format!("{key} = [{}]", all.join(", ")))
-        };
         let lines = [
             target.and_then(|it| it.transfers.clone()),
-            list("limits", limits.collect()),
-            list("require", require.collect()),
-            pair("delay", (*delay_ms > 0).then(|| period(*delay_ms))),
+            list_pair("limits", &Vec::from_iter(limits)),
+            self.conditions.require_pair(),
+            self.conditions.delay_pair(),
+            pair("delay_from", is_delay_from_approval.then_some("approval")),
             pair("expires", expires_ms.map(period)),
             pair("acknowledgements", is_strict.then_some("strict")),
         ];

@@ -20,7 +20,13 @@ impl Tally {
 
     pub(super) fn add_outcome(&mut self, fixture: &Fixture, outcome: &Outcome, labels: &[&str]) {
         let verdict = match outcome {
-            Outcome::Approved { .. } => {
+            Outcome::Approved { rules, charges, .. } => {
+                if !charges.is_empty() {
+                    self.add(fixture, "budget", "charged");
+                }
+                if rules.iter().flatten().any(|id| id.starts_with("budget")) {
+                    self.add(fixture, "budget", "above met");
+                }
                 BTreeSet::from_iter(labels).iter().for_each(|it| self.add(fixture, "approved", it));
                 "approved"
             }

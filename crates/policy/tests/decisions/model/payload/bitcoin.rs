@@ -33,6 +33,8 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         family: "bitcoin",
         chain: "bitcoin:mainnet",
         other_chain: "bitcoin:signet",
+        coin: "BTC",
+        coin_decimals: 8,
         kinds: &["transfer", "message"],
         implies_staking: false,
         unit: 100_000,

@@ -72,6 +72,8 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         family: "evm",
         chain: "ethereum:1",
         other_chain: "ethereum:10",
+        coin: "ETH",
+        coin_decimals: 18,
         kinds: &[
             "transfer",
             "erc20_transfer",

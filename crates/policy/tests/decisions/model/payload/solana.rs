@@ -31,6 +31,8 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         family: "solana",
         chain: "solana:devnet",
         other_chain: "solana:mainnet",
+        coin: "SOL",
+        coin_decimals: 9,
         kinds: &["transfer", "spl_transfer", "own_account", "message"],
         implies_staking: true,
         unit: 2_000_000,

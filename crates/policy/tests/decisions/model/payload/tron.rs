@@ -28,6 +28,8 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         family: "tron",
         chain: "tron:nile",
         other_chain: "tron:mainnet",
+        coin: "TRX",
+        coin_decimals: 6,
         kinds: &["transfer", "trc20_transfer", "trc20_approve", "contract_call", "message"],
         implies_staking: true,
         unit: UNIT,
