@@ -98,8 +98,8 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     await cora.inspect("budget-overview");
 
     await cora.open("Policy");
-    await cora.page.locator("#budgets summary").press("Enter");
-    assert.match(await cora.page.innerText("#budgets"), /10,000 USD/);
+    await cora.page.locator("#rule-each-trader summary").press("Enter");
+    assert.match(await cora.page.innerText("#rule-each-trader"), /10,000 USD/);
     await cora.inspect("budget-policy");
   });
 

@@ -47,8 +47,6 @@ struct Page {
     pending: Option<Pending>,
     items: Vec<Item>,
     rules: Vec<Rule>,
-    /// The budgets, each with its id.
-    budgets: Vec<(String, Vec<Fact>)>,
     people: Vec<Person>,
     authority: [Fact; 4],
     governs: bool,
@@ -163,7 +161,6 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
         pending: pending(visit)?,
         items: proposed.map(|quorum| Item::of_quorum(t, quorum)).collect(),
         rules: rules(t, document),
-        budgets: budgets(t, document),
         people: document.people().values().map(|one| person(visit, one)).collect(),
         suspensions: suspensions(visit),
         authority: [
