@@ -4,7 +4,16 @@ import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { type BooksOptions, type RowBatch, readBooks } from "./books/reader.js";
 import { deadlineOf, isConflict, isNotFound, MAX_POLL_MS, paginate, remainingMs, submission, submit } from "./calls.js";
 import { identifier, matches, requestId } from "./codec.js";
-import { FixError, malformed, NOT_PROOF, outcomeUnknown, QuorateError, RetryError, words, wrongAnswer } from "./errors.js";
+import {
+  FixError,
+  malformed,
+  NOT_PROOF,
+  outcomeUnknown,
+  QuorateError,
+  RetryError,
+  words,
+  wrongAnswer,
+} from "./errors.js";
 import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
 import { type Order, Prepared, signOrder } from "./intent.js";
 import { ACCOUNT, checkReplacement } from "./replacement.js";

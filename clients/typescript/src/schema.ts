@@ -208,6 +208,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/budgets": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the budgets, with what is left and when they refill */
+        get: operations["listBudgets"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster": {
         parameters: {
             query?: never;
@@ -938,6 +955,57 @@ export interface components {
             reconciled_block?: number;
             /** Format: int64 */
             reconciled_ms?: number;
+        };
+        BudgetList: {
+            /** @description At most 1,000. */
+            items: components["schemas"]["BudgetStatus"][];
+            /**
+             * Format: int32
+             * @description The number of further bounds.
+             */
+            omitted: number;
+        };
+        /**
+         * @description One bound of a budget, as the coordinator sees it. Amounts are decimal numbers in `unit`, such as
+         *     `1.5`, and not base units.
+         */
+        BudgetStatus: {
+            /** @description The request's charge. Left out without `request`, or if its value is unknown. */
+            asked?: string;
+            /**
+             * @description `max` bounds the total in a window, `count` the number of payments in it, and `each` one
+             *     payment. `each` is listed only for a request that exceeds it or whose value is unknown.
+             */
+            bound: string;
+            /** @description The budget's id in the policy. */
+            budget: string;
+            /** @description The request does not fit. */
+            exceeded: boolean;
+            /** @description No approval lets a payment exceed the budget. */
+            hard_cap: boolean;
+            /** @description Only if the budget has a counter for each initiator. */
+            initiator?: string;
+            /** @description Left out for `each`. */
+            left?: string;
+            /** @description The bound's value. Left out for `each` if the budget has no such key. */
+            max?: string;
+            /**
+             * Format: int64
+             * @description The time at which `left` next rises. With `request`, the time from which the request fits if
+             *     nothing else is paid.
+             */
+            refills_ms?: number;
+            /** @description The symbol of an asset or a currency. Left out for `count`. */
+            unit?: string;
+            /** @description Includes transfers that are about to be signed. Left out for `each`. */
+            used?: string;
+            /** @description Only if the budget has a counter for each wallet. */
+            wallet?: string;
+            /**
+             * Format: int64
+             * @description Left out for `each`.
+             */
+            window_ms?: number;
         };
         /** @description The relayer's latest report about a transfer. It is not verified. */
         ChainReport: {
@@ -2209,6 +2277,30 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["WalletTotalList"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    listBudgets: {
+        parameters: {
+            query?: {
+                /** @description Only the bounds that apply to this request or transfer; none unless it waits. */
+                request?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["BudgetList"];
                 };
             };
             default: components["responses"]["Problem"];

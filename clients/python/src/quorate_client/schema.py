@@ -84,6 +84,47 @@ class BookProgress(BaseModel):
     reconciled_ms: Annotated[int | None, Field(ge=0)] = None
 
 
+class BudgetStatus(BaseModel):
+    """
+    One bound of a budget, as the coordinator sees it. Amounts are decimal numbers in `unit`, such as
+    `1.5`, and not base units.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    asked: Annotated[
+        str | None, Field(description="The request's charge. Left out without `request`, or if its value is unknown.")
+    ] = None
+    bound: Annotated[
+        str,
+        Field(
+            description="`max` bounds the total in a window, `count` the number of payments in it, and `each` one\npayment. `each` is listed only for a request that exceeds it or whose value is unknown."
+        ),
+    ]
+    budget: Annotated[str, Field(description="The budget's id in the policy.")]
+    exceeded: Annotated[bool, Field(description="The request does not fit.")]
+    hard_cap: Annotated[bool, Field(description="No approval lets a payment exceed the budget.")]
+    initiator: Annotated[str | None, Field(description="Only if the budget has a counter for each initiator.")] = None
+    left: Annotated[str | None, Field(description="Left out for `each`.")] = None
+    max: Annotated[
+        str | None, Field(description="The bound's value. Left out for `each` if the budget has no such key.")
+    ] = None
+    refills_ms: Annotated[
+        int | None,
+        Field(
+            description="The time at which `left` next rises. With `request`, the time from which the request fits if\nnothing else is paid.",
+            ge=0,
+        ),
+    ] = None
+    unit: Annotated[str | None, Field(description="The symbol of an asset or a currency. Left out for `count`.")] = None
+    used: Annotated[
+        str | None, Field(description="Includes transfers that are about to be signed. Left out for `each`.")
+    ] = None
+    wallet: Annotated[str | None, Field(description="Only if the budget has a counter for each wallet.")] = None
+    window_ms: Annotated[int | None, Field(description="Left out for `each`.", ge=0)] = None
+
+
 class ChainReport(BaseModel):
     """
     The relayer's latest report about a transfer. It is not verified.
@@ -1008,6 +1049,14 @@ class AuditPage(BaseModel):
     )
     items: List[AuditEvent]
     next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
+
+
+class BudgetList(BaseModel):
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    items: Annotated[List[BudgetStatus], Field(description="At most 1,000.")]
+    omitted: Annotated[int, Field(description="The number of further bounds.", ge=0)]
 
 
 class Freeze(BaseModel):
