@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Cluster, QUORATE, until } from "./cluster.js";
+import { Cluster, QUORATE } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
 const HOUR_MS = 3_600_000;
@@ -53,12 +53,37 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
   /** @param {Record<string, any>} transfer */
   const status = (transfer) => cluster.run(`transfer status ${transfer.transfer_id}`);
   /** @param {Record<string, any>} transfer */
-  const isPaid = (transfer) => until(async () => ["included", "final"].includes((await status(transfer)).state));
+  async function isPaid(transfer) {
+    const { state, detail } = await cluster.run(`transfer status ${transfer.transfer_id} --until included --wait 60`);
+    assert.ok(["included", "final"].includes(state), `${state}: ${detail}`);
+  }
   /** @param {string} person @param {Record<string, any>} transfer */
   const approve = (person, transfer) => cluster.run(`approve ${transfer.transfer_id} --yes --person ${person} --credential key --key ${person}.key`);
   /** Returns a command's output for people. @param {string} words */
   const printed = (words) => spawnSync(QUORATE, `${words} --cluster c/cluster.toml`.split(" "), { cwd: cluster.dir, encoding: "utf8" }).stdout;
   const milliether = async () => BigInt(await cluster.rpc("eth_getBalance", PAYEE, "latest")) / 10n ** 15n;
+
+  // This comes first, because the others spend more than its limit of 1 ETH.
+  await t.test("an agent spends its allowance, and two owners approve more or another asset", async () => {
+    await adopt("agent-allowance");
+    const usdc = async () => BigInt(await cluster.rpc("eth_call", { to: token, data: `0x70a08231${PAYEE.slice(2).padStart(64, "0")}` }, "latest")) / 10n ** 6n;
+    await isPaid(await send("agent", "60 USDC"));
+    const more = await send("agent", "41 USDC");
+    assert.deepEqual([more.state, more.budgets[0].left], ["waiting", "40"]);
+    await isPaid(await send("agent", "40 USDC"));
+
+    const ether = await send("agent", "0.1 ETH");
+    assert.deepEqual([ether.state, ether.budgets[0].bound, ether.budgets[0].asked], ["waiting", "each", null]);
+    await cora.page.goto(`/console/requests/${ether.transfer_id}`);
+    await cora.sees("The budget cannot determine the value of this payment");
+    await cora.inspect("budget-unknown-value");
+
+    await approve("olga", more);
+    assert.deepEqual([(await status(more)).state, await usdc()], ["waiting", 100n]);
+    await approve("omar", more);
+    await isPaid(more);
+    assert.equal(await usdc(), 141n);
+  });
 
   await t.test("each trader has a budget in dollars, and the CFO approves beyond it", async () => {
     await adopt("total-per-initiator");
@@ -77,6 +102,7 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     assert.match(await cora.page.innerText("#why"), /^It exceeds the budget “each-trader”[^]*0 of 1 approvals from cfo/);
     assert.doesNotMatch(await cora.page.innerText("#why"), /exceed a limit/);
     assert.match(await cora.page.innerText("#budgets"), /each-trader · ann\s+10,000 USD in 1 day\s+Exceeded\s+Budget left\s+1,500 USD\s+This payment\s+5,000 USD\s+Fits from/);
+    assert.equal(await cora.page.getByText("It expires before then").isVisible(), refills_ms > large.expires_ms);
     await cora.inspect("budget-waiting");
     assert.equal(await milliether(), 2200n);
     await cora.press("Approve with your passkey");
@@ -115,26 +141,5 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     await approve("fred", first);
     await isPaid(first);
     assert.equal((await milliether()) - before, 3000n);
-  });
-
-  await t.test("an agent spends its allowance, and two owners approve more or another asset", async () => {
-    await adopt("agent-allowance");
-    const usdc = async () => BigInt(await cluster.rpc("eth_call", { to: token, data: `0x70a08231${PAYEE.slice(2).padStart(64, "0")}` }, "latest")) / 10n ** 6n;
-    await isPaid(await send("agent", "60 USDC"));
-    const more = await send("agent", "41 USDC");
-    assert.deepEqual([more.state, more.budgets[0].left], ["waiting", "40"]);
-    await isPaid(await send("agent", "40 USDC"));
-
-    const ether = await send("agent", "0.1 ETH");
-    assert.deepEqual([ether.state, ether.budgets[0].bound, ether.budgets[0].asked], ["waiting", "each", null]);
-    await cora.page.goto(`/console/requests/${ether.transfer_id}`);
-    await cora.sees("The budget cannot determine the value of this payment");
-    await cora.inspect("budget-unknown-value");
-
-    await approve("olga", more);
-    assert.deepEqual([(await status(more)).state, await usdc()], ["waiting", 100n]);
-    await approve("omar", more);
-    await isPaid(more);
-    assert.equal(await usdc(), 141n);
   });
 });

@@ -100,6 +100,10 @@ impl Time {
     pub(super) const fn until(ms: u64) -> Self {
         Self { ms, counts_down: true }
     }
+
+    pub(super) const fn is_after(&self, other: &Self) -> bool {
+        self.ms > other.ms
+    }
 }
 
 impl Display for Time {

@@ -76,6 +76,7 @@ struct Page<'a> {
     conflicts: &'a [RequestId],
     times: Vec<(&'static str, Time)>,
     budgets: Vec<BudgetRow>,
+    expiry: Time,
     limits: Vec<Limit>,
     funds: Option<Funds>,
     history: Option<RecipientHistory>,
@@ -393,6 +394,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         // A signed transaction can be paid after its transfer has expired.
         times: if is_open && !waits { Vec::new() } else { times(t, &record) },
         budgets: budgets.iter().map(|it| BudgetRow::new(t, it)).collect(),
+        expiry: Time::at(deadline_ms(&record)),
         limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
         funds,
         history,
