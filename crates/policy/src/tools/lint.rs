@@ -366,7 +366,7 @@ fn lint_approvals(document: &Document, rule: &PolicyRule, report: &mut impl FnMu
     } else if rule.require.is_empty()
         && rule.matches.to == Recipients::Any
         && !stays_in_wallet(rule)
-        && !budgets::stop_every_payment(document, rule)
+        && !budgets::bound_unapproved_total(document, rule)
     {
         report(
             Lint::Unattended,

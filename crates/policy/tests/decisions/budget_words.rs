@@ -36,7 +36,7 @@ SOL = '300 USD'
 ";
 
 const ABOVE: &str = "above = { require = [{ group = 'board', min = 1 }], delay = '2d' }";
-const TWO_APPROVE: &str = "require = [{ group = 'security', min = 2 }]";
+const TWO_APPROVE: &str = "require = [{ group = 'treasury', min = 2 }]";
 
 fn text(entries: &str) -> String {
     document(entries).edit("schema = 1", "schema = 3")
@@ -184,6 +184,21 @@ fn a_policy_is_explained_in_sentences() {
 }
 
 #[test]
+fn a_rule_for_the_coin_or_for_texts_is_not_explained_as_paying_any_asset() {
+    let rules = allow("coin", "kind = 'transfer'", "")
+        + &allow("texts", "kind = 'message'", "")
+        + &allow("never", "kind = 'stake'", "").edit("'allow'", "'deny'");
+    assert_eq!(
+        Vec::from_iter(explain_policy(&parse(&text(&rules))).into_iter().map(|entry| entry.text)),
+        [
+            "any initiator may pay SOL from any wallet to any address",
+            "any initiator may have any wallet sign these calls or messages",
+            "nobody may pay SOL from any wallet to any address",
+        ]
+    );
+}
+
+#[test]
 fn a_default_lifetime_outlasts_the_wait_beyond_a_budget() {
     let rules = escalation_rules(&parse(&text(POLICY)));
     let hour = Duration::from_secs(3_600);
@@ -222,11 +237,12 @@ fn a_free_rule_beside_an_approved_one_is_a_budget() {
     );
 
     let budget = "[[budget]]\nid = \"free-budget\"\nmax = \"10 SOL\"\nwindow = \"1d\"\n\
-                  above = { require = [{ group = \"security\", min = 2 }] }\n";
+                  above = { require = [{ group = \"treasury\", min = 2 }] }\n";
     assert_eq!(Vec::from_iter(findings.iter().map(suggested_budget)), [budget; 2]);
 
     let meant = parse(&text(&(allow("approved", "", &daily("100 SOL")) + budget)));
     assert_eq!([lint_overlaps(&meant), lint_budgets(&meant)].concat(), []);
+    assert!(lint(&meant, None).iter().all(|warning| warning.lint != Lint::Unattended));
 }
 
 #[test]
@@ -255,9 +271,14 @@ fn no_budget_is_suggested_that_would_free_other_payments() {
 }
 
 #[test]
-fn the_usual_pair_of_rules_and_the_tiers_example_draw_no_warning() {
+fn rules_that_overlap_on_purpose_draw_no_warning() {
     let large = allow("large", "asset = 'native', amount_over = '1 SOL'", TWO_APPROVE);
     assert_eq!(lint_overlaps(&parse(&text(&(allow("all", "", &daily("9 SOL")) + &large)))), []);
+
+    let approved =
+        allow("people", "initiator = 'dave'", &format!("{}\n{TWO_APPROVE}", daily("9 SOL")));
+    let free = allow("backend", "initiator = 'svc:payout'", &daily("9 SOL"));
+    assert_eq!(lint_overlaps(&parse(&text(&(free + &approved)))), []);
 
     if cfg!(feature = "ethereum") {
         let tiers = include_str!("../../../../examples/policies/tiers.toml");

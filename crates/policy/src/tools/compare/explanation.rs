@@ -7,10 +7,11 @@ use std::collections::BTreeSet;
 
 use super::words::list;
 use super::{Difference, Value, describe};
+use crate::chains::types::{Asset, Kind};
 use crate::rules::document::budget::{Budget, BudgetSplit};
 use crate::rules::document::prices::BudgetUnit;
 use crate::rules::document::units::Units;
-use crate::rules::document::{Document, Effect, PolicyRule, Recipients};
+use crate::rules::document::{Document, Effect, PolicyRule, Recipients, RuleCriteria};
 
 /// The explanation of one entry of a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,14 +27,12 @@ pub struct ExplainedEntry {
     pub details: Vec<String>,
 }
 
-/// The keys that the sentence about a rule covers.
-const RULE_KEYS: [&str; 10] = [
+/// The keys that the sentences about every rule cover.
+const RULE_KEYS: [&str; 8] = [
     "effect",
     "match.wallet",
-    "match.to",
     "match.initiator",
     "match.initiator.group",
-    "match.asset",
     "limits",
     "require",
     "delay",
@@ -91,26 +90,22 @@ impl ExplainedEntry {
 }
 
 fn explain_rule(document: &Document, rule: &PolicyRule, entry: &Difference) -> ExplainedEntry {
-    let verb = match rule.effect {
-        Effect::Allow => "may pay",
-        Effect::Deny => "may not pay",
+    let subject = match rule.effect {
+        Effect::Allow => format!("{} may", initiators(entry)),
+        Effect::Deny if rule.matches.initiators.is_none() => "nobody may".to_owned(),
+        Effect::Deny => format!("{} may not", initiators(entry)),
     };
-    let units = Units::of_wallets(document, rule.matches.wallets.as_ref());
-    let assets = rule.matches.assets.iter().flatten().map(|asset| match units.unit(*asset) {
-        Ok((symbol, _)) => symbol.to_owned(),
-        Err(_) => asset.to_string(),
-    });
-    let assets = Vec::from_iter(assets);
-    let assets = if assets.is_empty() { "any asset".to_owned() } else { assets.join(", ") };
 
-    let text = format!(
-        "{} {verb} {assets} from {} to {}",
-        initiators(entry),
-        wallets(entry),
-        recipients(&rule.matches.to, entry, "match.to")
-    );
+    let mut covered = RULE_KEYS.to_vec();
+    let text = if is_about_payments(rule) {
+        covered.extend(["match.asset", "match.to"]);
+        let recipients = recipients(&rule.matches.to, entry, "match.to");
+        format!("{subject} pay {} from {} to {recipients}", assets(document, rule), wallets(entry))
+    } else {
+        format!("{subject} have {} sign these calls or messages", wallets(entry))
+    };
 
-    let mut details = other_keys(entry, &RULE_KEYS);
+    let mut details = other_keys(entry, &covered);
     details.extend(values(entry, "limits"));
     if rule.effect == Effect::Allow {
         details.push(match values(entry, "require").as_slice() {
@@ -122,6 +117,30 @@ fn explain_rule(document: &Document, rule: &PolicyRule, entry: &Difference) -> E
     details
         .extend(values(entry, "delay").iter().map(|delay| format!("waits {delay} after {start}")));
     ExplainedEntry::new(entry, text, details)
+}
+
+fn is_about_payments(rule: &PolicyRule) -> bool {
+    let RuleCriteria { contracts, types, kinds, .. } = &rule.matches;
+    let is_for_texts = kinds.as_ref().is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
+    !contracts.is_specified() && types.is_none() && !is_for_texts
+}
+
+fn assets(document: &Document, rule: &PolicyRule) -> String {
+    let units = Units::of_wallets(document, rule.matches.wallets.as_ref());
+    let name = |asset: &Asset| match (units.unit(*asset), asset) {
+        (Ok((symbol, _)), _) => symbol.to_owned(),
+        (Err(_), Asset::Native) => "the native coin".to_owned(),
+        (Err(_), token) => token.to_string(),
+    };
+
+    let kinds = rule.matches.kinds.as_ref();
+    let is_coin_kind =
+        |kind: &Kind| matches!(kind, Kind::Transfer | Kind::Stake | Kind::OwnAccount);
+    match &rule.matches.assets {
+        Some(assets) => Vec::from_iter(assets.iter().map(name)).join(", "),
+        None if kinds.is_some_and(|kinds| kinds.iter().all(is_coin_kind)) => name(&Asset::Native),
+        None => "any asset".to_owned(),
+    }
 }
 
 fn explain_budget(budget: &Budget, entry: &Difference) -> ExplainedEntry {

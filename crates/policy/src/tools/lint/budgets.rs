@@ -42,14 +42,15 @@ pub fn lint_budgets(document: &Document) -> Vec<Advice> {
     found
 }
 
-/// Returns whether a budget lets none of a rule's payments fit, except to exempt recipients.
-pub(super) fn stop_every_payment(document: &Document, rule: &PolicyRule) -> bool {
+/// Returns whether a budget bounds the total that a rule pays without approval, apart from exempt
+/// recipients. `each` alone does not, because a payment can be split.
+pub(super) fn bound_unapproved_total(document: &Document, rule: &PolicyRule) -> bool {
     fn includes<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
         wide.is_none_or(|wide| narrow.is_some_and(|narrow| narrow.is_subset(wide)))
     }
     document.budgets().iter().any(|budget| {
         let mut wallets = document.wallets_matching(&rule.matches);
-        lets_nothing_fit(budget)
+        (lets_nothing_fit(budget) || (budget.max.is_some() && !budget.is_hard_cap()))
             && !budget.ignores_other_assets
             && includes(budget.initiators.as_ref(), rule.matches.initiators.as_ref())
             && wallets

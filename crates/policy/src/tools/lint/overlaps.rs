@@ -48,9 +48,12 @@ type Finding = (String, Vec<String>);
 /// `other` use up too.
 ///
 /// Rules with different recipients repeat a wallet's limit on purpose, as do those for sweeps and
-/// gas. So does a policy that gives the initiators budgets.
+/// gas, and those that differ only in their approvals. So does a policy that gives the initiators
+/// budgets.
 fn shared_counter(document: &Document, rule: &PolicyRule, other: &PolicyRule) -> Option<Finding> {
-    let is_for_peers = rule.matches.to == other.matches.to
+    let repeats_limits = rule.limits == other.limits && rule.require != other.require;
+    let is_for_peers = !repeats_limits
+        && rule.matches.to == other.matches.to
         && !intersects(rule.matches.initiators.as_ref(), other.matches.initiators.as_ref())
         && !may_be_for_deposits(document, rule)
         && !may_be_for_deposits(document, other);
