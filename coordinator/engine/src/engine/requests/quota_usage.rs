@@ -14,6 +14,7 @@ use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 
 use super::Requests;
 use crate::{
+    clock,
     links::{CallError, Link},
     signing::counter_to_wire,
     tasks::join_all,
@@ -75,6 +76,7 @@ impl Requests {
         link: &Arc<Link>,
         counters: &[Meter],
     ) -> bool {
+        let has_budgets = counters.iter().any(Meter::is_budget);
         for counters in counters.chunks(MAX_COUNTERS) {
             let query = v1::RoomQuery { meters: counters.iter().map(counter_to_wire).collect() };
             let body = coordinator_frame::Body::RoomQuery(query);
@@ -101,10 +103,14 @@ impl Requests {
                 );
                 return false;
             };
-            if since_ms > LATEST_MS {
-                // The node has no policy yet, and therefore no limits.
-                return false;
-            }
+            let since_ms = match since_ms {
+                0..=LATEST_MS => since_ms,
+                // A restored node has no quota until it is cleared to sign. Were its share counted,
+                // a request would be reserved and fail instead of waiting for approval.
+                _ if has_budgets => clock::now_ms(),
+                // A build without budgets may also answer so while it has no policy yet.
+                _ => return false,
+            };
 
             if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {
                 log::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
