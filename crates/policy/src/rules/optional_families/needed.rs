@@ -3,8 +3,9 @@
 use super::OptionalFamilies;
 use crate::chains::types::{Address, Asset, Family, Kind};
 use crate::chains::{families, token_address};
+use crate::rules::document::budget::Budget;
 use crate::rules::document::restriction::{Measure, Restriction};
-use crate::rules::document::{Destinations, Document, Rule};
+use crate::rules::document::{Destinations, Document, Recipients, Rule};
 
 impl OptionalFamilies {
     /// Returns the optional families that a build needs in order to read a policy.
@@ -20,7 +21,9 @@ impl OptionalFamilies {
         let listed = document.address_lists().values().flat_map(|list| &list.assets);
         let tokens = document.addresses().iter().flat_map(|entry| &entry.assets).chain(listed);
         let named = kinds.filter_map(family_of_kind).chain(tokens.filter_map(family_of_asset));
-        Self::among(chains.chain(named).chain(document.rules().iter().flat_map(families_in_rule)))
+        let in_rules = document.rules().iter().flat_map(families_in_rule);
+        let in_budgets = document.budgets().iter().flat_map(families_in_budget);
+        Self::among(chains.chain(named).chain(in_rules).chain(in_budgets))
     }
 
     /// Returns the optional families that a build needs in order to read a restriction.
@@ -48,6 +51,14 @@ fn families_in_rule(rule: &Rule) -> impl Iterator<Item = Family> {
     let tokens = rule.matches.assets.iter().flatten().chain(limited).filter_map(family_of_asset);
     let kinds = rule.matches.kinds.iter().flatten().filter_map(family_of_kind);
     addresses.map(Address::family).chain(tokens).chain(kinds)
+}
+
+fn families_in_budget(budget: &Budget) -> impl Iterator<Item = Family> {
+    let exempt = match &budget.except_to {
+        Some(Recipients::Addresses(addresses)) => Some(addresses),
+        Some(Recipients::Allowlist | Recipients::Any | Recipients::List(_)) | None => None,
+    };
+    exempt.into_iter().flatten().map(Address::family)
 }
 
 fn family_of_asset(asset: &Asset) -> Option<Family> {

@@ -7,6 +7,7 @@ use quorate_policy::evaluate::{Approved, Code, Verdict};
 use quorate_policy::governance::classify;
 use quorate_policy::internal::OptionalFamilies;
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
+use quorate_testkit::edit::EditText as _;
 
 use super::{CHAIN, chain, keys, raw, text};
 use crate::chains::conformance::payment::{HOUR, NOW, decide, denial, header, installed};
@@ -176,4 +177,15 @@ fn a_kind_or_token_alone_needs_the_family() {
         let document = Document::parse((header() + &rule).as_bytes()).unwrap();
         assert!(OptionalFamilies::of_policy(&document).contains("tron"), "{matches}");
     }
+}
+
+#[test]
+fn an_exempt_recipient_of_a_budget_needs_the_family() {
+    let budget = format!(
+        "[[budget]]\nid = 'daily'\nmatch = {{ except_to = '{}' }}\ncount = 5\nwindow = '24h'\n",
+        text("token")
+    );
+    let policy = header().edit("schema = 1", "schema = 3") + &budget;
+    let document = Document::parse(policy.as_bytes()).unwrap();
+    assert!(OptionalFamilies::of_policy(&document).contains("tron"));
 }
