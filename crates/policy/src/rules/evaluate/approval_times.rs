@@ -47,8 +47,33 @@ pub fn has_approval_delay(document: &Document) -> bool {
 
 /// Returns every delay of a policy that runs from approval.
 pub fn approval_delays(document: &Document) -> impl Iterator<Item = Period> {
+    delayed_rules(document).filter_map(PolicyRule::approval_delay)
+}
+
+/// Returns each rule, and each `above` of a budget, whose delay runs from approval.
+fn delayed_rules(document: &Document) -> impl Iterator<Item = &PolicyRule> {
     let escalations = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
-    document.policy_rules().iter().chain(escalations).filter_map(PolicyRule::approval_delay)
+    let rules = document.policy_rules().iter().chain(escalations);
+    rules.filter(|rule| rule.approval_delay().is_some())
+}
+
+/// Like [`time_key_of`], but returns `None` for a signature that lacks the PIN that its signer's
+/// groups require. It shares its key with a later signature with the PIN, and must not start that
+/// one's delay.
+#[must_use]
+pub fn usable_time_key(document: &Document, signed: &SignedStatement) -> Option<[u8; 32]> {
+    let time_key = time_key_of(signed)?;
+    let (voter, credential) = document.credential(signed.person(), signed.credential())?;
+
+    let delayed = delayed_rules(document).flat_map(PolicyRule::approver_groups);
+    let groups: BTreeSet<_> = delayed.filter(|group| voter.groups().contains(*group)).collect();
+    // Most policies need no PIN, and are spared the check of the signature.
+    if !groups.iter().any(|group| document.group_options(group).user_verification) {
+        return Some(time_key);
+    }
+
+    let assurance = signed.authenticate(&credential).ok()?;
+    document.objection_of_all(groups.into_iter(), assurance).is_none().then_some(time_key)
 }
 
 /// Returns the time keys of those statements that are valid approvals of a request now. Only these
@@ -71,6 +96,8 @@ pub fn verified_approval_keys(
 
     let subject =
         Subject { intent: signed.intent(), transaction: &transaction, keys, predecessor: None };
-    let votes = Votes::verify(document, hash, &subject, statements, now_ms);
+    let is_usable = |statement: &&SignedStatement| usable_time_key(document, statement).is_some();
+    let usable: Vec<SignedStatement> = statements.iter().filter(is_usable).cloned().collect();
+    let votes = Votes::verify(document, hash, &subject, &usable, now_ms);
     votes.approvals().map(|approval| approval.time_key(hash)).collect()
 }
