@@ -344,7 +344,11 @@ fn assets_that_a_budget_cannot_measure_are_named() {
     );
     assert_eq!(
         findings("each = '5 USDC'\nother_assets = 'ignore'"),
-        ["budget cap: it does not count SOL, unnamed tokens and calls of unknown effect"]
+        [
+            "budget cap: it does not count SOL, unnamed tokens and calls of unknown effect",
+            "budget cap: it does not count the rent in SOL that token transfers from wallet hot-sol may pay",
+            "budget cap: it ignores other assets, so rule all pays any amount of SOL, other tokens without approval",
+        ]
     );
 }
 

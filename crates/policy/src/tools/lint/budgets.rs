@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::credentials::{PASSKEYS_ALONE, is_met_by_passkeys};
+use super::limits::{moved_assets, rules_applying_with};
 use super::{Advice, Level, intersects, unreachable_requirements};
 use crate::base::amount::Amount;
 use crate::chains::types::{Asset, Chain, Family, Kind};
@@ -32,6 +33,10 @@ pub fn lint_budgets(document: &Document) -> Vec<Advice> {
         if let Some(unit) = &budget.unit {
             own.extend(check_assets(document, budget, unit));
             own.extend(check_rent(document, budget, unit));
+            if budget.ignores_other_assets {
+                let rules = rules_under(document, budget);
+                own.extend(rules.filter_map(|rule| check_ignored(document, budget, rule)));
+            }
         }
 
         found.extend(own.into_iter().map(|advice| Advice {
@@ -45,17 +50,45 @@ pub fn lint_budgets(document: &Document) -> Vec<Advice> {
 /// Returns whether a budget bounds the total that a rule pays without approval, apart from exempt
 /// recipients. `each` alone does not, because a payment can be split.
 pub(super) fn bound_unapproved_total(document: &Document, rule: &PolicyRule) -> bool {
-    fn includes<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
-        wide.is_none_or(|wide| narrow.is_some_and(|narrow| narrow.is_subset(wide)))
-    }
     document.budgets().iter().any(|budget| {
-        let mut wallets = document.wallets_matching(&rule.matches);
         (lets_nothing_fit(budget) || (budget.max.is_some() && !budget.is_hard_cap()))
             && !budget.ignores_other_assets
-            && includes(budget.initiators.as_ref(), rule.matches.initiators.as_ref())
-            && wallets
-                .all(|wallet| budget.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id)))
+            && covers_all(document, budget, rule)
     })
+}
+
+/// Returns whether a hard cap bounds the amount of every request that a rule matches.
+pub(super) fn has_hard_cap(document: &Document, rule: &PolicyRule) -> bool {
+    bounding(document, rule).any(|budget| budget.is_hard_cap() && !budget.ignores_other_assets)
+}
+
+/// Returns the budgets that have an amount and cover all wallets, initiators and recipients of a
+/// rule.
+fn bounding<'d>(document: &'d Document, rule: &PolicyRule) -> impl Iterator<Item = &'d Budget> {
+    document.budgets().iter().filter(move |budget| {
+        budget.unit.is_some() && budget.except_to.is_none() && covers_all(document, budget, rule)
+    })
+}
+
+/// Returns whether a budget covers all wallets and initiators of a rule.
+fn covers_all(document: &Document, budget: &Budget, rule: &PolicyRule) -> bool {
+    let has_initiators = budget.initiators.as_ref().is_none_or(|covered| {
+        rule.matches.initiators.as_ref().is_some_and(|allowed| allowed.is_subset(covered))
+    });
+    let mut wallets = document.wallets_matching(&rule.matches);
+    has_initiators
+        && wallets.all(|wallet| budget.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id)))
+}
+
+/// Returns the members of both sets, where `None` stands for everything.
+fn intersection<T: Ord + Clone>(
+    one: Option<&BTreeSet<T>>,
+    other: Option<&BTreeSet<T>>,
+) -> Option<BTreeSet<T>> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one & other),
+        _ => one.or(other).cloned(),
+    }
 }
 
 /// Returns whether a budget covers some of the requests that a rule matches.
@@ -89,10 +122,7 @@ fn check_approvers(document: &Document, budget: &Budget, above: &PolicyRule) -> 
         initiators =
             initiators.zip(rule.matches.initiators.as_ref()).map(|(all, more)| &all | more);
     }
-    let initiators = match (initiators, &budget.initiators) {
-        (Some(allowed), Some(covered)) => Some(&allowed & covered),
-        (allowed, covered) => allowed.or_else(|| covered.clone()),
-    };
+    let initiators = intersection(initiators.as_ref(), budget.initiators.as_ref());
 
     let unreachable = unreachable_requirements(document, above, initiators.as_ref()).into_iter();
     let mut found = Vec::from_iter(unreachable.map(|problem| {
@@ -184,11 +214,61 @@ fn check_assets(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Opti
         (Level::Note, "always need the approvals of `above`")
     };
     let remedy = match unit {
-        BudgetUnit::Asset(_) => "to exempt them, set other_assets = \"ignore\"",
+        BudgetUnit::Asset(_) => {
+            "to count them, write the budget in a currency; other_assets = \"ignore\" lets them pass in any amount, unless each rule's match.asset or limits prevent it"
+        }
         BudgetUnit::Currency(_) => "add the assets to [prices], or narrow the budget's wallets",
     };
     let message = format!("it cannot measure {}, so such payments {outcome}", names.join(", "));
     Some(Advice::new(level, message, &[remedy]))
+}
+
+/// Warns of the assets that a budget ignores, and that a rule pays without approval or limit.
+fn check_ignored(document: &Document, budget: &Budget, rule: &PolicyRule) -> Option<Advice> {
+    // Only the requests that both cover matter.
+    let mut rule = rule.clone();
+    rule.matches.wallets = intersection(budget.wallets.as_ref(), rule.matches.wallets.as_ref());
+    rule.matches.initiators =
+        intersection(budget.initiators.as_ref(), rule.matches.initiators.as_ref());
+
+    let applying = Vec::from_iter(rules_applying_with(document, &rule));
+    if applying.iter().any(|other| !other.require.is_empty())
+        || bounding(document, &rule).any(|other| !other.ignores_other_assets)
+    {
+        return None;
+    }
+
+    let (assets, any_token) = moved_assets(document, &rule);
+    let mut names = BTreeSet::new();
+    for asset in assets {
+        let mut limits = applying.iter().flat_map(|other| &other.limits);
+        if limits.any(|limit| limit.asset == Some(asset) && limit.max.is_some()) {
+            continue;
+        }
+
+        let wallets = document.wallets_matching(&rule.matches);
+        for wallet in wallets.filter(|wallet| wallet.kinds.iter().any(|kind| kind.moves(&asset))) {
+            let known = document.denomination(wallet.chain, asset);
+            let budgets = bounding(document, &rule).chain([budget]);
+            let mut units = budgets.filter_map(|other| other.unit.as_ref());
+            if !units.any(|unit| known.is_some_and(|known| known.rate(unit).is_some())) {
+                names.insert(known.map_or_else(|| asset.to_string(), |it| it.symbol.to_owned()));
+            }
+        }
+    }
+
+    let names =
+        Vec::from_iter(names.into_iter().chain(any_token.then(|| "other tokens".to_owned())));
+    if names.is_empty() {
+        return None;
+    }
+    let message = format!(
+        "it ignores other assets, so rule {} pays any amount of {} without approval",
+        rule.id,
+        names.join(", ")
+    );
+    let remedy = "restrict the rule's match.asset to the budget's asset, or remove `other_assets`";
+    Some(Advice::new(Level::Warning, message, &[remedy]))
 }
 
 /// Warns if a budget cannot measure the rent that a token transfer on Solana may pay.
@@ -202,17 +282,29 @@ fn check_rent(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option
             && wallet.kinds.contains(&Kind::SplTransfer)
             && !is_measured(wallet.chain)
     };
-    if budget.ignores_other_assets || lets_nothing_fit(budget) {
+    if lets_nothing_fit(budget) {
         return None;
     }
 
     let wallet = wallets_of(document, budget).into_iter().find(pays_rent)?;
+    if budget.ignores_other_assets {
+        let message = format!(
+            "it does not count the rent in SOL that token transfers from wallet {} may pay",
+            wallet.id
+        );
+        let remedy =
+            "`count` bounds the number of such payments; a budget in a currency counts rent";
+        return Some(Advice::new(Level::Note, message, &[remedy]));
+    }
+
     let message = format!(
         "token transfers from wallet {} never fit, because they may pay rent in SOL",
         wallet.id
     );
     let remedy = match unit {
-        BudgetUnit::Asset(_) => "set other_assets = \"ignore\", or write the budget in a currency",
+        BudgetUnit::Asset(_) => {
+            "write the budget in a currency, with a price for SOL; or restrict each rule's match.asset to the token, bound the rent with `count`, and only then set other_assets = \"ignore\""
+        }
         BudgetUnit::Currency(_) => "add SOL to [prices]",
     };
     Some(Advice::new(Level::Warning, message, &[remedy]))

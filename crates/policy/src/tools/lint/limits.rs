@@ -12,14 +12,7 @@ use crate::rules::document::{Document, Effect, Limit, PolicyRule, Recipients, Sc
 
 /// Warns about outflow that an allow rule does not limit.
 pub(super) fn check(document: &Document, rule: &PolicyRule, report: &mut impl FnMut(Lint, String)) {
-    // The limits of rules that match whenever this one does also apply.
-    let limits: Vec<&Limit> = document
-        .policy_rules()
-        .iter()
-        .filter(|other| other.effect == Effect::Allow)
-        .filter(|other| other.id == rule.id || rule_contains(document, other, rule))
-        .flat_map(|other| &other.limits)
-        .collect();
+    let limits = Vec::from_iter(rules_applying_with(document, rule).flat_map(|it| &it.limits));
     let only_texts = rule.matches.kinds.as_ref();
     let only_texts = only_texts.is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
     if only_texts {
@@ -29,12 +22,24 @@ pub(super) fn check(document: &Document, rule: &PolicyRule, report: &mut impl Fn
     if named == Some(undecoded_wallets(document, rule).count()) {
         return; // no amount is known
     }
-    if limits.is_empty() {
-        report(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
-    } else {
-        check_assets(document, rule, &limits, report);
+
+    if !super::budgets::has_hard_cap(document, rule) {
+        if limits.is_empty() {
+            report(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
+        } else {
+            check_assets(document, rule, &limits, report);
+        }
     }
     check_order(document, rule, report);
+}
+
+/// Returns the allow rules that match whenever a rule does, including that rule.
+pub(super) fn rules_applying_with<'d>(
+    document: &'d Document,
+    rule: &PolicyRule,
+) -> impl Iterator<Item = &'d PolicyRule> {
+    let allowing = document.policy_rules().iter().filter(|other| other.effect == Effect::Allow);
+    allowing.filter(move |other| other.id == rule.id || rule_contains(document, other, rule))
 }
 
 /// Warns about a per-transaction limit that a windowed limit makes unreachable.
@@ -67,6 +72,23 @@ fn check_assets(
     limits: &[&Limit],
     report: &mut impl FnMut(Lint, String),
 ) {
+    let (assets, any_token) = moved_assets(document, rule);
+    let with_max = limits.iter().filter(|limit| limit.max.is_some());
+    let bounded: BTreeSet<Asset> = with_max.filter_map(|limit| limit.asset).collect();
+
+    for asset in assets.difference(&bounded) {
+        report(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));
+    }
+    if any_token {
+        report(
+            Lint::AssetWithoutLimit,
+            "it allows any token, but each limit counts only one asset: list the assets in match.asset".to_owned(),
+        );
+    }
+}
+
+/// Returns the assets that a rule can move, and whether it can also move any token.
+pub(super) fn moved_assets(document: &Document, rule: &PolicyRule) -> (BTreeSet<Asset>, bool) {
     let wallets = wallets_of(document, &rule.matches);
     let makes = |kind: Kind| {
         let wanted = rule.matches.kinds.as_ref();
@@ -95,21 +117,11 @@ fn check_assets(
     let tokens = [Kind::Erc20Approve, Kind::Erc20Transfer, Kind::SplTransfer];
     let any_token =
         named.is_none() && Kind::all().any(|kind| tokens.contains(&kind.class()) && makes(kind));
-    let with_max = limits.iter().filter(|limit| limit.max.is_some());
-    let bounded: BTreeSet<Asset> = with_max.filter_map(|limit| limit.asset).collect();
     let made: Vec<Kind> = Kind::all().filter(|kind| makes(*kind)).collect();
 
-    for asset in named.unwrap_or_else(|| BTreeSet::from([Asset::Native])) {
-        if made.iter().any(|kind| kind.moves(&asset)) && !bounded.contains(&asset) {
-            report(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));
-        }
-    }
-    if any_token {
-        report(
-            Lint::AssetWithoutLimit,
-            "it allows any token, but each limit counts only one asset: list the assets in match.asset".to_owned(),
-        );
-    }
+    let mut assets = named.unwrap_or_else(|| BTreeSet::from([Asset::Native]));
+    assets.retain(|asset| made.iter().any(|kind| kind.moves(asset)));
+    (assets, any_token)
 }
 
 /// Returns a warning for each limit that reads like one total, but is counted on several chains.
