@@ -65,9 +65,13 @@ async fn decide(
     let id = request::parse_id(&args.request.id)?;
     let client = context.connect("client").await?;
     let review = match decision {
-        Decision::Approve => client.review_with_readings(id).await?,
+        Decision::Approve => client.review_with_readings(id).await,
         // A rejection must neither wait for the nodes' summaries nor fail with them.
-        Decision::Reject => client.review(id).await?,
+        Decision::Reject => client.review(id).await,
+    };
+    let review = match review {
+        Ok(review) => review,
+        Err(error) => return Err(explain_refusal(&client, id, error.into()).await),
     };
     let names = Names::of(&client, &review).await.unwrap_or_default();
     opaque::show_text(context.output, review.intent());
@@ -93,6 +97,24 @@ async fn decide(
     let reply = sign(&client, &review, args, decision).await?;
     let reply = reply.field("readings", json!(review.readings().map(readings::object)));
     Ok(reply.field("recipient_warnings", warnings))
+}
+
+/// Replaces a refusal for lack of authorisation if its cause is the request's initiator, and not
+/// the caller.
+async fn explain_refusal(client: &Client, id: RequestId, refusal: Fail) -> Fail {
+    if refusal.exit != Exit::NotAuthorised {
+        return refusal;
+    }
+    let status = Box::pin(client.status(id)).await.ok();
+    status.and_then(|status| removed_initiator(&status.reasons)).unwrap_or(refusal)
+}
+
+/// Returns the error for a request whose initiator the policy no longer accepts.
+fn removed_initiator(reasons: &[Reason]) -> Option<Fail> {
+    let reason = reasons.iter().find(|reason| reason.code == Code::Initiator.as_str())?;
+    let message = format!("the request takes no decisions: {}", printable(&reason.message));
+    let hint = "it can continue if the policy enrolls the initiator's key again before it expires, so treat it as open until it has ended";
+    Some(Fail::new(Exit::NotAuthorised, message).hint(hint))
 }
 
 async fn check_recipients(client: &Client, review: &Review) -> Result<RecipientWarnings, Fail> {
@@ -157,7 +179,10 @@ pub(super) async fn send(
     signed: &SignedStatement,
     decision: Decision,
 ) -> Result<Reply, Fail> {
-    let status = client.decide(id, signed).await?;
+    let status = match client.decide(id, signed).await {
+        Ok(status) => status,
+        Err(error) => return Err(explain_refusal(client, id, error.into()).await),
+    };
 
     // A transfer's request stays announced until the transfer ends.
     let transfer = match transfer_of(&status) {
@@ -260,5 +285,22 @@ fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
         Ok(())
     } else {
         Err(Fail::new(Exit::Interrupted, "nothing was signed"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::v1;
+
+    use super::{Reason, removed_initiator};
+
+    #[test]
+    fn a_removed_initiator_is_not_blamed_on_a_certificate() {
+        let reason =
+            |code: &str| Reason::from(v1::Reason { code: code.into(), ..Default::default() });
+        assert!(removed_initiator(&[reason("approvals_missing")]).is_none());
+
+        let fail = removed_initiator(&[reason("initiator")]).expect("an error");
+        assert!(format!("{fail:?}").contains("treat it as open"), "{fail:?}");
     }
 }
