@@ -155,6 +155,19 @@ impl<'a> Evaluation<'a> {
         now_ms >= submission_end_ms.max(approval_end_ms)
     }
 
+    /// Returns the latest end of the delays from approval that have started.
+    pub(super) fn approval_delay_end_ms(
+        &self,
+        candidate: &Candidate<'_>,
+        matched: &Matched<'_>,
+    ) -> Option<u64> {
+        let ends = matched.allows().filter_map(|rule| {
+            let delay = rule.approval_delay()?;
+            Some(self.quorums(candidate).approved_ms(rule)?.saturating_add(delay.as_ms()))
+        });
+        ends.max()
+    }
+
     /// Returns whether a rule can join the matched ones without denying the request: enough people
     /// may approve, and its delay from submission ends before the request expires.
     pub(super) fn can_meet(

@@ -38,8 +38,15 @@ pub(super) fn decide_transfer<'a>(
 
     let candidate = Candidate::new(signed, request);
     let gate_outcome = check_gate(evaluation, &candidate, &mut matched, &mut denials);
-    let (conditions, _) =
+    let (mut conditions, _) =
         budgets::check_conditions(evaluation, &candidate, &mut matched, gate_outcome, &mut denials);
+
+    // A ready transfer still shows its needs, so they keep the end of a delay from approval.
+    if conditions.are_met()
+        && let Some(end_ms) = evaluation.approval_delay_end_ms(&candidate, &matched)
+    {
+        conditions.needs.not_before_ms = conditions.needs.not_before_ms.max(end_ms);
+    }
     waiting(conditions, denials)
 }
 

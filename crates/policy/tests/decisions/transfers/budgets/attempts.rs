@@ -76,6 +76,20 @@ fn an_attempt_is_denied_without_approvals_and_waits_for_their_delay() {
 }
 
 #[test]
+fn a_ready_transfer_shows_the_end_of_the_delay_from_approval() {
+    let above = ASK_RISK.edit("] }", "], delay = '30m' }");
+    let mut party = bitcoin_party(&["each = '0 BTC'\n", &above]);
+    let (transfers, _) = batch(&party, &["alice"]);
+    let approval = [party.vote(&transfers[0], "dave", Decision::Approve)];
+    party.first_seen.insert(transfers[0].digest(), NOW - HOUR);
+    party.first_seen.insert(time_key(&approval[0]), NOW - 40 * MINUTE);
+
+    let verdict = party.decide(&transfers[0], &approval);
+    let Verdict::Needs(ready) = &verdict else { panic!("{verdict:?}") };
+    assert_eq!((ready.reasons.len(), ready.not_before_ms), (0, NOW - 10 * MINUTE));
+}
+
+#[test]
 fn an_approval_of_the_attempt_does_not_lift_the_budget_of_its_transfer() {
     let party = bitcoin_party(&["each = '0 BTC'\n", ASK_RISK]);
     let (_, attempt) = batch(&party, &["alice"]);
