@@ -94,7 +94,10 @@ fn document_errors(path: &Path, error: &DocumentError) -> Fail {
     let lines: Vec<String> = error
         .problems
         .iter()
-        .map(|p| format!("{}:{}:{}: {} {}", path.display(), p.line, p.column, p.path, p.message))
+        .map(|p| {
+            let text = format!("{} {}", p.path, p.message);
+            format!("{}:{}:{}: {}", path.display(), p.line, p.column, text.trim_start())
+        })
         .collect();
     Fail::new(Exit::CheckFailed, lines.join("\n"))
         .hint("all problems are listed above; fix them and check again")

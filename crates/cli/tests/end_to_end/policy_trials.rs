@@ -221,3 +221,107 @@ fn a_passkey_counts_only_where_a_real_one_would() {
     let unnamed = policy.edit("initiator = { group = \"traders\" }", "wallet = \"hot\"");
     assert_eq!(try_payment(&unnamed, flags, 4)["reasons"][0]["code"], "no_rule");
 }
+
+const EXPLAIN: &str = "explain policy.toml";
+const REFUND: &str = "try policy.toml --initiator ann --wallet hot --amount 50_USDC";
+const USDC: &str = "spl:EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
+const ABOVE: &str = "above = { require = [{ group = 'cfo', min = 1 }] }";
+
+/// Returns a draft with a Solana wallet, a rule and a budget, which have these further keys.
+fn refunds(rule: &str, budget: &str) -> String {
+    format!(
+        "person = [{{ id = 'ann', groups = ['support'] }}, {{ id = 'cora', groups = ['cfo'] }}]\n\
+         [[wallet]]\nid = 'hot'\nchain = 'solana:mainnet'\nkinds = ['transfer', 'spl_transfer']\n\
+         max_fee = '0.001 SOL'\n\
+         [[asset]]\nchain = 'solana:mainnet'\nasset = '{USDC}'\nname = 'USDC'\ndecimals = 6\n\
+         [[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = {{ initiator = 'ann' }}\n{rule}\n\
+         [[budget]]\nid = 'small'\n{budget}\n"
+    )
+}
+
+#[test]
+fn advice_to_ignore_other_assets_says_what_then_passes() {
+    let explain = |policy: &str| run(policy, "", EXPLAIN, 0).0;
+    let text = explain(&refunds("", "each = '50 USDC'"));
+    let advice = Vec::from_iter(text.lines().filter(|line| line.contains("\"ignore\"")));
+    assert_eq!(advice.len(), 2, "{text}");
+    assert!(advice.iter().all(|line| line.contains("match.asset")), "{text}");
+
+    let ignoring = "each = '50 USDC'\nother_assets = 'ignore'";
+    let open = refunds("", ignoring);
+    assert!(explain(&open).contains("rule pay pays any amount of SOL, other tokens"));
+
+    let limited = refunds("limits = [{ scope = 'tx', asset = 'native', max = '1 SOL' }]", ignoring);
+    assert!(explain(&limited).contains("rule pay pays any amount of other tokens"));
+
+    for bounded in [
+        open.edit("initiator = 'ann'", &format!("initiator = 'ann', asset = '{USDC}'")),
+        refunds("require = [{ group = 'cfo', min = 1 }]", ignoring),
+        format!("{open}[[budget]]\nid = 'cap'\neach = '1 SOL'\n"),
+    ] {
+        assert!(!explain(&bounded).contains("pays any amount"), "{bounded}");
+    }
+}
+
+#[test]
+fn only_a_hard_cap_on_every_payment_replaces_a_limit() {
+    for (keys, warns) in [
+        ("", false),
+        (ABOVE, true),
+        ("other_assets = 'ignore'", true),
+        ("match = { initiator = 'cora' }", true),
+        ("match = { except_to = 'allowlist' }", true),
+    ] {
+        let (text, _) = run(&refunds("", &format!("each = '1 SOL'\n{keys}")), "", EXPLAIN, 0);
+        assert_eq!(text.contains("can empty the wallet"), warns, "{keys}: {text}");
+    }
+}
+
+#[test]
+fn a_reason_names_its_budget_and_the_rent() {
+    let (text, _) = run(&refunds("", "each = '50 USDC'"), "", REFUND, 4);
+    assert!(text.contains("see `quorate policy explain` (budget small)"), "{text}");
+
+    let priced = refunds("", "each = '50 USD'\n[prices]\nUSDC = '1 USD'\nSOL = '300 USD'");
+    let (text, _) = run(&priced, "", REFUND, 4);
+    assert!(text.contains("51.069056 USD, including 1.069056 USD of rent"), "{text}");
+}
+
+#[test]
+fn a_mistake_in_a_draft_gets_advice_that_works() {
+    let error = |policy: &str| run(policy, "", EXPLAIN, 3).1;
+    let text = error(&refunds("", &format!("each = '1 SOL'\n{}", ABOVE.edit("cfo", "cof"))));
+    assert!(text.contains("or write cfo") && !text.contains("stand-in"), "{text}");
+
+    for amount in ["$25,000", "25,000", ""] {
+        let text = error(&refunds("", &format!("each = '{amount}'")));
+        assert!(text.contains("10,000 USD") && !text.contains("base units"), "{text}");
+    }
+
+    let base = "[[wallet]]\nid = 'hot'\nchain = 'ethereum:8453'\nkinds = ['transfer']\nmax_fee = '0.001 ETH'\n";
+    assert!(error(base).contains("add an `[[asset]]` with asset = \"native\""));
+    let coin =
+        "[[asset]]\nchain = 'ethereum:8453'\nasset = 'native'\nname = 'ETH'\ndecimals = 18\n";
+    run(&format!("{base}{coin}"), "", EXPLAIN, 0);
+}
+
+#[test]
+fn one_byte_order_mark_is_accepted() {
+    let policy = format!("\u{feff}{}", recipe("unlisted-recipients"));
+    let cases = format!("\u{feff}{}", recipe("unlisted-recipients.cases"));
+    run(&policy, &cases, TEST, 0);
+
+    let (_, text) = run(&policy, &format!("\u{feff}{cases}"), TEST, 3);
+    assert!(text.contains("policy.cases.toml:1:1: ") && !text.contains(":  "), "{text}");
+}
+
+#[test]
+fn a_delay_that_outlasts_the_expiry_is_named() {
+    let rule = "require = [{ group = 'cfo', min = 1 }]\ndelay = '48h'\ndelay_from = 'approval'\nexpires = '7d'";
+    let policy = refunds(rule, "count = 9\nwindow = '1d'");
+    let late = |after: &str| {
+        run(&policy, "", &format!("{REFUND} --approved-by cora --approved-after {after}"), 4).0
+    };
+    assert!(late("6d").contains("its delay outlasts the expiry"));
+    assert!(!late("8d").contains("outlasts"));
+}

@@ -32,7 +32,7 @@ use crate::rules::evaluate::approval_times::approval_time_key;
 use crate::rules::evaluate::attempt::FirstSeen;
 use crate::rules::evaluate::explanation::{Explanation, Outflow, explain_timed, outflow_of};
 use crate::rules::evaluate::transfers::is_ready;
-use crate::rules::evaluate::{Facts, Fraction, Missing, Reason};
+use crate::rules::evaluate::{Code, Facts, Fraction, Missing, Reason};
 use crate::rules::statement::approval::{Approval, Decision};
 use crate::rules::statement::{self, SignedStatement, Statement, StatementError, StatementHeader};
 
@@ -225,19 +225,28 @@ impl<'d> Trial<'d> {
         }
 
         let approved_ms = self.ledger.now_ms;
+        let mut outlasts_expiry = false;
         while let Explanation::Needs(needs) = &explanation
             && needs.groups.is_empty()
             && needs.not_before_ms > self.ledger.now_ms
         {
+            outlasts_expiry = needs.not_before_ms >= needs.expires_ms;
             self.ledger.now_ms = needs.not_before_ms;
             explanation = self.evaluate(&request);
         }
 
-        let outcome = Outcome {
+        let mut outcome = Outcome {
             delay: Period::from_ms(self.ledger.now_ms.saturating_sub(approved_ms)),
             unasked: approvers.map(|approver| approver.id().to_string()).collect(),
             ..Outcome::of(explanation)
         };
+        if outlasts_expiry {
+            for reason in outcome.reasons.iter_mut().filter(|it| it.code == Code::Expired) {
+                let remedy =
+                    "its delay outlasts the expiry, so approve earlier or shorten the delay";
+                reason.remedy = Some(remedy.to_owned());
+            }
+        }
         if outcome.verdict == TrialVerdict::Signed {
             self.charge(&request);
         }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate_policy::{
     document::Document,
+    evaluate::Reason,
     internal::trial::{Case, Cases, Failure, Outcome, Payment, Trial, TrialVerdict},
     time::Period,
 };
@@ -42,7 +43,7 @@ pub(in crate::verbs) fn try_payment(
         TrialVerdict::Waiting => Exit::Waiting,
         TrialVerdict::Denied => Exit::Denied,
     };
-    Ok(Reply::new(describe(&outcome).join("\n"), outcome_object(&outcome)).exit(exit))
+    Ok(Reply::new(describe(&policy, &outcome).join("\n"), outcome_object(&outcome)).exit(exit))
 }
 
 pub(in crate::verbs) fn test(context: &Context, args: &PolicyTestArgs) -> Result<Reply, Fail> {
@@ -66,7 +67,7 @@ pub(in crate::verbs) fn test(context: &Context, args: &PolicyTestArgs) -> Result
                 None => lines.push(format!("ok      {}", case.name)),
                 Some(failure) => {
                     failed = failed.saturating_add(1);
-                    lines.extend(failure_lines(case, &place, failure));
+                    lines.extend(failure_lines(&policy, case, &place, failure));
                 }
             }
             objects.push(case_object(path, case, failure.as_ref()));
@@ -89,27 +90,40 @@ fn read_policy(context: &Context, path: &Path) -> Result<Document, Fail> {
 }
 
 /// Returns the verdict and its reasons as lines.
-fn describe(outcome: &Outcome) -> Vec<String> {
+fn describe(policy: &Document, outcome: &Outcome) -> Vec<String> {
     let verdict = outcome.verdict.as_str();
     let mut lines = vec![match outcome.delay {
         Period::ZERO => verdict.to_owned(),
         delay => format!("{verdict} after a wait of {delay}"),
     }];
-    lines.extend(outcome.reasons.iter().map(|reason| format!("  {reason}")));
+    lines.extend(
+        outcome.reasons.iter().map(|reason| format!("  {}", describe_reason(policy, reason))),
+    );
     if outcome.verdict == TrialVerdict::Signed && !outcome.unasked.is_empty() {
         lines.push(format!("  it needs no approval of {}", outcome.unasked.join(", ")));
     }
     lines
 }
 
-fn failure_lines(case: &Case, place: &str, failure: &Failure) -> Vec<String> {
+/// Formats a reason. Its `rule` may be the id of a budget, which only the policy can tell.
+fn describe_reason(policy: &Document, reason: &Reason) -> String {
+    let mut budgets = policy.budgets().iter();
+    let Some(budget) = budgets.find(|budget| reason.rule.as_ref() == Some(budget.id())) else {
+        return reason.to_string();
+    };
+
+    let remedy = reason.remedy.as_ref().map(|remedy| format!("; {remedy}"));
+    format!("{} (budget {}){}", reason.message, budget.id(), remedy.unwrap_or_default())
+}
+
+fn failure_lines(policy: &Document, case: &Case, place: &str, failure: &Failure) -> Vec<String> {
     let repetition = failure.repetition.map(|number| format!(", payment {number}"));
     let mut details = Vec::new();
     for difference in &failure.differences {
         details.push(format!("- {}: {}", difference.key, difference.expected));
         details.push(format!("+ {}: {}", difference.key, difference.actual));
     }
-    details.extend(describe(&failure.outcome).into_iter().skip(1));
+    details.extend(describe(policy, &failure.outcome).into_iter().skip(1));
 
     let heading = format!("FAILED  {} ({place}{})", case.name, repetition.unwrap_or_default());
     [heading].into_iter().chain(details.iter().map(|line| format!("        {line}"))).collect()

@@ -51,11 +51,13 @@ pub struct Draft {
     pub omitted: BTreeSet<&'static str>,
 }
 
-/// Parses and validates a draft. A complete policy reads as with [`Document::parse`].
+/// Parses and validates a draft. A complete policy reads as with [`Document::parse`], except that
+/// it may begin with a byte-order mark.
 ///
 /// # Errors
 /// Every problem with its line and path.
 pub fn read_draft(bytes: &[u8]) -> Result<Draft, DocumentError> {
+    let bytes = without_byte_order_mark(bytes);
     // This reports invalid UTF-8 and TOML, so the second pass finds neither.
     parse_toml(bytes, MAX_DOCUMENT, |_, _| Some(()))?;
     let text = String::from_utf8_lossy(bytes);
@@ -72,6 +74,11 @@ pub fn read_draft(bytes: &[u8]) -> Result<Draft, DocumentError> {
         }
         _ => Err(problems.into_error()),
     }
+}
+
+/// Removes a UTF-8 byte-order mark from a file whose bytes are never signed or hashed.
+pub(crate) fn without_byte_order_mark(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
 }
 
 /// Adds the missing values to a draft, and records their names.

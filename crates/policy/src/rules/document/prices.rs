@@ -10,7 +10,7 @@ use ruint::aliases::U256;
 
 use super::Document;
 use super::units::format::network_unit_among;
-use super::units::written::WrittenAmount;
+use super::units::written::{UnitError, WrittenAmount};
 use crate::base::amount::{Amount, decimal, grouped};
 use crate::base::problem::Problems;
 use crate::base::quota_share::QuotaShare;
@@ -148,7 +148,15 @@ pub(super) fn read_with_symbol(
     value: &Value<'_, '_>,
     problems: &mut Problems<'_>,
 ) -> Option<(String, Amount)> {
-    let written = value.parsed(problems, WrittenAmount::parse)?;
+    let written = value.parsed(problems, |text| {
+        WrittenAmount::parse(text).map_err(|error| match error {
+            // Their own messages offer base units, which are refused here.
+            UnitError::Empty | UnitError::MissingUnit | UnitError::Syntax => {
+                "the amount must be a number, one space and a unit, as in \"1.5 ETH\" or \"10,000 USD\"".to_owned()
+            }
+            other => other.to_string(),
+        })
+    })?;
     let Some(symbol) = written.symbol() else {
         let message = "the amount has no unit; write it as in \"1.5 ETH\" or \"10,000 USD\"";
         return value.fault(message, problems);

@@ -32,12 +32,14 @@ struct CountedTransfer<'r> {
 /// The outflow of a request, as one budget sees it.
 struct Measurement {
     worth: Amount,
+    /// The part of `worth` that is rent.
+    rent: Amount,
     payments: u64,
 }
 
 impl Default for Measurement {
     fn default() -> Self {
-        Self { worth: Amount::ZERO, payments: 0 }
+        Self { worth: Amount::ZERO, rent: Amount::ZERO, payments: 0 }
     }
 }
 
@@ -102,7 +104,11 @@ impl Outflows<'_> {
         let worth = measurement.worth;
         if let Some(each) = budget.each.filter(|each| worth > *each) {
             let each = budget.format(each);
-            let asked = budget.format(worth);
+            let mut asked = budget.format(worth);
+            if !measurement.rent.is_zero() {
+                let rent = budget.format(measurement.rent);
+                asked = format!("{asked}, including {rent} of rent for new accounts");
+            }
             let obstacle = format!("budget {id} covers up to {each} a request; this asks {asked}");
             return never_fits(Some(worth), obstacle);
         }
@@ -163,11 +169,13 @@ impl Outflows<'_> {
         let Request { transaction, document, wallet, .. } = self.request;
         if has_charged_recipient && !transaction.rent.is_zero() {
             let coin = document.denomination(wallet.chain, Asset::Native);
-            let rent = worth(budget, Asset::Native, coin, transaction.rent)
-                .map_err(|what| format!("the rent of new accounts in {what}"))?;
+            let rent = worth(budget, Asset::Native, coin, transaction.rent).map_err(|what| {
+                format!("the rent of new accounts in {what}; see `quorate policy explain`")
+            })?;
             if let Some(rent) = rent {
                 let total = total.get_or_insert_default();
                 total.worth = total.worth.saturating_add(rent);
+                total.rent = rent;
             }
         }
         Ok(total)

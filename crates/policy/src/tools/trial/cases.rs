@@ -13,6 +13,7 @@ use crate::base::id::{GroupId, PrincipalId, RuleId};
 use crate::base::problem::{DocumentError, Problems};
 use crate::base::time::Period;
 use crate::base::toml_reader::{Table, Value};
+use crate::rules::document::incomplete::without_byte_order_mark;
 use crate::rules::document::{Document, MAX_DOCUMENT, parse_toml};
 
 /// The most payments of a file, with repetitions.
@@ -84,6 +85,7 @@ impl Cases {
     /// # Errors
     /// Every problem with its line and path.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
+        let bytes = without_byte_order_mark(bytes);
         parse_toml(bytes, MAX_DOCUMENT, |mut table, problems| {
             let start_ms = table.optional("start", problems, Value::instant);
             let initiator = table.optional("initiator", problems, read_text).flatten();

@@ -314,7 +314,9 @@ impl BudgetReader<'_> {
             return Some(());
         };
 
-        let suggestion = suggest(name, known.into_iter());
+        // A draft's stand-in governor and its group are in no file that the author wrote.
+        let written = known.into_iter().filter(|name| !name.starts_with("stand-in-governor"));
+        let suggestion = suggest(name, written);
         value.fault(format!("there is no {what} {name}; define it{suggestion}"), problems)
     }
 }

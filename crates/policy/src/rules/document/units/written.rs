@@ -5,7 +5,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use crate::base::amount::{Amount, AmountError};
-use crate::chains::types::{Asset, Chain};
+use crate::chains::types::{Asset, Chain, Coin};
 
 /// The maximum length of a written amount, in bytes. The largest amount with separators, a point
 /// and the longest symbol is shorter.
@@ -81,7 +81,7 @@ pub enum UnitError {
         decimals: u8,
     },
     /// The symbol is not that of the asset.
-    #[error("the amount is in {written}, but the asset is {expected}; correct one of them")]
+    #[error("the amount is in {written}, but the asset is {expected}; {}", symbol_remedy(.expected))]
     WrongSymbol {
         /// The symbol that was written.
         written: String,
@@ -136,6 +136,14 @@ pub enum UnitError {
         "a plain integer names no asset; add the symbol, as in \"50 SOL\", or specify the asset"
     )]
     NoAsset,
+}
+
+fn symbol_remedy(expected: &str) -> &'static str {
+    if expected == Coin::UNNAMED {
+        "to name the chain's coin, add an `[[asset]]` with asset = \"native\" to the policy"
+    } else {
+        "correct one of them"
+    }
 }
 
 impl WrittenAmount {
