@@ -157,7 +157,7 @@ def keepsBudget (old new : Budget) : Bool :=
   new.id = old.id && new.unit = old.unit && new.per = old.per &&
   new.wallets.includes (old.senders.narrow c.new).wallets &&
   new.initiators.includes (old.senders.narrow c.new).initiators &&
-  (old.initiatorGroup.isNone || new.initiators.isNone || new.initiatorGroup = old.initiatorGroup) &&
+  new.senders.followsGroup old.senders &&
   new.exceptTo.all (fun exempt => old.exceptTo.any (·.includes exempt)) &&
   (old.ignoresOtherAssets || !new.ignoresOtherAssets) &&
   isBoundKept new.each old.each && isBoundKept new.max old.max && isBoundKept new.count old.count &&

@@ -80,6 +80,8 @@ structure Rule where
   isDeny : Bool := false
   wallets : Filter Name := none
   initiators : Filter Name := none
+  /-- The group that `initiators` was written as. Only the classifier reads this. -/
+  initiatorGroup : Option Name := none
   kinds : Filter Kind := none
   assets : Filter Asset := none
   contracts : Filter Address := none
@@ -133,7 +135,8 @@ structure Budget where
 
 /-- Returns a rule that matches the wallets and initiators that a budget covers. -/
 def Budget.senders (budget : Budget) : Rule :=
-  { id := budget.id, wallets := budget.wallets, initiators := budget.initiators }
+  { id := budget.id, wallets := budget.wallets, initiators := budget.initiators,
+    initiatorGroup := budget.initiatorGroup }
 
 /-- The symbol and decimals of a coin, or of a token with an `[[asset]]`. -/
 structure Denomination where

@@ -40,6 +40,11 @@ namespace Rule
 
 def namesMessages (rule : Rule) : Bool := rule.kinds.any (.message ∈ ·)
 
+/-- Returns whether `wide` matches whoever later joins the group of initiators of `narrow`. -/
+def followsGroup (wide narrow : Rule) : Bool :=
+  wide.initiators.isNone || narrow.initiatorGroup.isNone ||
+    wide.initiatorGroup = narrow.initiatorGroup
+
 /-- Returns whether `wide` matches every transfer that `narrow` matches. -/
 def contains (wide narrow : Rule) : Bool :=
   wide.to.includes narrow.to &&
@@ -47,7 +52,7 @@ def contains (wide narrow : Rule) : Bool :=
   wide.contracts.isNone = narrow.contracts.isNone &&
   (wide.namesMessages || !narrow.namesMessages) &&
   wide.kinds.includes narrow.kinds &&
-  wide.initiators.includes narrow.initiators &&
+  wide.initiators.includes narrow.initiators && wide.followsGroup narrow &&
   wide.assets.includes narrow.assets &&
   wide.contracts.includes narrow.contracts &&
   wide.selectors.includes narrow.selectors &&

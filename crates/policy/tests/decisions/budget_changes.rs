@@ -181,6 +181,24 @@ fn a_member_cannot_leave_or_bypass_the_budget_of_a_group() {
 }
 
 #[test]
+fn a_rule_for_a_group_is_not_kept_by_a_list_of_its_members() {
+    let group = "{ group = 'desk' }";
+    let names = "['heidi', 'ivan']";
+    let for_desk =
+        |keys: &str| format!("[[rule]]\nid = 'desk'\nmatch = {{ initiator = {group} }}\n{keys}\n");
+
+    let denied = policy(&(for_desk("effect = 'deny'") + ALLOW_ALL));
+    assert_stricter(&denied, &denied.edit(group, names), "deny rule desk");
+
+    let delayed = policy(&(for_desk("effect = 'allow'\ndelay = '1h'") + ALLOW_ALL));
+    assert_stricter(&delayed, &delayed.edit(group, names), "rule desk: the delay");
+
+    // Here it is the group that allows more.
+    let allowed = policy(&for_desk("effect = 'allow'"));
+    assert_stricter(&allowed.edit(group, names), &allowed, "rule desk allows");
+}
+
+#[test]
 fn exempting_more_recipients_loosens() {
     let one = matching(&format!("except_to = ['{}']", place(1)));
     let two = matching(&format!("except_to = ['{}', '{}']", place(1), place(2)));

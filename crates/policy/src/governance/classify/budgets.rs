@@ -8,7 +8,7 @@
 //! `except_to`, and on the members of the groups in `above`. Other modules compare those.
 
 use super::approvals::missing_approvals;
-use super::matches::{recipients_contain, set_contains};
+use super::matches::{follows_group, recipients_contain, set_contains};
 use super::rules::{is_window_kept, reach};
 use crate::rules::document::budget::Budget;
 use crate::rules::document::{Document, RuleCriteria};
@@ -60,10 +60,8 @@ fn match_gains(
 ) -> impl Iterator<Item = &'static str> {
     let keeps_wallets = set_contains(after.wallets.as_ref(), remaining.wallets.as_ref());
     let keeps_initiators = set_contains(after.initiators.as_ref(), remaining.initiators.as_ref());
-    // A list of today's members would leave out whoever joins the group later.
-    let follows_group = before.initiator_group.is_none()
-        || after.initiators.is_none()
-        || after.initiator_group == before.initiator_group;
+    let keeps_later_members = after.initiators.is_none()
+        || follows_group(after.initiator_group.as_ref(), before.initiator_group.as_ref());
     let keeps_recipients = after.except_to.as_ref().is_none_or(|exempt| {
         before.except_to.as_ref().is_some_and(|old| recipients_contain(old, exempt))
     });
@@ -72,7 +70,7 @@ fn match_gains(
     failed([
         (keeps_wallets, "it covers fewer wallets"),
         (keeps_initiators, "it covers fewer initiators"),
-        (follows_group, "it no longer covers those who join its group of initiators"),
+        (keeps_later_members, "it no longer covers those who join its group of initiators"),
         (keeps_recipients, "it exempts other recipients"),
         (keeps_assets, "it ignores other assets"),
     ])

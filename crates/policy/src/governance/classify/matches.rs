@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use super::definitions::overlap;
 use super::wrapped::wrapped_payers;
-use crate::base::id::WalletId;
+use crate::base::id::{GroupId, WalletId};
 use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
 use crate::chains::types::{Address, Asset, Chain, Kind};
@@ -76,7 +76,13 @@ pub(super) fn recipients_contain(wide: &Recipients, narrow: &Recipients) -> bool
     }
 }
 
-/// Like [`Selection::contains`], ignoring destinations.
+/// Returns whether a match that names initiators also has those who later join the group of another
+/// match. A list of today's members would leave them out.
+pub(super) fn follows_group(wide: Option<&GroupId>, narrow: Option<&GroupId>) -> bool {
+    narrow.is_none() || wide == narrow
+}
+
+/// Like [`Selection::contains_now`], ignoring destinations.
 fn rest_contains(wide: &RuleCriteria, narrow: &RuleCriteria) -> bool {
     let amounts = match (wide.amount_over, narrow.amount_over) {
         (None, _) => true,
@@ -134,7 +140,7 @@ fn names_messages(matches: &RuleCriteria) -> bool {
 /// Returns whether one rule of a document matches every transfer that another one matches.
 #[cfg(not(quorate_node_only))]
 pub(crate) fn rule_contains(document: &Document, wide: &PolicyRule, narrow: &PolicyRule) -> bool {
-    Selection::of(document, wide).contains(&Selection::of(document, narrow))
+    Selection::of(document, wide).contains_now(&Selection::of(document, narrow))
 }
 
 /// The transfers that one rule matches, with caches for comparing it with many others.
@@ -171,9 +177,19 @@ impl<'m> Selection<'m> {
         }
     }
 
+    /// Like [`Self::contains_now`], whoever joins a group of initiators later.
+    pub(super) fn contains(&self, narrow: &Selection<'_>) -> bool {
+        let has_later_members = self.matches.initiators.is_none()
+            || follows_group(
+                self.rule.initiator_group.as_ref(),
+                narrow.rule.initiator_group.as_ref(),
+            );
+        has_later_members && self.contains_now(narrow)
+    }
+
     /// Returns whether this matches every transfer that `narrow` matches, under the same allow-list
     /// and address lists.
-    pub(super) fn contains(&self, narrow: &Selection<'_>) -> bool {
+    fn contains_now(&self, narrow: &Selection<'_>) -> bool {
         recipients_contain(&self.matches.to, &narrow.matches.to)
             && target_contains(self, narrow)
             && rest_contains(self.matches, narrow.matches)

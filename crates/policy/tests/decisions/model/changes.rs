@@ -1,7 +1,7 @@
 //! Small random changes of a policy, made without regard to whether they tighten it.
 
 use super::fixture::Generator;
-use super::policy::{INITIATORS, PolicySpec, WALLETS};
+use super::policy::{GROUPS, INITIATORS, PolicySpec, WALLETS};
 use super::rule::{ConditionSpec, RuleSpec, WINDOWS};
 use crate::decisions::support::MINUTE;
 
@@ -103,6 +103,9 @@ impl Generator<'_> {
         let Self { fixture, random, .. } = self;
         let is_set = random.percent(75);
         match random.below(9) {
+            _ if self.uses_budgets(40) => {
+                rule.initiator_group = rule.initiator_group.is_none().then(|| random.pick(&GROUPS));
+            }
             0 => rule.wallets = is_set.then(|| random.few(&WALLETS)),
             1 | 7 => rule.initiators = is_set.then(|| random.few(&INITIATORS)),
             2 => rule.kinds = is_set.then(|| random.few(fixture.kinds)),

@@ -23,7 +23,6 @@ pub(super) struct RuleSpec {
     pub(super) wallets: Option<Names>,
     pub(super) initiators: Option<Names>,
     /// If set, `initiators` has its members.
-    #[serde(skip)]
     pub(super) initiator_group: Option<&'static str>,
     pub(super) kinds: Option<Names>,
     pub(super) assets: Option<BTreeSet<String>>,
