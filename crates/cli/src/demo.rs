@@ -82,7 +82,10 @@ async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply,
     let end = if args.lifecycle {
         lifecycle::run(&mut cluster, &mut report).await
     } else {
-        story::run(&mut cluster, &mut report).await
+        // A cluster that keeps running serves the user's backends, and older ones cannot parse a
+        // policy with a budget.
+        let has_budget = !args.keep_running;
+        story::run(&mut cluster, &mut report, has_budget).await
     };
 
     let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);

@@ -54,8 +54,12 @@ struct Story<'a> {
     payments: u8,
 }
 
-/// Runs every step.
-pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
+/// Runs every step; that of the trader's budget only if `has_budget`.
+pub(super) async fn run(
+    cluster: &mut LocalCluster,
+    report: &mut Report,
+    has_budget: bool,
+) -> Result<(), Fail> {
     cluster.start().await?;
     report.check_and_show(
         "cluster-up",
@@ -86,7 +90,10 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
     let mut sample = policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref());
     sample.wallets.extend(tron::is_supported().then(|| tron::wallet(&ecdsa)));
-    let text = policy_text(&sample) + &budget::tables(cluster, &key)?;
+    let mut text = policy_text(&sample);
+    if has_budget {
+        text.push_str(&budget::tables(cluster, &key)?);
+    }
     let hash = cluster.install_text(&sample, &text).await?;
     report.check(
         "policy-installed",
@@ -125,7 +132,9 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
         story.usdt_on_tron().await?;
     }
 
-    story.budget().await?;
+    if has_budget {
+        story.budget().await?;
+    }
     story.freeze().await?;
     story.node_killed().await?;
     story.rest_without_a_node().await?;
