@@ -19,7 +19,7 @@ use quorate_policy::{
         summary::{Summaries, decode_intent, details},
         transfers::{
             FirstSeen, PayloadKind, acknowledgement_quorum, authenticate, evaluate_with,
-            has_approval_delay, obligations, usable_time_key,
+            has_approval_delay, obligations, time_key_of,
         },
     },
     statement::SignedStatement,
@@ -284,8 +284,7 @@ fn first_seen_times(document: &Document, case: &Case<'_>, embedded: &[Arc<Record
     let with_approvals = embedded.iter().filter(|record| !record.approvals.is_empty());
     let ids: Vec<RequestId> = with_approvals.map(|record| record.id).collect();
     for (bytes, at_ms) in case.books.approval_arrivals(&ids, case.now_ms) {
-        let statement = SignedStatement::decode(&bytes).ok();
-        if let Some(key) = statement.and_then(|statement| usable_time_key(document, &statement)) {
+        if let Some(key) = SignedStatement::decode(&bytes).ok().as_ref().and_then(time_key_of) {
             let earliest_ms = times.entry(key).or_insert(at_ms);
             *earliest_ms = at_ms.min(*earliest_ms);
         }

@@ -223,8 +223,7 @@ pub mod transfers {
     #[cfg(not(quorate_node_only))]
     pub use crate::rules::document::support::policy_needs_transfers;
     pub use crate::rules::evaluate::approval_times::{
-        approval_delays, approval_time_key, has_approval_delay, time_key_of, usable_time_key,
-        verified_approval_keys,
+        approval_delays, approval_time_key, has_approval_delay, time_key_of, verified_approval_keys,
     };
     pub use crate::rules::evaluate::attempt::FirstSeen;
     pub use crate::rules::evaluate::entry::{evaluate_with, obligations};

@@ -8,9 +8,9 @@
 mod check;
 
 #[cfg(feature = "ssh")]
-pub(crate) use self::check::authenticate;
-#[cfg(feature = "ssh")]
 pub use self::check::verify;
+#[cfg(feature = "ssh")]
+pub(crate) use self::check::{authenticate, lacks_user_verification};
 
 /// The namespace every signature must carry.
 pub const NAMESPACE: &str = "quorate";
@@ -52,4 +52,9 @@ pub(crate) fn authenticate(
     _: &str,
 ) -> Result<crate::base::assurance::Assurance, SshSigError> {
     Err(SshSigError::Malformed)
+}
+
+#[cfg(not(feature = "ssh"))]
+pub(crate) const fn lacks_user_verification(_: &str) -> bool {
+    false
 }

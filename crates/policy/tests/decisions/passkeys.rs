@@ -13,7 +13,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::passkeys::{
     MAX_BATCH, authorize, batch_challenge, is_authorized, sign_batch, transfer_challenge,
 };
-use quorate_policy::internal::transfers::{TransferIntent, verified_approval_keys};
+use quorate_policy::internal::transfers::{TransferIntent, time_key_of, verified_approval_keys};
 use quorate_policy::lint::{self, Level};
 use quorate_policy::passkey::{Assertion, Passkey, SoftwareAuthenticator};
 use quorate_policy::records::{Book, Moment, Record};
@@ -232,26 +232,26 @@ fn a95_a_group_may_ask_security_keys_to_verify_their_user() {
 }
 
 #[test]
-fn a_signature_without_the_required_pin_starts_no_delay() {
+fn signatures_with_and_without_the_pin_have_separate_times() {
     let token =
         |flags, body: &[u8]| security_key_signature(&key("bob", "token"), "ssh:", flags, body);
     let credential = table("token", &CredentialKey::parse("ssh", &token(0, b"").0).unwrap());
     let intent = pay(place(1), SOL);
 
-    for (option, flags, timed) in [("", 0x01, 1), (VERIFY, 0x01, 0), (VERIFY, 0x05, 1)] {
-        let delayed =
-            format!("delay = '1h'\ndelay_from = 'approval'\n{}", group("treasury", option));
-        let document = text(&delayed).edit("schema = 1", "schema = 3");
-        let policy = installed(&document.edit(&laptop("bob"), &credential));
+    // The group accepts both signatures, but another group of the signer might not.
+    let document = text("delay = '1h'\ndelay_from = 'approval'\n").edit("schema = 1", "schema = 3");
+    let policy = installed(&document.edit(&laptop("bob"), &credential));
+    let approval = vote(intent.intent(), policy.hash(), "bob", "token", Decision::Approve);
+    let body = Statement::Approval(approval).render();
 
-        let approval = vote(intent.intent(), policy.hash(), "bob", "token", Decision::Approve);
-        let body = Statement::Approval(approval).render();
+    let [without_pin, with_pin] = [0x01, 0x05].map(|flags| {
         let signature = Signature::Ssh(token(flags, &body).1);
-        let votes = [SignedStatement::new(body, signature).unwrap()];
-
+        let votes = [SignedStatement::new(body.clone(), signature).unwrap()];
         let keys = verified_approval_keys(&policy, &root(wallet_key()), &intent, &votes, NOW);
-        assert_eq!(keys.len(), timed, "{option} {flags}");
-    }
+        assert_eq!(Vec::from_iter(keys.clone()), [time_key_of(&votes[0]).unwrap()]);
+        keys
+    });
+    assert_ne!(without_pin, with_pin);
 }
 
 #[test]

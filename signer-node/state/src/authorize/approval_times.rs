@@ -5,7 +5,7 @@
 //! is not used, and an approval without a time counts as seen now. A coordinator that withholds an
 //! approval therefore only lengthens the delay.
 //!
-//! A node stores at most one time for each live request, policy version and enrolled credential.
+//! A node stores at most two times for each live request, policy version and enrolled credential.
 
 use core::slice;
 use std::collections::BTreeSet;

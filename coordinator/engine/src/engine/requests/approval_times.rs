@@ -22,7 +22,7 @@ use quorate_policy::{
     evaluate::MAX_SKEW_MS,
     governance::Installed,
     intent::SignedIntent,
-    internal::transfers::{has_approval_delay, usable_time_key},
+    internal::transfers::{has_approval_delay, time_key_of},
     statement::{SignedStatement, Statement},
 };
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
@@ -44,9 +44,9 @@ fn current_approvals(policy: &Installed, record: &Record) -> BTreeMap<[u8; 32], 
         let Statement::Approval(approval) = signed.statement() else { return None };
         let is_current = approval.policy == *policy.hash().as_bytes()
             && approval.common.check_time(now_ms, MAX_SKEW_MS).is_ok()
-            && signed.person() != record.initiator;
-        let time_key = usable_time_key(policy.document(), &signed);
-        time_key.filter(|_| is_current).map(|key| (key, bytes.clone()))
+            && signed.person() != record.initiator
+            && policy.document().credential(signed.person(), signed.credential()).is_some();
+        time_key_of(&signed).filter(|_| is_current).map(|key| (key, bytes.clone()))
     };
     record.approvals.iter().filter_map(current).collect()
 }

@@ -54,18 +54,28 @@ pub(crate) fn authenticate(
         return Err(SshSigError::Malformed);
     }
 
-    let assurance = if matches!(key, KeyData::SkEd25519(_) | KeyData::SkEcdsaSha2NistP256(_)) {
-        let flags = signature.signature_bytes().iter().rev().nth(FLAGS_FROM_END);
-        let flags =
-            flags.filter(|flags| *flags & USER_PRESENT != 0).ok_or(SshSigError::NotTouched)?;
-        Assurance::SecurityKey { user_verified: flags & USER_VERIFIED != 0 }
-    } else {
-        Assurance::PlainKey
-    };
-
+    let assurance = claimed_assurance(&signature)?;
     enrolled.verify(NAMESPACE, body, &signature).map_err(|_| SshSigError::Invalid)?;
     verify_strictly(key, body, &signature)?;
     Ok(assurance)
+}
+
+/// Returns whether a signature claims to be a security key's, made without a PIN or a fingerprint.
+/// It is not verified.
+pub(crate) fn lacks_user_verification(pem: &str) -> bool {
+    let claimed = SshSig::from_pem(pem).ok().and_then(|it| claimed_assurance(&it).ok());
+    matches!(claimed, Some(Assurance::SecurityKey { user_verified: false }))
+}
+
+/// Returns the assurance that a signature has if it is valid.
+fn claimed_assurance(signature: &SshSig) -> Result<Assurance, SshSigError> {
+    if !matches!(signature.public_key(), KeyData::SkEd25519(_) | KeyData::SkEcdsaSha2NistP256(_)) {
+        return Ok(Assurance::PlainKey);
+    }
+
+    let flags = signature.signature_bytes().iter().rev().nth(FLAGS_FROM_END);
+    let flags = flags.filter(|flags| *flags & USER_PRESENT != 0).ok_or(SshSigError::NotTouched)?;
+    Ok(Assurance::SecurityKey { user_verified: flags & USER_VERIFIED != 0 })
 }
 
 /// For plain Ed25519 keys, also applies the strict verification that the rest of this crate uses,

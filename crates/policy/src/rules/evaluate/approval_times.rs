@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use super::request::Request;
 use super::votes::{Subject, Votes};
 use crate::base::digest::{self, Tag};
+use crate::base::sshsig;
 use crate::base::time::Period;
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
@@ -15,8 +16,8 @@ use crate::chains::transaction::WalletKeys;
 use crate::rules::decode::counting::Counting;
 use crate::rules::document::{Document, PolicyRule};
 use crate::rules::installed::Installed;
-use crate::rules::statement::approval::Decision;
-use crate::rules::statement::{SignedStatement, Statement};
+use crate::rules::statement::approval::{Approval, Decision};
+use crate::rules::statement::{Signature, SignedStatement, Statement};
 
 /// Returns the key of the time at which a party first held an approval. `request` and `policy` are
 /// those that the approval names. Signing the same approval again keeps its key, and so its time.
@@ -34,9 +35,20 @@ pub fn approval_time_key(
 #[must_use]
 pub fn time_key_of(signed: &SignedStatement) -> Option<[u8; 32]> {
     let Statement::Approval(approval) = signed.statement() else { return None };
-    (approval.decision == Decision::Approve).then(|| {
-        approval_time_key(&approval.request, &approval.policy, signed.person(), signed.credential())
-    })
+    (approval.decision == Decision::Approve).then(|| signed_time_key(approval, signed.signature()))
+}
+
+/// Returns the time key of an approval with this signature. A security key's signatures without
+/// its PIN have their own, so that they cannot start the delay in a group that requires the PIN.
+pub(super) fn signed_time_key(approval: &Approval, signature: &Signature) -> [u8; 32] {
+    let Approval { request, policy, common, .. } = approval;
+    let key = approval_time_key(request, policy, &common.person, &common.credential);
+    match signature {
+        Signature::Ssh(pem) if sshsig::lacks_user_verification(pem) => {
+            digest::hash(Tag::APPROVAL_TIME, &[key.as_slice()])
+        }
+        Signature::Ed25519(_) | Signature::Ssh(_) => key,
+    }
 }
 
 /// Returns whether the times of approvals can affect a decision under this policy.
@@ -47,33 +59,8 @@ pub fn has_approval_delay(document: &Document) -> bool {
 
 /// Returns every delay of a policy that runs from approval.
 pub fn approval_delays(document: &Document) -> impl Iterator<Item = Period> {
-    delayed_rules(document).filter_map(PolicyRule::approval_delay)
-}
-
-/// Returns each rule, and each `above` of a budget, whose delay runs from approval.
-fn delayed_rules(document: &Document) -> impl Iterator<Item = &PolicyRule> {
     let escalations = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
-    let rules = document.policy_rules().iter().chain(escalations);
-    rules.filter(|rule| rule.approval_delay().is_some())
-}
-
-/// Like [`time_key_of`], but returns `None` for a signature that lacks the PIN that its signer's
-/// groups require. It shares its key with a later signature with the PIN, and must not start that
-/// one's delay.
-#[must_use]
-pub fn usable_time_key(document: &Document, signed: &SignedStatement) -> Option<[u8; 32]> {
-    let time_key = time_key_of(signed)?;
-    let (voter, credential) = document.credential(signed.person(), signed.credential())?;
-
-    let delayed = delayed_rules(document).flat_map(PolicyRule::approver_groups);
-    let groups: BTreeSet<_> = delayed.filter(|group| voter.groups().contains(*group)).collect();
-    // Most policies need no PIN, and are spared the check of the signature.
-    if !groups.iter().any(|group| document.group_options(group).user_verification) {
-        return Some(time_key);
-    }
-
-    let assurance = signed.authenticate(&credential).ok()?;
-    document.objection_of_all(groups.into_iter(), assurance).is_none().then_some(time_key)
+    document.policy_rules().iter().chain(escalations).filter_map(PolicyRule::approval_delay)
 }
 
 /// Returns the time keys of those statements that are valid approvals of a request now. Only these
@@ -96,8 +83,6 @@ pub fn verified_approval_keys(
 
     let subject =
         Subject { intent: signed.intent(), transaction: &transaction, keys, predecessor: None };
-    let is_usable = |statement: &&SignedStatement| usable_time_key(document, statement).is_some();
-    let usable: Vec<SignedStatement> = statements.iter().filter(is_usable).cloned().collect();
-    let votes = Votes::verify(document, hash, &subject, &usable, now_ms);
-    votes.approvals().map(|approval| approval.time_key(hash)).collect()
+    let votes = Votes::verify(document, hash, &subject, statements, now_ms);
+    votes.approvals().map(|approval| approval.time_key).collect()
 }

@@ -199,7 +199,6 @@ impl<'a> Evaluation<'a> {
         let initiator = candidate.signed.intent().initiator.as_str();
         Quorums {
             document: self.document,
-            hash: self.hash,
             votes: self.votes(candidate),
             initiators: [Some(initiator), candidate.other_initiator],
             first_seen: self.first_seen,

@@ -13,14 +13,12 @@ use super::reason::{Code, Reason};
 use super::rules::Matched;
 use super::votes::{VerifiedApproval, Votes};
 use crate::base::id::{GroupId, PrincipalId, RuleId};
-use crate::base::record_id::PolicyHash;
 use crate::base::time::format_utc;
 use crate::rules::document::{Document, PolicyRule, Requirement};
 
 /// The approvals of one request, and what decides whether each counts.
 pub(super) struct Quorums<'a> {
     pub(super) document: &'a Document,
-    pub(super) hash: &'a PolicyHash,
     pub(super) votes: &'a Votes,
     /// Those whose approvals never count: the initiator and, for a retry, that of its transfer.
     pub(super) initiators: [Option<&'a str>; 2],
@@ -158,7 +156,7 @@ impl Quorums<'_> {
 
         let group = &requirement.group;
         let held_ms = |approval: &VerifiedApproval| {
-            let recorded_ms = self.first_seen.get(&approval.time_key(self.hash));
+            let recorded_ms = self.first_seen.get(&approval.time_key);
             recorded_ms.copied().unwrap_or(self.now_ms)
         };
         let earliest_ms = |member: &PrincipalId| {

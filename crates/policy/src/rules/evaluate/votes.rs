@@ -7,7 +7,7 @@
 use core::cell::OnceCell;
 use std::collections::BTreeSet;
 
-use super::approval_times::approval_time_key;
+use super::approval_times::signed_time_key;
 use super::earlier::Predecessor;
 use super::reason::{Code, Reason};
 use super::rules::Matched;
@@ -48,9 +48,8 @@ pub(super) struct VerifiedApproval {
     pub(super) approver: PrincipalId,
     /// It decides in which groups the approval counts.
     pub(super) assurance: Assurance,
-    credential: String,
-    /// The request that it names: the predecessor, if it is inherited.
-    request: [u8; 32],
+    /// The key of the time at which a party first held it.
+    pub(super) time_key: [u8; 32],
 }
 
 /// The votes on one request, under the rules that apply to it.
@@ -107,14 +106,6 @@ impl<'a> LazySummaries<'a> {
             }
             result => result,
         }
-    }
-}
-
-impl VerifiedApproval {
-    /// Returns the key of the time at which a party first held this approval.
-    pub(super) fn time_key(&self, policy: &PolicyHash) -> [u8; 32] {
-        let person = self.approver.as_str();
-        approval_time_key(&self.request, policy.as_bytes(), person, &self.credential)
     }
 }
 
@@ -265,8 +256,7 @@ fn vote(
             Ok(Vote::Approve(VerifiedApproval {
                 approver: voter.id(),
                 assurance,
-                credential: signed.credential().to_owned(),
-                request: approval.request,
+                time_key: signed_time_key(approval, signed.signature()),
             }))
         }
     }
