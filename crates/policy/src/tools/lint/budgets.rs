@@ -7,7 +7,7 @@ use super::credentials::{PASSKEYS_ALONE, is_met_by_passkeys};
 use super::limits::{moved_assets, rules_applying_with};
 use super::{Advice, Level, intersects, unreachable_requirements};
 use crate::base::amount::Amount;
-use crate::chains::types::{Asset, Chain, Family, Kind};
+use crate::chains::types::{Asset, Chain, Kind};
 use crate::rules::document::budget::Budget;
 use crate::rules::document::prices::BudgetUnit;
 use crate::rules::document::{
@@ -278,7 +278,7 @@ fn check_rent(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option
         coin.is_some_and(|coin| coin.rate(unit).is_some())
     };
     let pays_rent = |wallet: &&PolicyWallet| {
-        wallet.chain.family() == Family::Solana
+        wallet.chain.implementation().token_accounts().is_some()
             && wallet.kinds.contains(&Kind::SplTransfer)
             && !is_measured(wallet.chain)
     };
