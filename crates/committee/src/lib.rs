@@ -15,6 +15,7 @@
 
 mod attempt;
 mod backup;
+mod batch;
 mod committee;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -45,6 +46,7 @@ pub use quorate_core::keys::PublicKeyPackage;
 pub use quorate_core::party::channel::{Item, Scheme, Signed};
 
 pub use self::backup::{RecoveredKey, RecoveryKey, RecoveryPublicKey, ShareBackup};
+pub use self::batch::Batch;
 pub use self::committee::Committee;
 pub use self::error::{Error, ErrorKind};
 pub use self::host::Host;

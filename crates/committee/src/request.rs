@@ -1,11 +1,11 @@
 //! The requests that an approval callback sees.
 
 use crate::limits::MAX_PREIMAGE;
-use crate::{Error, ErrorKind, Item, Purpose};
+use crate::{Batch, Error, ErrorKind, Item, PublicKeyPackage, Purpose};
 
 pub(crate) const MAX_KEY_NAME: usize = 64;
 
-/// An operation on a key. All but [`Sign`](Self::Sign) are *ceremonies*, which need every member.
+/// An operation on a key. Signing needs two members. The others are *ceremonies*, which need all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
@@ -17,6 +17,9 @@ pub enum Action {
     Refresh,
     /// Moves the key to the members in this host's own members file.
     Replace,
+    /// Signs every item of the batch. A callback sees this only after
+    /// [`Host::with_batches`](crate::Host::with_batches).
+    SignBatch(Batch),
 }
 
 /// A proposed operation, for the callback of [`Host::start`](crate::Host::start) to approve.
@@ -25,6 +28,7 @@ pub struct Request {
     proposer: u16,
     key: String,
     action: Action,
+    public: Option<PublicKeyPackage>,
 }
 
 impl Request {
@@ -44,9 +48,16 @@ impl Request {
             Action::Generate(Purpose::EcdsaRaw) => {
                 "a committee signs no bare digests; use Purpose::Ecdsa"
             }
-            _ => return Ok(Self { proposer, key: key.to_owned(), action }),
+            _ => return Ok(Self { proposer, key: key.to_owned(), action, public: None }),
         };
         Err(ErrorKind::InvalidInput.with(problem))
+    }
+
+    /// Sets the result of [`Self::public`], for example to test a callback.
+    #[must_use]
+    pub fn with_public(mut self, key: PublicKeyPackage) -> Self {
+        self.public = Some(key);
+        self
     }
 
     /// The index of the member that proposes, authenticated by TLS. It may be this host.
@@ -61,13 +72,29 @@ impl Request {
         &self.key
     }
 
+    /// The key, from this host's own store. Derive its children to recognise your own addresses,
+    /// such as change. It is `None` only in a ceremony for a key that this host does not have yet.
+    #[must_use]
+    pub const fn public(&self) -> Option<&PublicKeyPackage> {
+        self.public.as_ref()
+    }
+
     /// The operation, with its whole payload.
     #[must_use]
     pub const fn action(&self) -> &Action {
         &self.action
     }
 
+    /// The items to sign. A ceremony has none.
+    pub(crate) fn items(&self) -> &[Item] {
+        match &self.action {
+            Action::Sign(item) => std::slice::from_ref(item),
+            Action::SignBatch(batch) => batch.items(),
+            Action::Generate(_) | Action::Refresh | Action::Replace => &[],
+        }
+    }
+
     pub(crate) const fn is_ceremony(&self) -> bool {
-        !matches!(self.action, Action::Sign(_))
+        !matches!(self.action, Action::Sign(_) | Action::SignBatch(_))
     }
 }
