@@ -5,7 +5,6 @@
 
 use std::rc::Rc;
 
-use quorate_core::id::Epoch;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::party::channel::{ChannelError, CloseReason};
 use quorate_core::party::remote::{RemoteTransport, ServerRefusal, is_valid_name};
@@ -145,21 +144,20 @@ impl<H: Host> Device<H> {
     }
 
     pub(crate) async fn refresh(&mut self) -> Result<WalletInfo> {
-        let Epoch(active) = self.prepare_refresh().await?.public().epoch();
-        let mut party = self.party().await?;
-        self.describe(party.refresh_wallet(&self.name, Epoch(active.saturating_add(1))).await?)
-            .await
+        self.prepare_refresh().await?;
+        let wallet = Box::pin(self.party().await?.refresh_wallet_now(&self.name)).await?;
+        self.describe(wallet).await
     }
 
-    pub(crate) async fn prepare_refresh(&mut self) -> Result<Wallet> {
+    /// Imports another device's refresh, and records a cancelled release.
+    pub(crate) async fn prepare_refresh(&mut self) -> Result<()> {
         self.disconnect();
-        // An interrupted refresh must not count as this one: its share may have been copied since.
         let wallet = Box::pin(self.synced_wallet()).await?;
         // Written first, because the server forgets the release with the refresh.
         if is_release_cancelled(&wallet) {
             self.record_cancelled_release().await?;
         }
-        Ok(wallet)
+        Ok(())
     }
 
     pub(crate) async fn public_key(&self, path: &str) -> Result<Vec<u8>> {

@@ -7,7 +7,7 @@
 //! | task | methods of the device |
 //! |---|---|
 //! | create | [`Party::generate_wallet`], [`Party::convert_to_wallet`] |
-//! | maintain | [`Party::sync_wallet`], [`Party::refresh_wallet`], [`Party::rehearse_recovery`] |
+//! | maintain | [`Party::sync_wallet`], [`Party::refresh_wallet_now`], [`Party::rehearse_recovery`] |
 //! | allow further devices | [`Party::enable_copy`], [`Party::disable_copy`] |
 //! | become a further device | [`Party::fetch_copy`], [`Party::store_copy`] and [`Party::activate_copy`] |
 //! | recover with a plain key | [`Party::recover_with_key`] |

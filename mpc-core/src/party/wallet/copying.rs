@@ -35,7 +35,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`WalletError::CopySecretRequired`], [`WalletError::CopyRefused`],
-    /// [`WalletError::SharedIdentity`], or as [`Self::refresh_wallet`].
+    /// [`WalletError::SharedIdentity`], or as [`Self::refresh_wallet_now`].
     pub async fn enable_copy(&mut self, name: &str) -> Result<Wallet, PartyError> {
         self.copies.secret()?;
         self.check_only_wallet(name).await?;
@@ -47,7 +47,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// Refreshes the wallet without a copy, so that only this store can sign. It needs no secret.
     ///
     /// # Errors
-    /// As [`Self::refresh_wallet`].
+    /// As [`Self::refresh_wallet_now`].
     pub async fn disable_copy(&mut self, name: &str) -> Result<Wallet, PartyError> {
         let connection = &mut self.open_own_wallet(name).await?;
         self.refresh_current(connection, false).await

@@ -67,12 +67,33 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         self.run_ceremony(connection, command, KeySource::Held(share, server), &terms, false).await
     }
 
-    /// Replaces both shares, the backup and any copy. `epoch` is the one after the active epoch; if
-    /// the wallet has reached it already, nothing changes. The guardians are not involved.
+    /// Replaces both shares, the backup and any copy, so that no share from before this call signs
+    /// again. The guardians are not involved.
+    ///
+    /// Every call makes a new sharing. An interrupted refresh is completed first and does not count,
+    /// because its share may have been copied since.
     ///
     /// # Errors
-    /// [`WalletError::RecoveryPending`], [`WalletError::CopySecretRequired`],
-    /// [`PartyError::EpochMismatch`], or as [`Self::sync_wallet`].
+    /// [`WalletError::RecoveryPending`], [`WalletError::CopySecretRequired`], or as
+    /// [`Self::sync_wallet`]. After an error, assume that the earlier share still signs.
+    pub async fn refresh_wallet_now(&mut self, name: &str) -> Result<Wallet, PartyError> {
+        let connection = &mut self.open_own_wallet(name).await?;
+        let wallet = match connection.current() {
+            Ok(wallet) => wallet,
+            error => return self.close_exchange(connection, error).await,
+        };
+        let makes_copy = self.renews_copy(&wallet).await?;
+        self.run_refresh(connection, &wallet, makes_copy).await
+    }
+
+    /// Brings the wallet to `epoch`, the one after the active epoch, by a refresh. If the wallet has
+    /// reached it already, nothing changes.
+    ///
+    /// **If a share may have been copied, call [`Self::refresh_wallet_now`] instead.** Here an
+    /// interrupted refresh can count as this one, and leave the copied share valid.
+    ///
+    /// # Errors
+    /// [`PartyError::EpochMismatch`], or as [`Self::refresh_wallet_now`].
     pub async fn refresh_wallet(&mut self, name: &str, epoch: Epoch) -> Result<Wallet, PartyError> {
         let connection = &mut self.open_own_wallet(name).await?;
         let wallet = match connection.current() {
@@ -127,7 +148,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// It needs no login, and works until the recovery commits.
     ///
     /// If [the backup was released](Wallet::is_backup_released), signing resumes only after
-    /// [`Self::refresh_wallet`]. Then change the guardians: the requester may know the recovery key.
+    /// [`Self::refresh_wallet_now`]. Then change the guardians: the requester may know the recovery
+    /// key.
     ///
     /// # Errors
     /// [`WalletError::WrongDevice`] if the recovery has committed, or

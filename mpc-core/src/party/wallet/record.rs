@@ -89,7 +89,7 @@ impl Wallet {
     }
 
     /// Whether a recovering device has fetched the backup. The wallet then signs only after that
-    /// recovery, or after a veto and a [refresh](crate::party::Party::refresh_wallet). A device
+    /// recovery, or after a veto and a [refresh](crate::party::Party::refresh_wallet_now). A device
     /// learns of it only in the result of [`sync_wallet`](crate::party::Party::sync_wallet).
     #[must_use]
     pub fn is_backup_released(&self) -> bool {

@@ -90,6 +90,34 @@ fn a_refresh_survives_a_crash_at_every_write() {
 }
 
 #[test]
+fn no_share_from_before_a_refresh_signs_after_it() {
+    let (fixture, _) = Fixture::with_wallet();
+    let refresh = || fixture.call(PHONE, async |party| party.refresh_wallet_now(KEY).await);
+    let before = [SERVER, PHONE].map(|node| (node, fixture.snapshot(node, "")));
+    let mut was_committed_by_server_only = false;
+
+    for write in 0.. {
+        before.iter().for_each(|(node, store)| fixture.roll_back(*node, store));
+        fixture.cluster.crashes[PHONE].replace(Some(Crash { write, applied: false }));
+        if refresh().is_ok() {
+            break;
+        }
+        let stolen = fixture.snapshot(PHONE, "");
+        let epoch_at = |node| fixture.wallet(node).unwrap().public().epoch().0;
+        let committed = epoch_at(SERVER);
+        was_committed_by_server_only |= committed > epoch_at(PHONE);
+
+        refresh().unwrap();
+        assert_usable(&fixture, PHONE, committed + 1);
+
+        fixture.roll_back(PHONE, &stolen);
+        assert_eq!(refusal(fixture.sync(PHONE)), WalletError::StaleShare, "write {write}");
+        assert!(!fixture.can_sign(PHONE), "write {write}");
+    }
+    assert!(was_committed_by_server_only);
+}
+
+#[test]
 fn a_change_of_guardians_survives_a_crash_at_every_write() {
     let (fixture, card) = Fixture::with_wallet();
     let request = fixture.started(PHONE, &card);
