@@ -21,6 +21,8 @@
 )]
 
 #[cfg(not(quorate_node_only))]
+mod secret;
+#[cfg(not(quorate_node_only))]
 mod xpub;
 
 use core::fmt;

@@ -17,7 +17,7 @@ use quorate_core::{Zeroizing, export, os_rng};
 use sha2::{Digest as _, Sha256};
 
 use crate::message::unknown;
-use crate::{Error, ErrorKind, PublicKeyPackage, text_file};
+use crate::{Error, ErrorKind, Item, PublicKeyPackage, Scheme, text_file};
 
 const MAGIC: [u8; 16] = *b"quorate-backup-1";
 const PUBLIC_KEY_PREFIX: &str = "recovery-";
@@ -242,6 +242,23 @@ impl RecoveredKey {
     pub fn expose_xprv(&self) -> Option<Zeroizing<String>> {
         let is_bip32 = self.public.purpose().suite() == Suite::Secp256k1;
         is_bip32.then(|| xprv(self.public.chain_code(), self.expose_secret()))
+    }
+
+    /// Signs an Ed25519 item offline, such as a Solana message that moves the funds of one path. No
+    /// wallet can import an Ed25519 key, because it has no seed.
+    ///
+    /// # Errors
+    /// [`ErrorKind::InvalidInput`] unless both the key and the item are Ed25519.
+    pub fn sign(&self, item: &Item) -> Result<[u8; 64], Error> {
+        if self.public.purpose().suite() != Suite::Ed25519 {
+            return Err(invalid("only Ed25519 keys sign here; import `expose_xprv` into a wallet"));
+        }
+        if item.scheme != Scheme::Ed25519 {
+            return Err(invalid("the item's scheme does not fit the key; use `Scheme::Ed25519`"));
+        }
+
+        let root = self.expose_secret();
+        self.public.sign_ed25519_with_secret(root, &item.path, &item.preimage).map_err(invalid)
     }
 }
 

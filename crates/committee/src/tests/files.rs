@@ -9,7 +9,9 @@ use quorate_testkit::size::is_full;
 use super::cluster::{Cluster, ECDSA, ED25519, policy};
 use crate::backup::xprv;
 use crate::store::HostStore;
-use crate::{ErrorKind, Host, Members, RecoveryKey, RecoveryPublicKey, ShareBackup, StoreKey};
+use crate::{
+    ErrorKind, Host, Item, Members, RecoveryKey, RecoveryPublicKey, Scheme, ShareBackup, StoreKey,
+};
 
 #[tokio::test(start_paused = true)]
 async fn the_members_file_is_read_as_people_save_it() {
@@ -148,6 +150,35 @@ async fn two_backups_rebuild_the_key() {
 
     let mistyped = format!("recovery-{}", "11".repeat(36));
     mistyped.parse::<RecoveryPublicKey>().unwrap_err();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovered_ed25519_key_signs_for_its_children() {
+    let cluster = Cluster::new().await;
+    let recovery = RecoveryKey::create(cluster.folder.path().join("recovery.key")).unwrap();
+    let recipient = recovery.public();
+    let recover = async |name| {
+        let first = cluster.host(1).backup(name, &recipient).await.unwrap();
+        let second = cluster.host(3).backup(name, &recipient).await.unwrap();
+        recovery.recover(&[first, second]).unwrap()
+    };
+    let item = |scheme, path: &str| Item::new(scheme, path.parse().unwrap(), *b"sweep");
+
+    let recovered = recover(ED25519).await;
+    let key = cluster.host(2).key(ED25519).unwrap();
+    for path in ["m", "m/0", "m/7/2147483647"] {
+        let item = item(Scheme::Ed25519, path);
+        let signature = recovered.sign(&item).unwrap();
+        let address = key.derive(&item.path).unwrap().public_key;
+        let address = ed25519_dalek::VerifyingKey::try_from(address.as_slice()).unwrap();
+        address.verify_strict(b"sweep", &signature.into()).unwrap();
+    }
+
+    let other_scheme = recovered.sign(&item(Scheme::TaprootScriptPath, "m"));
+    assert_eq!(other_scheme.unwrap_err().kind(), ErrorKind::InvalidInput);
+    let other_curve = recover(ECDSA).await.sign(&item(Scheme::Ed25519, "m"));
+    assert_eq!(other_curve.unwrap_err().kind(), ErrorKind::InvalidInput);
+    key.derive_secret(&[1; 32], &"m/0".parse().unwrap()).expect_err("another key's secret");
 }
 
 #[test]

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use aws_lc_rs::hmac;
 use quorate_core::{
     group::{Ed25519, Scalar, Secp256k1},
     hd::DerivationPath,
@@ -11,7 +10,6 @@ use quorate_core::{
     keys::{KeyGroup, KeyShare, PublicKeyPackage},
     polynomial::lagrange_at_zero,
     secret::SecretScalar,
-    transcript::{self, Tag},
 };
 use zeroize::Zeroizing;
 
@@ -51,49 +49,13 @@ impl RecoveredKey {
 
     /// Derives the secret at a path, and checks it against the public key that nodes derive.
     pub(super) fn secret_at(&self, path: &DerivationPath) -> Result<SecretKeyBytes, Fail> {
-        let secret = match self.package.purpose().suite() {
-            Suite::Ed25519 => self.derive(path, ed25519_step),
-            Suite::Secp256k1 => self.derive(path, bip32_step),
-        };
-        secret.ok_or_else(mismatch)
+        self.package.derive_secret(&self.secret, path).map_err(|_| mismatch())
     }
 
-    fn derive<G: KeyGroup>(&self, path: &DerivationPath, step: Step<G>) -> Option<SecretKeyBytes> {
-        let mut secret = SecretScalar::<G>::decode("secret", &self.secret).ok()?;
-        let mut chain_code = *self.package.chain_code();
-        for index in path.indices() {
-            let (tweak, next) = step(secret.mul_base().encode().as_slice(), &chain_code, *index)?;
-            secret = SecretScalar::take(&mut (*secret.expose_secret() + tweak));
-            chain_code = next;
-        }
-        let expected = self.package.derive(path).ok()?.public_key;
-        (secret.mul_base().encode().as_slice() == expected).then(|| secret.dangerous_to_bytes())
+    /// Signs with the Ed25519 key at a path.
+    pub(super) fn sign(&self, path: &DerivationPath, message: &[u8]) -> Result<[u8; 64], Fail> {
+        self.package.sign_ed25519_with_secret(&self.secret, path, message).map_err(Fail::failed)
     }
-}
-
-/// One step of derivation: from a public key, chain code and index to a tweak and a chain code.
-type Step<G> = fn(&[u8], &[u8; 32], u32) -> Option<(Scalar<G>, [u8; 32])>;
-
-fn bip32_step(
-    key: &[u8],
-    chain_code: &[u8; 32],
-    index: u32,
-) -> Option<(Scalar<Secp256k1>, [u8; 32])> {
-    let data = [key, &index.to_be_bytes()].concat();
-    let digest = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, chain_code), &data);
-    let (tweak, next) = digest.as_ref().split_last_chunk()?;
-    Some((Scalar::decode("tweak", tweak).ok()?, *next))
-}
-
-/// Specification, 8.
-fn ed25519_step(
-    key: &[u8],
-    chain_code: &[u8; 32],
-    index: u32,
-) -> Option<(Scalar<Ed25519>, [u8; 32])> {
-    let tweak = transcript::wide(Tag::HD_ED25519).field(chain_code).field(key).u32(index);
-    let next = transcript::hash(Tag::HD_ED25519_CC).field(chain_code).field(key).u32(index);
-    Some((tweak.scalar(), next.digest()))
 }
 
 fn interpolate<G: KeyGroup>(shares: &BTreeMap<PartyIndex, KeyShare>) -> Option<SecretKeyBytes> {

@@ -7,12 +7,7 @@ mod sweep;
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use ed25519_dalek::{
-    VerifyingKey,
-    hazmat::{ExpandedSecretKey, raw_sign},
-};
 use serde_json::json;
-use sha2::{Digest as _, Sha256, Sha512};
 
 use super::{
     directory::SecretDirectory,
@@ -101,7 +96,7 @@ pub(super) fn write(
                 bytes.extend([0; 64]);
                 continue;
             };
-            let signature = sign(key, account, message)?;
+            let signature = key.sign(&account.path, message)?;
             bytes.extend(signature);
             let signature = bs58::encode(signature).into_string();
             listing.push_str(&format!("{file},{},{signature}\n", account.address));
@@ -120,19 +115,4 @@ pub(super) fn write(
         "  transaction-N.json  a signed transaction; send it with `curl --json @FILE RPC_URL`\n",
         "  signatures.csv      the signatures; the first of a transaction is its id",
     ))
-}
-
-fn sign(key: &RecoveredKey, account: &WalletAccount, message: &[u8]) -> Result<[u8; 64], Fail> {
-    let secret = key.secret_at(&account.path)?;
-    // RFC 8032 takes the key of its deterministic nonces from the seed. Here the scalar gives it.
-    let prefix =
-        Sha256::new_with_prefix(b"quorate/recover/nonce/v1\n").chain_update(secret.as_slice());
-    let expanded = ExpandedSecretKey {
-        scalar: curve25519_dalek::Scalar::from_bytes_mod_order(*secret),
-        hash_prefix: prefix.finalize().into(),
-    };
-    let public = VerifyingKey::from(&expanded);
-    let signature = raw_sign::<Sha512>(&expanded, message, &public);
-    public.verify_strict(message, &signature).map_err(Fail::failed)?;
-    Ok(signature.to_bytes())
 }
