@@ -1,20 +1,20 @@
-//! The handle of a running host: queues requests, chooses signers and retries.
+//! The handle of a running host: admits requests, and repeats ceremonies that lack a member.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 
-use tokio::sync::{Mutex as AsyncMutex, Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::time::{Instant, sleep};
 
 use crate::attempt::{Progress, propose};
 use crate::error::ItemDelivery;
-use crate::limits::{MAX_ATTEMPTS, MAX_REQUESTS, RETRY_INTERVAL, deadline_after};
+use crate::limits::{MAX_REQUESTS, RETRY_INTERVAL, deadline_after};
 use crate::node::{Node, shut_down};
+use crate::preference::PeerPreference;
+use crate::worker::KeyState;
 use crate::{
-    Action, Error, ErrorKind, Item, PublicKeyPackage, Purpose, RecoveryPublicKey, Request,
-    ShareBackup, Signed, blocking, lock,
+    Action, Batch, Error, ErrorKind, Item, PublicKeyPackage, Purpose, RecoveryPublicKey, Request,
+    ShareBackup, Signed, blocking, lock, signing,
 };
 
 /// A running member, from [`Host::start`](crate::Host::start). Clone it for each task; dropping the
@@ -22,29 +22,50 @@ use crate::{
 ///
 /// Call a method at one member. The others take part through their callbacks.
 ///
+/// # Concurrency
+/// Signing calls run concurrently, and concurrent calls for one key share their round trips. A slow
+/// callback delays only its own request. A call asks the member that has recently answered faster,
+/// and also asks the other after an error or one second without a reply. So both callbacks may see
+/// a request: count payments by their content, not by calls.
+///
+/// # Cancellation
+/// Every call is safe to drop, for example by `tokio::time::timeout`. The host keeps running, and
+/// other calls are not affected. But dropping a call does not undo it:
+///
+/// | dropped call | meaning | next step |
+/// |---|---|---|
+/// | `sign`, `sign_batch` | A signature may exist, as with [`Error::may_be_signed`]. No further attempt starts. | Count the items as signed. Repeat them only unchanged. |
+/// | `generate`, `replace`, `replace_all` | It may have completed at some or all members. | Repeat the call. |
+/// | `refresh` | The same. The key still signs. | Repeat the call, then write new backups. |
+/// | `unblock` | The block may be lifted. | Repeat the call. |
+/// | `shutdown` | The host still stops. | Await [`stopped`](Self::stopped). |
+/// | `backup`, `stopped` | Nothing has changed. | |
+///
+/// Allow a signing call five seconds, plus one for each 16 items, plus your callbacks' time. Without
+/// a timeout of your own, a call that lacks a member waits a minute for it.
+///
 /// # Limits
 /// | limit | value |
 /// |---|---|
 /// | key name | 1 to 64 characters from `a-z`, `0-9`, `-` and `_` |
 /// | preimage | 256 KiB; 32 KiB for Ed25519 |
-/// | unfinished requests of one host | 256, proposed one at a time |
-/// | ceremonies other than a completed change of members | 10 an hour for each proposer |
-/// | refreshes of a key by the same three members | 8, plus one for each week since the first |
+/// | [`Batch`] | 256 items; 1,000,000 bytes with its context |
+/// | unfinished calls of one host | 256; then [`ErrorKind::Busy`] |
+/// | failed ceremonies | 10 an hour for each proposer |
+/// | refreshes of a key by the same three members | 8 [by default](crate::Host::with_refresh_limit), plus one for each week since the first |
 /// | wait for missing members | 60 s, without delaying other requests |
-/// | callback; silent connection | 10 s; 3 s |
-/// | one request's *turn*, the exclusive use of member 1, 2 or 3 | 50 s, 16 s, 5 s |
-/// | time for member 1, 2 or 3 to start signing in a peer's turn | 3 s, 24 s, 13 s; 3 s at a higher peer |
+/// | callback; reply in a signing round; silent connection | 10 s; 5 s; 3 s |
+/// | a ceremony's *turn*, its exclusive use of the store of member 1, 2 or 3 | 50 s, 16 s, 5 s |
 ///
-/// A peer *suspends* a member that starts late or never: it refuses that member's requests for ten
-/// times the excess. A ceremony counts once it has taken a turn, even if it never starts.
+/// A member that runs a release without [`sign_batch`](Self::sign_batch) signs in turns too, one
+/// item at a time.
 #[derive(Clone)]
 pub struct Committee(Arc<Shared>);
 
 struct Shared {
     node: Arc<Node>,
     requests: Semaphore,
-    /// Held during each attempt. It guards the cost of the last signing attempt with each peer.
-    proposer: AsyncMutex<BTreeMap<u16, Duration>>,
+    preference: Arc<Mutex<PeerPreference>>,
     /// Closes when the host has released its port and its store.
     running: watch::Receiver<()>,
 }
@@ -59,9 +80,9 @@ impl Committee {
     /// Returns the key `name`, and first generates it with all members if necessary.
     ///
     /// Every host can call this at each start: once all members have confirmed the key, the call is
-    /// local. On a host that replaces another, it waits up to 60 seconds for [`Self::replace`].
-    /// Only the result of that call shows whether the replacement is complete. Compare the public
-    /// key on all hosts before you fund it.
+    /// local. On a host that replaces another, it waits up to 60 seconds for
+    /// [`Self::replace_all`]. Only the result of that call shows whether the replacement is
+    /// complete. Compare the public key on all hosts before you fund it.
     ///
     /// # Errors
     /// A member is missing or declines, or the key has another purpose. Repeat the call, and keep
@@ -80,20 +101,40 @@ impl Committee {
         key.map(|key| key.public.clone()).ok_or_else(|| Error::unknown_key(name))
     }
 
-    /// Signs `item` with one other member, and returns the verified signature. If that member
-    /// fails or declines, the third is asked.
+    /// The names of this host's confirmed keys, in ascending order.
+    #[must_use]
+    pub fn keys(&self) -> Vec<String> {
+        self.key_names(|_| true)
+    }
+
+    /// The names of the keys whose members differ from the members file. Alert unless this is
+    /// empty on every host, and call [`Self::replace_all`].
     ///
-    /// Record a job before this call, and count it as signed after a crash or if you drop the
-    /// future. A repeat gives another signature, so track payments by nonce, not by hash.
+    /// # Security
+    /// Until such a key is replaced, it needs both remaining members, and the old member's share
+    /// stays valid.
+    #[must_use]
+    pub fn keys_to_replace(&self) -> Vec<String> {
+        self.key_names(|key| key.roster != self.0.node.members.roster)
+    }
+
+    /// Signs `item` with one other member, and returns the verified signature. If that member
+    /// fails, declines or is slow, the third is asked.
+    ///
+    /// Record a job before this call, and count it as signed after a crash or if you
+    /// [drop the future](Self#cancellation). A repeat gives another signature, so track payments by
+    /// nonce, not by hash.
     ///
     /// ```no_run
+    /// # use std::time::Duration;
     /// # use quorate_committee::{Committee, Item, Scheme};
     /// # async fn example(committee: Committee, unsigned: Vec<u8>) -> Result<(), Box<dyn std::error::Error>> {
     /// let item = Item::new(Scheme::EcdsaKeccak256, "m/0/7".parse()?, unsigned);
-    /// match committee.sign("eth", item).await {
-    ///     Ok(signed) => println!("{:?} {:?}", signed.to_bytes(), signed.recovery_id()),
-    ///     Err(error) if error.may_be_signed() => eprintln!("keep the job: {error}"),
-    ///     Err(error) => eprintln!("{error}"),
+    /// match tokio::time::timeout(Duration::from_secs(6), committee.sign("eth", item)).await {
+    ///     Ok(Ok(signed)) => println!("{:?} {:?}", signed.to_bytes(), signed.recovery_id()),
+    ///     Ok(Err(error)) if !error.may_be_signed() => eprintln!("nothing was sent: {error}"),
+    ///     Ok(Err(error)) => eprintln!("keep the job: {error}"),
+    ///     Err(_) => eprintln!("keep the job: timed out"),
     /// }
     /// # Ok(()) }
     /// ```
@@ -102,12 +143,42 @@ impl Committee {
     /// The item is invalid, this host declines, or no other member signs.
     /// [`Error::may_be_signed`] says whether a signature may exist all the same.
     pub async fn sign(&self, name: &str, item: Item) -> Result<Signed, Error> {
-        let mut progress = Progress::NotSent;
-        self.try_sign(name, item, &mut progress).await.map_err(|mut error| {
-            let is_sent = progress != Progress::NotSent;
-            error.delivery = if is_sent { ItemDelivery::Sent } else { ItemDelivery::NotSent };
-            error
+        let signatures = self.sign_request(name, Action::Sign(item)).await?;
+        signatures.first().copied().ok_or_else(|| {
+            let error = ErrorKind::Failed.with("the attempt gave no signature; repeat the call");
+            error.with_delivery(ItemDelivery::Sent)
         })
+    }
+
+    /// Signs all items of `batch` after one approval at each signer, and returns their verified
+    /// signatures in the same order. Otherwise it behaves like [`Self::sign`].
+    ///
+    /// Start every host with [`Host::with_batches`](crate::Host::with_batches). The callbacks then
+    /// see [`Action::SignBatch`]; [`Batch`] says what they must check.
+    ///
+    /// For a Bitcoin transaction, pass one item for each input, and the PSBT as the context:
+    ///
+    /// | input | [`Purpose`] | [`Scheme`](crate::Scheme) | preimage | witness |
+    /// |---|---|---|---|---|
+    /// | P2WPKH | `Ecdsa` | `EcdsaDoubleSha256` | BIP 143, before hashing | signature in DER with the sighash byte; public key |
+    /// | P2TR | `Bip340` | `TaprootKeyPath` | a zero byte, then BIP 341's `SigMsg` | [`Signed::to_bytes`] |
+    ///
+    /// ```no_run
+    /// # use quorate_committee::{Batch, Committee, Item, Scheme};
+    /// # async fn example(committee: Committee, psbt: Vec<u8>, preimages: Vec<Vec<u8>>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut items = Vec::new();
+    /// for preimage in preimages {
+    ///     items.push(Item::new(Scheme::EcdsaDoubleSha256, "m/0/7".parse()?, preimage));
+    /// }
+    /// let signatures = committee.sign_batch("btc", Batch::new(items, psbt)?).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Self::sign`]. After an error for which [`Error::may_be_signed`] holds, any of the items
+    /// may be signed. [`ErrorKind::Unavailable`] if no other member's release supports batches.
+    pub async fn sign_batch(&self, name: &str, batch: Batch) -> Result<Vec<Signed>, Error> {
+        self.sign_request(name, Action::SignBatch(batch)).await
     }
 
     /// Gives all members new shares of the same key, and erases the old ones. Write new
@@ -132,7 +203,7 @@ impl Committee {
     /// Gives a share to the one new member in the members file, and renews the other two, which
     /// makes the old member's share useless with them. The public key stays the same.
     ///
-    /// Call this for each key at a remaining member, as in [the steps](crate#replace-a-member).
+    /// This moves one key. Use [`Self::replace_all`], which cannot forget any.
     /// If the key already has the file's members, the call only confirms it, and the epoch stays
     /// the same. A host reads the file only when it starts.
     ///
@@ -140,6 +211,42 @@ impl Committee {
     /// A member is missing or declines, or the files differ. Repeating the call is safe.
     pub async fn replace(&self, name: &str) -> Result<PublicKeyPackage, Error> {
         self.ceremony(name, Action::Replace).await
+    }
+
+    /// Calls [`Self::replace`] for every key of this host. Returns the names of those that still
+    /// had the old member here: none if the members file is unchanged or the work was done.
+    ///
+    /// Call it at a remaining member, as in [the steps](crate#replace-a-member), and repeat it after
+    /// an error or a crash. Keys that have already moved are only confirmed, so every callback must
+    /// approve [`Action::Replace`] for every key. Then check [`Self::keys_to_replace`] at the other
+    /// remaining member, which may have a key whose generation this host did not finish.
+    ///
+    /// # Errors
+    /// The first failure, with the name of its key. A key that is declined does not hold up the
+    /// others. [`ErrorKind::UnknownKey`] at a host without keys, such as the new member.
+    pub async fn replace_all(&self) -> Result<Vec<String>, Error> {
+        let pending = self.keys_to_replace();
+        // After a crash, another member may have missed the end of a replacement that is done here.
+        let mut moved = self.keys();
+        moved.retain(|name| !pending.contains(name));
+        if pending.is_empty() && moved.is_empty() {
+            return Err(ErrorKind::UnknownKey
+                .with("this host has no keys; call replace_all at a remaining member"));
+        }
+
+        let mut first_failure = None;
+        for name in pending.iter().chain(&moved) {
+            let Err(error) = self.replace(name).await else { continue };
+            tracing::warn!(name, %error, "replacement failed");
+            first_failure.get_or_insert_with(|| {
+                error.kind().with(format!("cannot replace the member in key {name}: {error}"))
+            });
+            // Each further key would wait as long, and use up the limit on failed ceremonies.
+            if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::TimedOut) {
+                break;
+            }
+        }
+        first_failure.map_or(Ok(pending), Err)
     }
 
     /// Encrypts this host's share to an offline [`RecoveryKey`](crate::RecoveryKey). The call is
@@ -215,18 +322,34 @@ impl Committee {
         network: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
         let (alive, running) = watch::channel(());
-        let requests = Semaphore::new(MAX_REQUESTS);
-        let shared =
-            Shared { node: Arc::clone(&node), requests, proposer: AsyncMutex::default(), running };
+        let preference = PeerPreference::new(&node.peers(), node.timeouts.overdue());
+        let committee = Self(Arc::new(Shared {
+            node: Arc::clone(&node),
+            requests: Semaphore::new(MAX_REQUESTS),
+            preference: Arc::new(Mutex::new(preference)),
+            running,
+        }));
+
+        let keys = committee.keys_to_replace();
+        if !keys.is_empty() {
+            tracing::warn!(?keys, "keys still have an old member; call replace_all");
+        }
+
         tokio::spawn(async move {
             tokio::select! {
                 cause = node.stopping() => tracing::info!(%cause, "host stopped"),
                 () = network => {}
             }
-            node.worker.lock().await.take();
+            node.close().await;
             drop(alive);
         });
-        Self(Arc::new(shared))
+        committee
+    }
+
+    fn key_names(&self, matches: impl Fn(&KeyState) -> bool) -> Vec<String> {
+        let keys = lock(&self.0.node.keys);
+        let matching = keys.iter().filter(|(_, key)| key.is_confirmed && matches(key));
+        matching.map(|(name, _)| name.clone()).collect()
     }
 
     /// Takes a place in the queue, and gets this host's approval.
@@ -238,65 +361,18 @@ impl Committee {
         Ok(place)
     }
 
-    async fn try_sign(
-        &self,
-        name: &str,
-        item: Item,
-        progress: &mut Progress,
-    ) -> Result<Signed, Error> {
+    async fn sign_request(&self, name: &str, action: Action) -> Result<Vec<Signed>, Error> {
         let node = &self.0.node;
-        let request = Request::new(node.index, name, Action::Sign(item))?;
-        node.check(&node.proposal(request.clone()))?;
-        self.key(name)?;
-        let _place = self.admit(&request).await?;
-
-        let mut attempts: BTreeMap<u16, u8> = BTreeMap::new();
-        let mut candidates = node.peers();
-        candidates.retain(|peer| node.members.addresses.contains_key(peer));
-        let mut patience = node.timeouts.missing_members();
-        let mut failure = ErrorKind::Unavailable.with(
-            "no other member is connected; check that they run, and compare the members files",
-        );
-
-        let mut costs = self.0.proposer.lock().await;
-        while !candidates.is_empty() {
-            node.check_running()?;
-            let live = self.connected().into_iter().filter(|peer| candidates.contains(peer));
-            let Some(peer) = live.min_by_key(|peer| (attempts.get(peer), costs.get(peer))) else {
-                if patience.is_zero() {
-                    break;
-                }
-                drop(costs);
-                let paused = Instant::now();
-                sleep(RETRY_INTERVAL).await;
-                costs = self.0.proposer.lock().await;
-                patience = patience.saturating_sub(paused.elapsed());
-                continue;
-            };
-
-            // This cost stays if the caller drops the future, so a stalling peer loses its place.
-            costs.insert(peer, node.timeouts.work());
-            let started = Instant::now();
-            match propose(node, &request, vec![peer], progress).await {
-                Ok(signed) => {
-                    costs.insert(peer, started.elapsed());
-                    return signed.ok_or(failure);
-                }
-                Err(error) => failure = error,
-            }
-            tracing::warn!(peer, error = %failure, "signing attempt failed");
-            costs.insert(peer, started.elapsed().saturating_add(Duration::from_secs(1)));
-
-            let count = attempts.entry(peer).or_default();
-            *count = count.saturating_add(1);
-            let is_transient =
-                matches!(failure.kind(), ErrorKind::TimedOut | ErrorKind::Unavailable);
-            if !is_transient || *count >= MAX_ATTEMPTS {
-                candidates.retain(|candidate| *candidate != peer);
-            }
-        }
-        node.check_running()?;
-        Err(failure)
+        let admission = async {
+            let request = Request::new(node.index, name, action)?;
+            node.check(&node.proposal(request.clone()))?;
+            self.key(name)?;
+            let place = self.admit(&request).await?;
+            Ok::<_, Error>((request, place))
+        };
+        let (request, _place) =
+            admission.await.map_err(|error| error.with_delivery(ItemDelivery::NotSent))?;
+        signing::sign(node, &self.0.preference, request).await
     }
 
     async fn ceremony(&self, name: &str, action: Action) -> Result<PublicKeyPackage, Error> {
@@ -312,7 +388,7 @@ impl Committee {
 
         let deadline = deadline_after(node.timeouts.missing_members());
         loop {
-            let proposer = self.0.proposer.lock().await;
+            let proposer = node.proposer.lock().await;
             if let Some(key) = generated() {
                 return Ok(key);
             }

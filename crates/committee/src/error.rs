@@ -11,7 +11,7 @@ use quorate_core::party::PartyError;
 pub enum ErrorKind {
     /// A member failed an ECDSA check: see [`Committee::unblock`](crate::Committee::unblock).
     Blocked,
-    /// This host has 256 unfinished requests.
+    /// A host has too many unfinished requests, or is short of file descriptors. Repeat later.
     Busy,
     /// An approval callback declined, panicked or ran out of time.
     Declined,
@@ -19,11 +19,12 @@ pub enum ErrorKind {
     Failed,
     /// An argument, a file or the listening address is wrong.
     InvalidInput,
-    /// There were too many ceremonies or refreshes, or the proposer left a turn unused.
+    /// There were too many ceremonies or refreshes: see the [limits](crate::Committee#limits).
     LimitReached,
     /// The members files differ from each other, or in more than one member from the key.
     MembersMismatch,
-    /// The members file has a new member: see [`Committee::replace`](crate::Committee::replace).
+    /// The members file has a new member: see
+    /// [`Committee::replace_all`](crate::Committee::replace_all).
     ReplacementPending,
     /// The host was shut down.
     Stopped,
@@ -31,7 +32,7 @@ pub enum ErrorKind {
     Store,
     /// A member did not answer in time.
     TimedOut,
-    /// Too few members are connected.
+    /// Too few members are connected, or run a release that supports the request.
     Unavailable,
     /// A member does not have the key.
     UnknownKey,
@@ -53,13 +54,13 @@ pub(crate) enum ItemDelivery {
     Sent,
 }
 
-/// A failed call. After [`Committee::sign`](crate::Committee::sign), check
-/// [`may_be_signed`](Self::may_be_signed) first.
+/// A failed call. After [`Committee::sign`](crate::Committee::sign) or
+/// [`sign_batch`](crate::Committee::sign_batch), check [`may_be_signed`](Self::may_be_signed) first.
 #[derive(Clone)]
 pub struct Error {
     kind: ErrorKind,
     pub(crate) message: String,
-    pub(crate) delivery: ItemDelivery,
+    delivery: ItemDelivery,
 }
 
 impl Error {
@@ -70,13 +71,18 @@ impl Error {
     }
 
     /// Returns whether a signature may exist although the call failed. If so, count the item as
-    /// signed, and repeat it only unchanged.
+    /// signed, and repeat it only unchanged. For a batch, this holds for each of its items.
     ///
     /// This is true once the item has left this host, even if every member declined: one of them
     /// can propose the same bytes later. It says nothing about earlier calls.
     #[must_use]
     pub fn may_be_signed(&self) -> bool {
         self.delivery == ItemDelivery::Sent
+    }
+
+    pub(crate) const fn with_delivery(mut self, delivery: ItemDelivery) -> Self {
+        self.delivery = delivery;
+        self
     }
 
     pub(crate) fn unavailable(member: u16) -> Self {

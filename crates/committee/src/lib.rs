@@ -27,9 +27,11 @@ mod members;
 mod message;
 mod network;
 mod node;
+mod preference;
 mod refresh_limit;
 mod request;
 mod router;
+mod signing;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -1,102 +1,245 @@
-//! Two timely honest members finish.
+//! Two timely honest members finish, whatever the third member and the callers do.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_testkit::size::sample;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{Cluster, ED25519, advance, deliver, is_frame, item, policy, settle};
+use super::cluster::{Cluster, ECDSA, ED25519, deliver, item, policy, settle};
 use crate::message::{Body, Step};
-use crate::{Action, Error, ErrorKind, Request, lock};
+use crate::node::Callback;
+use crate::preference::PeerPreference;
+use crate::{ErrorKind, Item, lock};
 
-const ORDERS: [[u16; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
+const SECOND: Duration = Duration::from_secs(1);
+/// A wait that no reply of a healthy peer needs, because the clock stands still while hosts compute.
+const PROMPT: Duration = Duration::from_millis(100);
 
-/// Covers every choice of peers, order of arrival, and order in which the turns become free.
+fn marked_item(preimage: &str) -> Item {
+    let mut item = item(ED25519);
+    item.preimage = preimage.into();
+    item
+}
+
+/// A callback that approves each request after the time that `delay` gives for its preimage.
+fn delayed(delay: impl Fn(&[u8]) -> Duration + Send + Sync + 'static) -> Callback {
+    Arc::new(move |request| {
+        let delay = delay(&request.items()[0].preimage);
+        Box::pin(async move {
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            Ok(())
+        })
+    })
+}
+
+/// Counts the signing proposals that a member has been sent.
+fn proposals_to(cluster: &Cluster, member: u16) -> usize {
+    let wire = lock(&cluster.wire);
+    wire.log
+        .iter()
+        .filter(|(_, to, body)| *to == member && matches!(body, Body::Approve(_)))
+        .count()
+}
+
+/// Lets member 2 send `count` more messages, and then only heartbeats.
+fn hang_after(cluster: &Cluster, mut count: usize) {
+    cluster.filter(move |from, _, _| {
+        if from != 2 {
+            return true;
+        }
+        let is_delivered = count > 0;
+        count = count.saturating_sub(1);
+        is_delivered
+    });
+}
+
 #[tokio::test(start_paused = true)]
-async fn three_proposers_never_deadlock() {
+async fn healthy_load_asks_one_peer() {
     let cluster = Cluster::new().await;
-    for case in sample(0..8 * 6 * 6, 37) {
-        let mut turns = BTreeMap::new();
-        for index in 1..=3 {
-            turns.insert(index, cluster.node(index).turn(index).await.unwrap());
-        }
+    let mut calls = JoinSet::new();
+    for _ in 0..40 {
+        let host = cluster.host(1);
+        calls.spawn(async move { host.sign(ED25519, item(ED25519)).await });
+    }
+    assert!(calls.join_all().await.iter().all(Result::is_ok));
+    assert_eq!((proposals_to(&cluster, 2), proposals_to(&cluster, 3)), (40, 0));
+}
 
-        let mut attempts = JoinSet::new();
-        for proposer in ORDERS[case / 8 % 6] {
-            let peer = cluster.node(proposer).peers()[(case >> (proposer - 1)) & 1];
-            attempts.spawn(cluster.attempt(proposer, peer, ED25519));
-            settle().await;
+/// The peer withholds its approval, its hello, or a reply of the round.
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_hangs_at_any_message_delays_one_call_by_a_second() {
+    for (key, replies) in [(ED25519, 3), (ECDSA, 4)] {
+        for count in 0..replies {
+            let cluster = Cluster::new().await;
+            hang_after(&cluster, count);
+            let started = Instant::now();
+            timeout(SECOND + PROMPT, cluster.sign(1, key)).await.unwrap().unwrap();
+            assert!(started.elapsed() >= SECOND, "{key} needs more than {count} replies");
+            timeout(PROMPT, cluster.sign(1, key)).await.unwrap().unwrap();
         }
-        for index in ORDERS[case / 48] {
-            turns.remove(&index);
-            settle().await;
-        }
-
-        let results = timeout(Duration::from_secs(1), attempts.join_all()).await.unwrap();
-        assert!(results.iter().all(Result::is_ok), "case {case}: {results:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn reserving_backwards_does_not_starve_the_honest_pair() {
-    for [hostile, proposer, peer] in ORDERS {
+async fn callers_with_short_timeouts_leave_a_hung_peer() {
+    for count in 0..3 {
         let cluster = Cluster::new().await;
-        // The honest attempt gets the lower turn just after the higher one was taken again.
-        cluster.occupy(hostile, proposer.min(peer)).await;
-        let attempt = tokio::spawn(cluster.attempt(proposer, peer, ED25519));
-        settle().await;
-        cluster.occupy(hostile, proposer.max(peer)).await;
-        cluster.occupy(hostile, proposer.min(peer)).await;
-
-        let started = Instant::now();
-        attempt.await.unwrap().unwrap();
-        assert!(started.elapsed() > Duration::from_secs(4), "the hostile turn had to expire");
+        hang_after(&cluster, count);
+        let mut signed = Vec::new();
+        for _ in 0..24 {
+            let call = timeout(Duration::from_millis(300), cluster.sign(1, ED25519));
+            signed.push(call.await.is_ok_and(|result| result.is_ok()));
+        }
+        assert!(!signed[0] && !signed[4..].contains(&false), "after {count} replies: {signed:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_turn_that_stalls_in_the_protocol_expires() {
+async fn a_dropped_call_starts_no_further_attempt() {
     let cluster = Cluster::new().await;
-    cluster.occupy(3, 2).await;
-    cluster.inject(3, 2, 3, Body::Step(Step::Start));
-    advance(17).await;
-    cluster.attempt(1, 2, ED25519).await.unwrap();
+    hang_after(&cluster, 0);
+    timeout(PROMPT, cluster.sign(1, ED25519)).await.unwrap_err();
+    sleep(SECOND * 60).await;
+    assert_eq!((proposals_to(&cluster, 2), proposals_to(&cluster, 3)), (1, 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stalling_peer_delays_only_the_first_job() {
-    for withheld in [Step::Approved, Step::Reserved] {
-        let cluster = Cluster::new().await;
-        cluster.filter(move |from, _, body| from != 2 || *body != Body::Step(withheld));
-        let started = Instant::now();
-        cluster.sign(1, ED25519).await.unwrap();
-        assert!(started.elapsed() > Duration::from_secs(10));
-        timeout(Duration::from_secs(1), cluster.sign(1, ED25519)).await.unwrap().unwrap();
+async fn a_call_dropped_at_any_message_does_not_delay_the_next() {
+    for key in [ED25519, ECDSA] {
+        let mut cluster = Cluster::new().await;
+        cluster.stop(3).await;
+        // The first call also opens the channel, so that later ones have fewer messages.
+        for count in 1..=8 {
+            let host = cluster.host(1);
+            let call = tokio::spawn(async move { host.sign(key, item(key)).await });
+            let handle = call.abort_handle();
+            let mut seen = 0;
+            cluster.filter(move |_, _, _| {
+                seen += 1;
+                if seen == count {
+                    handle.abort();
+                }
+                true
+            });
+            let _signed_or_dropped = call.await;
+            timeout(PROMPT, cluster.sign(1, key)).await.unwrap().unwrap();
+        }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flood_delays_nobody_and_ends_its_attempt() {
-    let cluster = Cluster::new().await;
-    let started = Instant::now();
-    let proposal = cluster.proposal(3);
-    for _ in 0..500 {
-        cluster.inject(3, 1, 3, proposal.clone());
-        cluster.inject(3, 2, 3, proposal.clone());
+async fn a_slow_callback_delays_only_its_own_request() {
+    let mut cluster = Cluster::new().await;
+    for index in 2..=3 {
+        let callback = delayed(|preimage| SECOND * if preimage == b"slow" { 9 } else { 0 });
+        cluster.restart_with(index, callback).await.unwrap();
     }
-    cluster.attempt(1, 2, ED25519).await.unwrap();
-    settle().await;
-
-    cluster.occupy(3, 1).await;
-    for _ in 0..9 {
-        cluster.inject(3, 1, 3, Body::Frame(vec![0; 1 << 20]));
-        settle().await;
+    let host = cluster.host(1);
+    let slow = tokio::spawn(async move { host.sign(ED25519, marked_item("slow")).await });
+    for _ in 0..12 {
+        sleep(SECOND / 2).await;
+        timeout(PROMPT, cluster.sign(1, ED25519)).await.unwrap().unwrap();
     }
 
+    assert!(!slow.is_finished());
+    slow.await.unwrap().unwrap();
+    assert_eq!(proposals_to(&cluster, 3), 1, "member 2 keeps its place");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_decline_does_not_change_the_preferred_peer() {
+    let mut cluster = Cluster::new().await;
+    let callback = policy(|request| request.items()[0].preimage != b"refused");
+    cluster.restart_with(2, callback).await.unwrap();
+    let host = cluster.host(1);
+    timeout(PROMPT, host.sign(ED25519, marked_item("refused"))).await.unwrap().unwrap();
     cluster.sign(1, ED25519).await.unwrap();
-    assert!(started.elapsed() < Duration::from_secs(1));
+    assert_eq!((proposals_to(&cluster, 2), proposals_to(&cluster, 3)), (2, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_approves_just_in_time_loses_its_place() {
+    let mut cluster = Cluster::new().await;
+    cluster.restart_with(2, delayed(|_| Duration::from_millis(900))).await.unwrap();
+    for _ in 0..2 {
+        cluster.sign(1, ED25519).await.unwrap();
+    }
+
+    // Probes ask the slow peer again, but no call waits for it.
+    for _ in 0..40 {
+        timeout(PROMPT, cluster.sign(1, ED25519)).await.unwrap().unwrap();
+        sleep(SECOND).await;
+    }
+    assert_eq!(proposals_to(&cluster, 2), 2 + 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn probes_find_a_peer_that_has_recovered() {
+    let mut cluster = Cluster::new().await;
+    cluster.restart_with(3, delayed(|_| SECOND / 4)).await.unwrap();
+    hang_after(&cluster, 0);
+    cluster.sign(1, ED25519).await.unwrap();
+
+    lock(&cluster.wire).filter = None;
+    for _ in 0..20 {
+        cluster.sign(1, ED25519).await.unwrap();
+        sleep(SECOND).await;
+    }
+    timeout(PROMPT, cluster.sign(1, ED25519)).await.unwrap().unwrap();
+}
+
+#[test]
+fn a_batch_leaves_a_peer_whose_rounds_are_slow_but_never_overdue() {
+    let mut preference = PeerPreference::new(&[2, 3], SECOND);
+    for _ in 0..16 {
+        preference.record_reply(2, Duration::from_millis(150));
+        preference.record_reply(3, Duration::from_millis(50));
+    }
+    assert!(!preference.is_lagging(2), "a busy peer's work is not done twice");
+
+    for _ in 0..8 {
+        preference.record_reply(2, Duration::from_millis(900));
+    }
+    assert!(preference.is_lagging(2) && !preference.is_lagging(3));
+    assert_eq!(preference.preferred(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_error_names_both_peers_and_keeps_the_decline() {
+    let mut cluster = Cluster::new().await;
+    cluster.restart_with(3, policy(|_| false)).await.unwrap();
+    hang_after(&cluster, 0);
+    let error = cluster.sign(1, ED25519).await.unwrap_err();
+    assert_eq!((error.kind(), error.may_be_signed()), (ErrorKind::Declined, true));
+    let text = error.to_string();
+    assert!(text.contains("members [2]") && text.contains("member 3"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_call_asks_a_member_that_returns() {
+    let mut cluster = Cluster::new().await;
+    cluster.stop(3).await;
+    cluster.filter(|from, _, body| from != 2 || *body == Body::Step(Step::Approved));
+    let host = cluster.host(1);
+    let call = tokio::spawn(async move { host.sign(ED25519, item(ED25519)).await });
+    sleep(SECOND * 2).await;
+    cluster.restart(3).await;
+    timeout(SECOND / 2, call).await.unwrap().unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_a_shutdown_interrupts_may_be_signed() {
+    let mut cluster = Cluster::new().await;
+    hang_after(&cluster, 1);
+    let host = cluster.host(1);
+    let call = tokio::spawn(async move { host.sign(ED25519, item(ED25519)).await });
+    settle().await;
+    cluster.stop(1).await;
+    let error = call.await.unwrap().unwrap_err();
+    assert_eq!((error.kind(), error.may_be_signed()), (ErrorKind::Stopped, true));
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,134 +251,7 @@ async fn a_ceremony_that_lacks_a_member_waits_aside() {
 
     let refresh = tokio::spawn(async move { host.refresh(ED25519).await });
     deliver().await;
-    timeout(Duration::from_secs(1), cluster.sign(1, ED25519)).await.unwrap().unwrap();
+    timeout(SECOND, cluster.sign(1, ED25519)).await.unwrap().unwrap();
     cluster.restart(3).await;
     assert_eq!(refresh.await.unwrap().unwrap().epoch().0, 1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_dropped_call_frees_its_turns() {
-    let cluster = Cluster::new().await;
-    let turn = cluster.node(3).turn(3).await.unwrap();
-    timeout(Duration::from_secs(1), cluster.host(2).refresh(ED25519)).await.unwrap_err();
-    timeout(Duration::from_secs(1), cluster.attempt(1, 2, ED25519)).await.unwrap().unwrap();
-    drop(turn);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_hostile_ceremony_cannot_fill_the_honest_connection() {
-    let cluster = Cluster::new().await;
-    let request = Request::new(1, ED25519, Action::Replace).unwrap();
-    cluster.inject(1, 3, 1, Body::Propose(Box::new(cluster.node(1).proposal(request))));
-    for _ in 0..3 {
-        settle().await;
-        for _ in 0..1000 {
-            cluster.inject(2, 3, 1, Body::Frame(Vec::new()));
-        }
-    }
-    cluster.attempt(2, 3, ED25519).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_turn_sends_a_bounded_number_of_frames() {
-    let cluster = Cluster::new().await;
-    cluster.attempt(3, 2, ED25519).await.unwrap();
-    settle().await;
-    let log = std::mem::take(&mut lock(&cluster.wire).log);
-    let Some((_, _, Body::Frame(mut hello))) = log.into_iter().find(|entry| is_frame(&entry.2))
-    else {
-        panic!("no hello")
-    };
-
-    cluster.occupy(3, 2).await;
-    cluster.inject(3, 2, 3, Body::Step(Step::Start));
-    let nonce_offset = 6 + ED25519.len() + 32;
-    for nonce in 0..400_u16 {
-        hello[nonce_offset..][..2].copy_from_slice(&nonce.to_be_bytes());
-        cluster.inject(3, 2, 3, Body::Frame(hello.clone()));
-    }
-    cluster.inject(3, 2, 3, Body::cancel(None));
-    settle().await;
-    assert_eq!(cluster.sent(2, is_frame), 256);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_job_that_queued_for_long_still_asks_a_returned_member() {
-    let mut cluster = Cluster::new().await;
-    cluster.stop(3).await;
-    let mut jobs = JoinSet::new();
-    cluster.filter(|from, _, body| from != 1 || *body != Body::Step(Step::Reserved));
-    for approves in [false, true] {
-        cluster.restart_with(1, policy(move |_| approves)).await.unwrap();
-        let host = cluster.host(2);
-        jobs.spawn(async move { host.sign(ED25519, item(ED25519)).await });
-        settle().await;
-    }
-    // Member 1 also hides the expiry of its turn.
-    cluster.filter(|from, _, _| from != 1);
-    cluster.restart(3).await;
-    assert!(jobs.join_all().await.iter().all(Result::is_ok));
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_unused_turn_suspends_its_proposer() {
-    for [hostile, victim, third] in ORDERS {
-        let cluster = Cluster::new().await;
-        cluster.occupy(hostile, victim).await;
-        // The next proposal ends the turn just before it expires.
-        sleep(cluster.node(victim).timeouts.turn(victim) - Duration::from_secs(1)).await;
-        let error = cluster.attempt(hostile, victim, ED25519).await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::LimitReached);
-
-        cluster.occupy(hostile, victim).await;
-        let honest = cluster.attempt(third, victim, ED25519);
-        timeout(Duration::from_secs(1), honest).await.unwrap().unwrap();
-        sleep(Duration::from_secs(370)).await;
-        cluster.attempt(hostile, victim, ED25519).await.unwrap();
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_abandoned_ceremony_is_counted_and_does_not_affect_signing() {
-    let cluster = Cluster::new().await;
-    let request = Request::new(3, ED25519, Action::Replace).unwrap();
-    let proposal = Body::Propose(Box::new(cluster.node(3).proposal(request)));
-    for _ in 0..12 {
-        cluster.inject(3, 1, 3, proposal.clone());
-        settle().await;
-        cluster.inject(3, 1, 3, Body::Step(Step::Reserve));
-        sleep(Duration::from_secs(51)).await;
-    }
-    assert_eq!(cluster.sent(1, |body| *body == Body::Step(Step::Reserved)), 10);
-    cluster.attempt(3, 1, ED25519).await.unwrap();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_hostile_member_cannot_get_an_honest_proposer_suspended() {
-    for [hostile, proposer, peer] in ORDERS {
-        let cluster = Cluster::new().await;
-        // The caller gives up while the hostile member holds the proposer's own turn.
-        cluster.occupy(hostile, proposer).await;
-        let patience = cluster.node(proposer).timeouts.turn(proposer) - Duration::from_millis(10);
-        timeout(patience, cluster.attempt(proposer, peer, ED25519)).await.unwrap_err();
-        cluster.attempt(proposer, peer, ED25519).await.unwrap();
-
-        cluster.filter(move |from, _, body| from != hostile || *body == Body::Step(Step::Approved));
-        cluster.host(proposer).refresh(ED25519).await.unwrap_err();
-        cluster.attempt(proposer, peer, ED25519).await.unwrap();
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn one_call_counts_as_at_most_one_ceremony() {
-    let cluster = Cluster::new().await;
-    cluster.filter(|from, _, body| {
-        if from == 3 && *body == Body::Step(Step::Reserved) {
-            *body = Body::cancel(Some(&Error::unavailable(1)));
-        }
-        true
-    });
-    cluster.host(2).refresh(ED25519).await.unwrap_err();
-    settle().await;
-    assert_eq!(lock(&cluster.node(1).ceremonies).len(), 1);
 }
