@@ -25,6 +25,7 @@
 //! | `replay.p<period>.<session>`, `entry.p<period>.<entry>` | the session and spent entry of an ECDSA signature; create-once | in a later period |
 //! | `encryption` | the wrapped data key of an [`EncryptedStore`] | never |
 //! | `period` | the current period | never |
+//! | `starts` | the number of parties that have signed without spend records; keeps their nonces apart | never |
 //! | `channels.<name>`, `ledger.<name>`, `ledger.<name>.<hash>` | counters, open channels and idempotency keys: see [`channel`] | never |
 //! | `recheck.<peer>`, `recheck.<peer>.<name>` | a peer's first ECDSA messages | when their check has a durable result |
 //! | `migration.<public key>` | the name and committee that a key was migrated to; create-once | by an operator |
@@ -63,6 +64,7 @@ mod poison;
 mod active;
 pub mod channel;
 mod conformance;
+mod counter;
 mod encrypted_store;
 mod error;
 mod frame;
@@ -86,6 +88,7 @@ use rand_core::{CryptoRng, Rng as _};
 
 use self::active::ActiveKey;
 pub use self::conformance::{ConformanceError, check_store};
+use self::counter::SessionCounter;
 pub use self::encrypted_store::EncryptedStore;
 pub use self::error::{PartyError, SignError};
 pub use self::frame::MAX_FRAME;
@@ -102,6 +105,7 @@ use crate::identity::IdentityKey;
 #[cfg(doc)]
 use crate::lineage::Lineage;
 use crate::roster::Roster;
+use crate::secret::SecretBytes;
 use crate::{Transport, os_rng};
 
 /// One node's keys, and the operations on them. See the [module documentation](self).
@@ -127,6 +131,8 @@ pub struct Party<S, T> {
     link: Link<T>,
     poison: PoisonList,
     spend_log: SpendLog,
+    counter: Option<Arc<SessionCounter>>,
+    entropy: Entropy,
     copies: CopySettings,
     timeout_ms: u64,
     declines_mismatches: bool,
@@ -204,6 +210,13 @@ fn known<K>(name: &str, found: Option<K>) -> Result<K, PartyError> {
 #[expect(clippy::disallowed_methods, reason = "a party supplies the randomness of its protocols")]
 fn rng() -> impl CryptoRng {
     os_rng()
+}
+
+/// A source of fresh bytes. Only tests use another one than [`system_entropy`].
+type Entropy = fn() -> SecretBytes<32>;
+
+fn system_entropy() -> SecretBytes<32> {
+    SecretBytes::random(&mut rng())
 }
 
 fn random_nonce() -> [u8; 32] {

@@ -4,6 +4,7 @@ mod addresses;
 mod channel;
 mod cluster;
 mod concurrent_checks;
+mod counter;
 mod crashes;
 mod encrypted_store;
 mod frames;

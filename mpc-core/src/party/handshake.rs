@@ -11,7 +11,7 @@ use super::active::ActiveKey;
 use super::frame::{Frame, Hello};
 use super::link::{Agreement, Event};
 use super::records::KeyRecord;
-use super::{Party, PartyError, RecordStore, ReshareSpec, known, random_nonce};
+use super::{Party, PartyError, RecordStore, ReshareSpec, known};
 use crate::id::{Attempt, MAX_PARTIES, NodeId, SessionId};
 use crate::identity::IdentityKey;
 use crate::lineage::Sharing;
@@ -29,7 +29,7 @@ pub(super) struct Operation<'a> {
     /// For a reshare: its parameters, and the lowest attempt that this node may sign.
     pub(super) reshare: Option<(&'a ReshareSpec, Attempt)>,
     /// Operations with different counters have different sessions, even if the generator repeats.
-    pub(super) counter: u64,
+    pub(super) counter: u128,
 }
 
 impl<'a> Operation<'a> {
@@ -94,7 +94,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let own = Hello {
             name: operation.name.to_owned(),
             operation: operation.digest,
-            nonce: operation.nonce(&random_nonce(), &self.identity),
+            nonce: operation.nonce((self.entropy)().expose_secret(), &self.identity),
             previous: self.link.previous(),
             attempt: operation.reshare.map_or(Attempt(0), |(_, attempt)| attempt),
             sharing,
@@ -168,7 +168,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         &mut self,
         name: &str,
         signers: &[NodeId],
-        (method, arguments, counter): (&str, &[u8], u64),
+        (method, arguments, counter): (&str, &[u8], u128),
         check: impl Fn(&Self, &ActiveKey) -> Result<(), PartyError>,
     ) -> Result<(Arc<ActiveKey>, Agreement), PartyError> {
         let (mut key, deadline_ms) = self.begin_active(name).await?;

@@ -8,7 +8,7 @@ use super::poison::PoisonList;
 use super::records::Records;
 use super::spend::SpendLog;
 use super::wallet::CopySettings;
-use super::{Party, PartyError, RecordStore};
+use super::{Party, PartyError, RecordStore, system_entropy};
 use crate::Transport;
 use crate::id::NodeId;
 use crate::identity::IdentityKey;
@@ -44,6 +44,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             records,
             link: Link::new(transport),
             spend_log: SpendLog::default(),
+            counter: None,
+            entropy: system_entropy,
             copies: CopySettings::default(),
             timeout_ms: DEFAULT_TIMEOUT_MS,
             declines_mismatches: false,

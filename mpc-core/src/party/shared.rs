@@ -12,13 +12,14 @@ use std::io;
 use zeroize::Zeroizing;
 
 pub use self::conformance::check_shared_store;
+use super::counter::STARTS_RECORD;
 use super::{RecordStore, random_nonce};
 
 /// `u64 count of writes | 32 random bytes`. Neither a rollback nor a repeating generator alone
 /// repeats a value.
 const REVISION: &str = "revision";
-/// The records of signing channels, which change only by their own compare-and-swap.
-const UNFENCED_PREFIXES: [&str; 2] = ["channels.", "ledger."];
+/// The records that change only by their own compare-and-swap.
+const UNFENCED_PREFIXES: [&str; 3] = ["channels.", "ledger.", STARTS_RECORD];
 /// The public record that a channel reads for every request.
 const WALLET_PREFIX: &str = "wallet.";
 

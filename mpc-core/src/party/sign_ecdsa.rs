@@ -86,7 +86,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
 
         self.recover().await?;
         let period = self.spend_log.begin(&mut self.records).await?;
-        let call = ("sign-ecdsa", &arguments[..], period);
+        let call = ("sign-ecdsa", &arguments[..], period.into());
         let (key, agreement) = self.agree_to_sign(name, signers, call, check).await?;
 
         let mut secrets = self.records.secrets(name, &key).await?;

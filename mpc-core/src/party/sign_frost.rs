@@ -17,6 +17,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// Signs with an Ed25519 or BIP 340 key, or with its child at the request's path. All `signers`
     /// call this; they are at least as many as the threshold. Each gets the verified signature.
     ///
+    /// The first call of a `Party` writes one record, and later calls write nothing.
+    ///
     /// # Errors
     /// [`crate::Error::Aborted`] names a signer that cheated. After an error a peer may still have
     /// the signature: see [`Self::sign_tracked`].
@@ -64,7 +66,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         share_released: &mut bool,
     ) -> Result<Signature, PartyError> {
         let check = |_: &Self, key: &ActiveKey| Ok(request.check_purpose(&key.public)?);
-        let call = ("sign", &arguments(request)[..], 0);
+        // No spend record refuses a second use of a session, and its id determines the nonces if
+        // the generator repeats. Three responses with the same nonces reveal the share.
+        let counter = self.counter().await?.take();
+        let call = ("sign", &arguments(request)[..], counter);
         let (key, agreement) = self.agree_to_sign(name, signers, call, check).await?;
         let public = &key.public;
         let roster = &key.roster;

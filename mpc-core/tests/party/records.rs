@@ -45,6 +45,9 @@ fn a_handle_signs_with_the_stored_sharing_after_any_failed_write_of_a_refresh() 
             }
             let refreshed = party.refresh(KEY, Epoch(epoch.0 + 1)).await;
             assert!(party.node_id() != signers[0] || refreshed.is_ok() == (write == 5));
+            if party.node_id() == signers[0] {
+                cluster.crashes[0].take();
+            }
             sign(party, KEY, &key, &signers).await?;
             let active = party.lineage(KEY).await?.sharing();
             assert_eq!(active.epoch > epoch, write >= 3);

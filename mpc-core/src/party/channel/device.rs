@@ -9,12 +9,12 @@ use super::message::{self, EXTEND, FINISH, HELLO, SIGN};
 use super::message::{decode_reply, groups, read_list, read_offer, write_list};
 use super::pool::{EntryPool, PendingPair};
 use super::schnorr::CommittedNonces;
-use super::signer::{ChannelSigner, Entropy, Role, system_entropy};
+use super::signer::{ChannelSigner, Role};
 use super::wire::FrameSequence;
 use super::{ChannelError, Item, MAX_BATCH, SignError, Signed};
 use crate::id::NodeId;
 use crate::pair::base_ot::{Offer, Reply};
-use crate::party::{Party, PartyError, RecordStore};
+use crate::party::{Entropy, Party, PartyError, RecordStore, system_entropy};
 use crate::{Misuse, Transport};
 
 /// The device's end of a channel, from [`Party::connect`]. Dropping it wipes its secrets.

@@ -11,6 +11,14 @@ fn no_entropy() -> SecretBytes<32> {
 }
 
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Makes the generator repeat for the nonces of hellos.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dangerous_without_entropy(mut self) -> Self {
+        self.entropy = no_entropy;
+        self
+    }
+
     /// As [`Self::connect`], with a generator that always repeats.
     #[doc(hidden)]
     pub async fn dangerous_connect_without_entropy(

@@ -10,7 +10,7 @@ use super::message::{decode, groups, read_list, read_offer, unexpected, write_li
 use super::pool::{EntryPool, PendingPair};
 use super::registry::ChannelRegistry;
 use super::schnorr::CommittedNonces;
-use super::signer::{ChannelSigner, Entropy, Role, system_entropy};
+use super::signer::{ChannelSigner, Role};
 use super::wire::FrameSequence;
 use super::{ChannelError, CloseReason, IDLE_TIMEOUT_MS, Proposal};
 use crate::Transport;
@@ -18,7 +18,7 @@ use crate::codec::{Reader, Writer};
 use crate::id::{Purpose, SessionId};
 use crate::keys::PublicKeyPackage;
 use crate::pair::base_ot::{Offer, Reply};
-use crate::party::{Party, PartyError, RecordStore};
+use crate::party::{Entropy, Party, PartyError, RecordStore, system_entropy};
 
 /// The server's end of a channel, from [`Party::accept`]. Dropping it wipes its secrets.
 #[derive(Debug)]

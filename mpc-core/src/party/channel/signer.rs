@@ -11,9 +11,8 @@ use crate::identity::{IdentityKey, IdentityPublic};
 use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::party::active::ActiveKey;
 use crate::party::wallet::Wallet;
-use crate::party::{Party, PartyError, RecordStore, known, random_nonce, rng};
+use crate::party::{Entropy, Party, PartyError, RecordStore, known, random_nonce};
 use crate::roster::{Member, Roster};
-use crate::secret::SecretBytes;
 use crate::secret::hedge::HedgedRng;
 use crate::{Error, Misuse, Transport};
 
@@ -21,13 +20,6 @@ use crate::{Error, Misuse, Transport};
 pub(super) enum Role {
     Device,
     Server,
-}
-
-/// A source of fresh bytes. Only tests use another one than [`system_entropy`].
-pub(super) type Entropy = fn() -> SecretBytes<32>;
-
-pub(super) fn system_entropy() -> SecretBytes<32> {
-    SecretBytes::random(&mut rng())
 }
 
 /// The active sharing of a wallet or of a plain key.
