@@ -10,6 +10,8 @@
 //! | ECDSA, or [`Channel::prepare`] | 2 |
 //! | prepared ECDSA, Ed25519, Taproot | 1 |
 //!
+//! A [`PairSigner`] runs the same steps between any two holders of a committee, without I/O.
+//!
 //! # Security
 //! Pair setups and nonces exist only in the memory of one channel, so a restored or copied store
 //! reuses none of them. A failed or cancelled exchange destroys them and closes the channel. Never
@@ -54,9 +56,12 @@ mod error;
 mod example;
 mod ledger;
 mod message;
+mod pair;
 mod pool;
 mod proposal;
 mod registry;
+mod replies;
+mod requests;
 #[cfg(feature = "testing")]
 mod rigged;
 mod schnorr;
@@ -69,6 +74,10 @@ pub use self::device::Channel;
 pub use self::error::{ChannelError, CloseReason, Decline};
 pub use self::example::example_key;
 pub use self::ledger::{Charge, Outcome};
+pub use self::pair::{
+    FailedCheck, Frames, PairClient, PairError, PairHandshake, PairRound, PairServer, PairSigner,
+    RoundStep,
+};
 pub use self::proposal::Proposal;
 pub use self::server::ServerChannel;
 pub(super) use self::wire::is_hello;
@@ -76,6 +85,9 @@ use super::SignError;
 
 /// Most items in a batch, and most prepared signatures of a channel.
 pub const MAX_BATCH: usize = 16;
+
+/// Most bytes in the preimages and the context of a batch together.
+pub const MAX_BATCH_BYTES: usize = 1 << 18;
 
 /// Most open channels of a key. A further one closes the least recently used.
 pub const MAX_CHANNELS: usize = 16;

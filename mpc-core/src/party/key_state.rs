@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::handshake::Operation;
 use super::{Party, PartyError, RecordStore, known};
 use crate::Transport;
+use crate::id::NodeId;
 use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::lineage::Lineage;
 use crate::roster::Roster;
@@ -55,6 +56,27 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// # Errors
     /// [`PartyError::SharingMismatch`] if certificates cannot bring the members together.
     pub async fn sync(&mut self, name: &str) -> Result<PublicKeyPackage, PartyError> {
+        self.sync_among(name, |roster| roster.nodes().collect()).await
+    }
+
+    /// As [`Self::sync`], between this node and `peer` only, which names this node in its call.
+    /// It shows nothing about the other members.
+    ///
+    /// # Errors
+    /// Those of [`Self::sync`].
+    pub async fn sync_with(
+        &mut self,
+        name: &str,
+        peer: NodeId,
+    ) -> Result<PublicKeyPackage, PartyError> {
+        self.sync_among(name, |_| vec![peer]).await
+    }
+
+    async fn sync_among(
+        &mut self,
+        name: &str,
+        peers: impl Fn(&Roster) -> Vec<NodeId>,
+    ) -> Result<PublicKeyPackage, PartyError> {
         let (mut key, deadline_ms) = self.begin(name).await?;
         loop {
             let roster = self.committee(name, key.as_ref()).await?;
@@ -62,7 +84,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             if roster.get(&self.me).is_none() && !is_joining {
                 break;
             }
-            let nodes = roster.nodes().chain([self.me]);
+            let nodes = peers(&roster).into_iter().chain([self.me]);
             let operation = Operation::new(name, "sync", &[], nodes, deadline_ms);
             if self.agree(&operation, &mut key).await?.is_some() {
                 break;

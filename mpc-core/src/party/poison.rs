@@ -1,6 +1,7 @@
 //! Poisoned pair setups, and the recheck that finds those a crash would hide (specification, 6.4).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::frame::read_name;
 use super::records::{Records, VERSION, read_version};
@@ -17,13 +18,17 @@ const RECHECK_PREFIX: &str = "recheck.";
 
 /// `u8 1 | pair 32 | peer 32 | u8 blocks the peer`.
 #[derive(Clone, Copy, Debug)]
-struct Poison {
+pub(super) struct Poison {
     pair: PairId,
     peer: NodeId,
     blocks_peer: bool,
 }
 
 impl Poison {
+    pub(super) const fn new(pair: PairId, peer: NodeId) -> Self {
+        Self { pair, peer, blocks_peer: true }
+    }
+
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         read_version(&mut reader)?;
@@ -36,7 +41,7 @@ impl Poison {
         Ok(poison)
     }
 
-    async fn save(&self, store: &mut impl RecordStore) -> Result<(), PartyError> {
+    pub(super) async fn save(&self, store: &mut impl RecordStore) -> Result<(), PartyError> {
         let mut out = Writer::default();
         out.u8(VERSION).bytes(self.pair.as_bytes());
         out.bytes(self.peer.as_bytes()).u8(self.blocks_peer.into());
@@ -45,10 +50,34 @@ impl Poison {
     }
 }
 
-/// All poisoned pair setups. An entry takes effect in memory even if the store cannot take it.
+/// All poisoned pair setups. A party shares them with its pair signers, so that a failed check
+/// blocks the peer everywhere at once.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PoisonTable(Arc<Mutex<BTreeMap<PairId, Poison>>>);
+
+impl PoisonTable {
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<PairId, Poison>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the pair setup was not listed before.
+    pub(super) fn insert(&self, poison: Poison) -> bool {
+        self.entries().insert(poison.pair, poison).is_none()
+    }
+
+    pub(super) fn blocks(&self, peer: &NodeId) -> bool {
+        self.entries().values().any(|poison| poison.blocks_peer && poison.peer == *peer)
+    }
+
+    fn blocking(&self) -> Vec<Poison> {
+        self.entries().values().filter(|poison| poison.blocks_peer).copied().collect()
+    }
+}
+
+/// A party's failed checks. An entry takes effect in memory even if the store cannot take it.
 #[derive(Debug, Default)]
 pub(super) struct PoisonList {
-    entries: BTreeMap<PairId, Poison>,
+    pub(super) table: PoisonTable,
     unsaved: Vec<Poison>,
     /// The keys that were unreadable when a recheck was due, each with a peer to be checked.
     deferred: BTreeMap<String, NodeId>,
@@ -56,17 +85,18 @@ pub(super) struct PoisonList {
 
 impl PoisonList {
     pub(super) async fn load(records: &mut Records<impl RecordStore>) -> Result<Self, PartyError> {
-        let mut list = Self::default();
+        let list = Self::default();
         for key in records.store.list(POISON_PREFIX).await? {
-            let poison = records.read(&key, Poison::decode).await?;
-            list.entries.extend(poison.map(|poison| (poison.pair, poison)));
+            if let Some(poison) = records.read(&key, Poison::decode).await? {
+                list.table.insert(poison);
+            }
         }
         Ok(list)
     }
 
     pub(super) fn add(&mut self, pair: &PairRecord) {
-        let poison = Poison { pair: pair.name(), peer: pair.peer(), blocks_peer: true };
-        if self.entries.insert(poison.pair, poison).is_none() {
+        let poison = Poison::new(pair.name(), pair.peer());
+        if self.table.insert(poison) {
             self.unsaved.push(poison);
         }
     }
@@ -91,7 +121,7 @@ impl PoisonList {
     }
 
     pub(super) fn check_pair(&self, pair: &PairRecord) -> Result<(), PartyError> {
-        if self.entries.contains_key(&pair.name()) {
+        if self.table.entries().contains_key(&pair.name()) {
             return Err(PartyError::PeerBlocked(pair.peer()));
         }
         Ok(())
@@ -101,11 +131,7 @@ impl PoisonList {
         &self,
         mut peers: impl Iterator<Item = NodeId>,
     ) -> Result<(), PartyError> {
-        let is_blocked = |peer: &NodeId| {
-            let mut entries = self.entries.values();
-            entries.any(|poison| poison.blocks_peer && poison.peer == *peer)
-        };
-        let blocked = peers.find(is_blocked);
+        let blocked = peers.find(|peer| self.table.blocks(peer));
         blocked.map_or(Ok(()), |peer| Err(PartyError::PeerBlocked(peer)))
     }
 }
@@ -157,6 +183,12 @@ impl FirstRound {
 
 /// # Blocked peers
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// The peers with which ECDSA operations are blocked after a failed check.
+    #[must_use]
+    pub fn blocked_peers(&self) -> BTreeSet<NodeId> {
+        self.poison.table.blocking().iter().map(|poison| poison.peer).collect()
+    }
+
     /// Allows ECDSA operations with a blocked peer again. The poisoned pair setup stays unusable:
     /// [refresh](Self::refresh) its key to get a new one.
     ///
@@ -168,13 +200,13 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// [`PartyError::Store`].
     pub async fn unblock(&mut self, peer: &NodeId) -> Result<(), PartyError> {
         self.recover().await?;
-        for poison in self.poison.entries.values_mut() {
+        for poison in self.poison.table.blocking() {
             if poison.peer != *peer {
                 continue;
             }
-            let unblocked = Poison { blocks_peer: false, ..*poison };
+            let unblocked = Poison { blocks_peer: false, ..poison };
             unblocked.save(&mut self.records.store).await?;
-            *poison = unblocked;
+            self.poison.table.insert(unblocked);
         }
         Ok(())
     }

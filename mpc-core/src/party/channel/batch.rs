@@ -1,7 +1,8 @@
 //! The items that a device asks to sign. Both ends hash the preimages themselves.
 
-use super::MAX_BATCH;
 use super::message::{read_list, read_text, write_list};
+use super::signer::ChannelSigner;
+use super::{MAX_BATCH, MAX_BATCH_BYTES};
 use crate::Misuse;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::ecdsa::{self, EcdsaSignature, Payload};
@@ -13,8 +14,6 @@ use crate::transcript::ciphersuite::bip340_tagged;
 use crate::transcript::{self, Tag};
 
 const MAX_IDEMPOTENCY_KEY: usize = 64;
-/// Most bytes in the preimages and the context of a batch together.
-const MAX_CONTENT: usize = 1 << 18;
 
 /// A signature algorithm, with the hash function that it applies to a preimage.
 ///
@@ -74,12 +73,12 @@ impl Item {
 
     pub(super) fn ecdsa_request(
         &self,
-        key: &PublicKeyPackage,
+        signer: &ChannelSigner,
         id: RequestId,
     ) -> Result<ecdsa::SigningRequest, Misuse> {
+        let key = signer.share.public();
         let payload = self.ecdsa_payload().ok_or_else(|| self.wrong_purpose(key))?;
-        let signers = key.nodes().values().copied().collect();
-        ecdsa::SigningRequest::new(key, &signers, &self.path, &payload, id)
+        ecdsa::SigningRequest::new(key, &signer.signers(), &self.path, &payload, id)
     }
 
     pub(in crate::party) fn ecdsa_payload(&self) -> Option<Payload<'_>> {
@@ -230,7 +229,7 @@ impl Batch {
             return Err(Misuse::InvalidRequest("a batch must have 1 to 16 items"));
         }
         let lengths = items.iter().map(|item| item.preimage.len());
-        if lengths.fold(context.len(), usize::saturating_add) > MAX_CONTENT {
+        if lengths.fold(context.len(), usize::saturating_add) > MAX_BATCH_BYTES {
             return Err(Misuse::InvalidRequest("the batch has more than 256 KiB; split it"));
         }
         items.iter().try_for_each(|item| item.check(key))?;
@@ -253,7 +252,7 @@ impl Batch {
         reader: &mut Reader<'_>,
     ) -> Result<Self, DecodeError> {
         let idempotency_key = read_text(reader, "idempotency key", MAX_IDEMPOTENCY_KEY)?;
-        let context = reader.var("context", MAX_CONTENT)?;
+        let context = reader.var("context", MAX_BATCH_BYTES)?;
         let items = read_list(reader)?.into_iter().map(Item::decode);
         Self::new(key, idempotency_key, &items.collect::<Result<Vec<_>, _>>()?, context)
             .map_err(|_| DecodeError::new("batch", Problem::Unknown))

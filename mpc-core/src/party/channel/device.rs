@@ -1,19 +1,13 @@
 //! The device's end of a channel.
 
-use core::mem;
-
-use rand_core::Rng as _;
-
 use super::batch::Batch;
-use super::message::{self, EXTEND, FINISH, HELLO, SIGN};
-use super::message::{decode_reply, groups, read_list, read_offer, write_list};
-use super::pool::{EntryPool, PendingPair};
-use super::schnorr::CommittedNonces;
-use super::signer::{ChannelSigner, Role};
+use super::message::{self, FINISH, HELLO, decode_reply, write_list};
+use super::pool::EntryPool;
+use super::requests::{DeviceState, PendingHello};
+use super::signer::{ChannelSigner, RegisteredSigner, Role};
 use super::wire::FrameSequence;
 use super::{ChannelError, Item, MAX_BATCH, SignError, Signed};
 use crate::id::NodeId;
-use crate::pair::base_ot::{Offer, Reply};
 use crate::party::{Entropy, Party, PartyError, RecordStore, system_entropy};
 use crate::{Misuse, Transport};
 
@@ -22,10 +16,8 @@ use crate::{Misuse, Transport};
 pub struct Channel<'a, S, T> {
     party: &'a mut Party<S, T>,
     frames: FrameSequence,
-    /// The base OT reply, until it leaves with the first `extend`.
-    base_ot_reply: Vec<u8>,
     /// Taken for the length of each call, so that an error or a cancellation closes the channel.
-    secrets: Option<(Box<ChannelSigner>, Option<EntryPool>)>,
+    secrets: Option<(Box<RegisteredSigner>, DeviceState)>,
 }
 
 /// # Channels: the device
@@ -55,32 +47,13 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
     ) -> Result<Self, PartyError> {
         let key = party.channel_key(name, Role::Device).await?;
         let signer = party.channel_signer(name, &key, Role::Device, server, entropy).await?;
-        let mut nonce = [0; 32];
-        let rng = &mut signer.stream(&FrameSequence::new(server, nonce), &[]);
-        rng.fill_bytes(&mut nonce);
-        let offer = signer.is_ecdsa().then(|| Offer::new(rng));
-        let mut hello = message::begin(HELLO);
-        hello.bytes(key.public().key_id().as_bytes()).bytes(key.public().sharing().as_bytes());
-        hello.bytes(offer.as_ref().map_or(&[], |offer| offer.public().as_slice()));
-        let hello = hello.finish();
+        let header = message::begin_hello(HELLO, key.public());
+        let (hello, frames) = PendingHello::new(&signer, header);
 
-        let frames = FrameSequence::new(server, nonce);
-        let mut channel = Self { party, frames, base_ot_reply: Vec::new(), secrets: None };
-        let reply = channel.exchange(&signer, &hello).await?;
-        let (session, pool) = if let Some(offer) = offer {
-            let (nonce, peer_offer, peer_reply) = decode_reply(HELLO, &reply, |reader| {
-                Ok((reader.array("nonce")?, read_offer(reader)?, Reply::read(reader)?))
-            })?;
-            let session = channel.frames.session(&hello, &nonce, peer_offer.as_slice());
-            let pair = PendingPair::new(&signer, session, offer, peer_offer, rng);
-            channel.base_ot_reply = pair.reply.to_bytes();
-            (session, Some(pair.complete(&signer, &peer_reply)))
-        } else {
-            let nonce = decode_reply(HELLO, &reply, |reader| reader.array("nonce"))?;
-            (channel.frames.session(&hello, &nonce, &[]), None)
-        };
-        channel.frames.enter(session);
-        channel.secrets = Some((Box::new(signer), pool));
+        let mut channel = Self { party, frames, secrets: None };
+        let reply = channel.exchange(&signer, &hello.request).await?;
+        let state = hello.finish(&signer, &mut channel.frames, &reply)?;
+        channel.secrets = Some((Box::new(signer), state));
         Ok(channel)
     }
 
@@ -97,7 +70,7 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
     }
 
     pub(super) fn pool(&self) -> Option<&EntryPool> {
-        self.secrets.as_ref()?.1.as_ref()
+        self.secrets.as_ref()?.1.pool.as_ref()
     }
 
     /// Prepares ECDSA signatures until there are `count`, in two requests. A batch of up to that
@@ -109,12 +82,12 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
         if count > MAX_BATCH {
             return Err(Misuse::InvalidRequest("at most 16 signatures can be prepared").into());
         }
-        let (signer, mut pool) = self.secrets.take().ok_or(ChannelError::Closed)?;
-        let result = match &mut pool {
-            Some(pool) if pool.len() < count => self.run_prepare(&signer, pool, count).await,
+        let (signer, mut state) = self.secrets.take().ok_or(ChannelError::Closed)?;
+        let result = match &state.pool {
+            Some(pool) if pool.len() < count => self.run_prepare(&signer, &mut state, count).await,
             _ => Ok(()),
         };
-        self.end_call(signer, pool, result).await
+        self.end_call(signer, state, result).await
     }
 
     /// Signs 1 to 16 items, all or none, and returns their verified signatures in order.
@@ -149,13 +122,10 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
         let result = async {
             let (signer, _) = self.secrets.as_ref().ok_or(ChannelError::Closed)?;
             let batch = Batch::new(signer.share.public(), idempotency_key, items, context)?;
-            let (signer, mut pool) = self.secrets.take().ok_or(ChannelError::Closed)?;
+            let (signer, mut state) = self.secrets.take().ok_or(ChannelError::Closed)?;
             self.party.check_channel(&signer).await?;
-            let result = match &mut pool {
-                Some(pool) => self.run_ecdsa(&signer, pool, &batch, &mut is_sent).await,
-                None => self.run_frost(&signer, &batch, &mut is_sent).await,
-            };
-            self.end_call(signer, pool, result).await
+            let result = self.run_sign(&signer, &mut state, &batch, &mut is_sent).await;
+            self.end_call(signer, state, result).await
         };
         let result = result.await;
 
@@ -171,17 +141,17 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
     /// Puts the secrets back after a success or a decline, and destroys them otherwise.
     async fn end_call<O>(
         &mut self,
-        signer: Box<ChannelSigner>,
-        pool: Option<EntryPool>,
+        signer: Box<RegisteredSigner>,
+        state: DeviceState,
         result: Result<O, PartyError>,
     ) -> Result<O, PartyError> {
         match result {
             Ok(_) | Err(PartyError::Channel(ChannelError::Declined(_))) => {
-                self.secrets = Some((signer, pool));
+                self.secrets = Some((signer, state));
                 result
             }
             Err(error) => {
-                drop(pool);
+                drop(state);
                 Err(self.party.count_failed_check(&signer, error).await)
             }
         }
@@ -189,77 +159,42 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
 
     async fn run_prepare(
         &mut self,
-        signer: &ChannelSigner,
-        pool: &mut EntryPool,
+        signer: &RegisteredSigner,
+        state: &mut DeviceState,
         count: usize,
     ) -> Result<(), PartyError> {
         self.party.check_channel(signer).await?;
         let mut request = message::begin(FINISH);
-        write_list(&mut request, self.extend(signer, pool, count).await?);
+        write_list(&mut request, self.extend(signer, state, count).await?);
         decode_reply(FINISH, &self.exchange(signer, &request.finish()).await?, |_| Ok(()))
     }
 
-    /// Fills the pool up to `count` entries. Returns the P2 messages for the next request.
+    /// Fills the pool, if any, up to `count` entries. Returns the P2 messages for the next request.
     async fn extend(
         &mut self,
         signer: &ChannelSigner,
-        pool: &mut EntryPool,
+        state: &mut DeviceState,
         count: usize,
     ) -> Result<Vec<Vec<u8>>, PartyError> {
-        let missing = count.saturating_sub(pool.len());
-        if missing == 0 {
+        let Some(request) = state.extend(signer, &self.frames, count)? else {
             return Ok(Vec::new());
-        }
-        let mut request = message::begin(EXTEND);
-        request.bytes(&mem::take(&mut self.base_ot_reply));
-        write_list(&mut request, pool.start(signer, &self.frames, missing)?);
-        let reply = self.exchange(signer, &request.finish()).await?;
-        let (first_round, second_round) =
-            decode_reply(EXTEND, &reply, |reader| Ok((read_list(reader)?, read_list(reader)?)))?;
-        let multiplications = pool.multiply(&first_round)?;
-        pool.finish(&second_round)?;
-        Ok(multiplications)
+        };
+        let reply = self.exchange(signer, &request).await?;
+        state.multiply(&reply)
     }
 
-    async fn run_ecdsa(
+    async fn run_sign(
         &mut self,
         signer: &ChannelSigner,
-        pool: &mut EntryPool,
+        state: &mut DeviceState,
         batch: &Batch,
         is_sent: &mut bool,
     ) -> Result<Vec<Signed>, PartyError> {
-        let mut request = message::begin(SIGN);
-        batch.write(&mut request);
-        write_list(&mut request, self.extend(signer, pool, batch.items.len()).await?);
-        let rng = &mut signer.stream(&self.frames, &batch.digest);
-        let entries = pool.open(signer, &self.frames, &batch.items, rng)?;
-        write_list(&mut request, entries.iter().map(|entry| entry.opening.clone()).collect());
+        let multiplications = self.extend(signer, state, batch.items.len()).await?;
+        let (pending, request) = state.sign(signer, &self.frames, batch, multiplications)?;
         *is_sent = true;
-        let reply = self.exchange(signer, &request.finish()).await?;
-        let responses = decode_reply(SIGN, &reply, read_list)?;
-        let pairs = groups(&responses, entries.len())?.iter().zip(entries);
-        pairs.map(|(response, entry)| entry.combine(signer, *response)).collect()
-    }
-
-    async fn run_frost(
-        &mut self,
-        signer: &ChannelSigner,
-        batch: &Batch,
-        is_sent: &mut bool,
-    ) -> Result<Vec<Signed>, PartyError> {
-        let rng = &mut signer.stream(&self.frames, &batch.digest);
-        let mut nonces = Vec::new();
-        for item in &batch.items {
-            nonces.push(CommittedNonces::new(signer, item, rng)?);
-        }
-        let mut request = message::begin(SIGN);
-        batch.write(&mut request);
-        write_list(&mut request, nonces.iter().map(CommittedNonces::commitment).collect());
-        *is_sent = true;
-        let reply = self.exchange(signer, &request.finish()).await?;
-        let responses = decode_reply(SIGN, &reply, read_list)?;
-        let pairs = groups(&responses, nonces.len())?.iter().zip(nonces);
-        pairs.map(|(response, nonces)| nonces.combine(signer, *response)).collect()
+        let reply = self.exchange(signer, &request).await?;
+        pending.combine(signer, &reply)
     }
 
     /// Sends one request and returns its reply.

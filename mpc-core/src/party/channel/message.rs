@@ -4,6 +4,7 @@ use super::error::malformed;
 use super::{ChannelError, CloseReason, Decline, MAX_MESSAGE};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{EncodedPoint, Ristretto255};
+use crate::keys::PublicKeyPackage;
 use crate::party::PartyError;
 
 pub(super) const HELLO: u8 = 1;
@@ -13,6 +14,7 @@ pub(super) const SIGN: u8 = 4;
 pub(super) const SUCCESS: u8 = 5;
 const DECLINE: u8 = 6;
 const CLOSE: u8 = 7;
+pub(super) const PAIR_HELLO: u8 = 8;
 
 const MAX_DECLINE_TEXT: usize = 256;
 
@@ -31,6 +33,12 @@ const CLOSE_REASONS: [CloseReason; 8] = [
 pub(super) fn begin(message_type: u8) -> Writer {
     let mut out = Writer::default();
     out.u8(message_type);
+    out
+}
+
+pub(super) fn begin_hello(hello_type: u8, key: &PublicKeyPackage) -> Writer {
+    let mut out = begin(hello_type);
+    out.bytes(key.key_id().as_bytes()).bytes(key.sharing().as_bytes());
     out
 }
 

@@ -3,8 +3,8 @@
 //! Every loop returns at its first error, and the caller then drops the pool. So one `delta` meets
 //! at most one failed check, however many items a batch has.
 //!
-//! The sessions' `replay` and `entry` writes are not stored. Their ids follow from the connection
-//! counter and the request number, which the server spends before it gets here.
+//! The sessions' `replay` and `entry` writes are not stored. Their ids follow from the channel's
+//! counter and the request number, and an end answers each number once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -74,6 +74,10 @@ impl EntryPool {
         self.entries.len()
     }
 
+    pub(super) const fn started_runs(&self) -> usize {
+        self.runs.len()
+    }
+
     /// Starts `count` runs, and returns the two P1 messages of each.
     pub(super) fn start(
         &mut self,
@@ -94,7 +98,7 @@ impl EntryPool {
             let setup = Setup {
                 roster: signer.roster.clone(),
                 me: signer.me,
-                signers: signer.roster.nodes().collect(),
+                signers: signer.signers(),
                 pool_id: PoolId::from_bytes(id),
                 pairs: BTreeMap::from([(signer.peer, Arc::clone(&self.pair))]),
             };
@@ -142,7 +146,7 @@ impl EntryPool {
     ) -> Result<Vec<OpenedEntry>, PartyError> {
         let open = |(item, id): (&Item, [u8; 32])| {
             let entry = self.entries.pop_front().ok_or_else(wrong_count)?;
-            let request = item.ecdsa_request(signer.share.public(), RequestId::from_bytes(id))?;
+            let request = item.ecdsa_request(signer, RequestId::from_bytes(id))?;
             let id = entry.name();
             let (write, held) =
                 ecdsa::open(entry, &signer.share, request.clone(), &signer.identity, rng)?;

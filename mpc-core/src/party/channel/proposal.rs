@@ -1,4 +1,4 @@
-//! The server's decision on a batch. This is the only file that sends a signature share.
+//! The server's decision on a batch. Only this file sends a `ServerChannel`'s signature shares.
 
 use core::fmt;
 

@@ -11,7 +11,7 @@ fn no_entropy() -> SecretBytes<32> {
 }
 
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
-    /// Makes the generator repeat for the nonces of hellos.
+    /// Makes the generator repeat for the nonces of hellos, and in every later `PairSigner`.
     #[doc(hidden)]
     #[must_use]
     pub fn dangerous_without_entropy(mut self) -> Self {

@@ -1,23 +1,15 @@
 //! The server's end of a channel.
 
-use rand_core::Rng as _;
 use zeroize::Zeroizing;
 
-use super::batch::Batch;
-use super::error::{malformed, stopped};
-use super::message::{self, EXTEND, FINISH, HELLO, SIGN, SUCCESS};
-use super::message::{decode, groups, read_list, read_offer, unexpected, write_list};
-use super::pool::{EntryPool, PendingPair};
+use super::message::{self, HELLO, SUCCESS};
 use super::registry::ChannelRegistry;
-use super::schnorr::CommittedNonces;
-use super::signer::{ChannelSigner, Role};
+use super::replies::{ServerState, check_hello, read_hello_offer};
+use super::signer::{RegisteredSigner, Role};
 use super::wire::FrameSequence;
-use super::{ChannelError, CloseReason, IDLE_TIMEOUT_MS, Proposal};
+use super::{ChannelError, IDLE_TIMEOUT_MS, Proposal};
 use crate::Transport;
-use crate::codec::{Reader, Writer};
-use crate::id::{Purpose, SessionId};
-use crate::keys::PublicKeyPackage;
-use crate::pair::base_ot::{Offer, Reply};
+use crate::id::SessionId;
 use crate::party::{Entropy, Party, PartyError, RecordStore, system_entropy};
 
 /// The server's end of a channel, from [`Party::accept`]. Dropping it wipes its secrets.
@@ -31,15 +23,8 @@ pub struct ServerChannel<'a, S, T> {
 
 #[derive(Debug)]
 pub(super) struct ServerSecrets {
-    pub(super) signer: Box<ChannelSigner>,
-    state: SigningState,
-}
-
-#[derive(Debug)]
-enum SigningState {
-    Frost,
-    PairSetup(Box<PendingPair>),
-    Ecdsa(EntryPool),
+    pub(super) signer: Box<RegisteredSigner>,
+    state: ServerState,
 }
 
 /// # Channels: the server
@@ -91,27 +76,13 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
         let deadline_ms = party.deadline_ms();
         let hello = party.receive_on_channel(frames, &device_key, deadline_ms).await?;
         let hello = hello.ok_or_else(|| frames.timed_out())?;
-        let peer_offer = decode(check_hello(key.public(), &hello)?, |reader| {
-            (key.public().purpose() == Purpose::Ecdsa).then(|| read_offer(reader)).transpose()
-        })?;
+        let rest = check_hello(HELLO, key.public(), &hello)?;
+        let peer_offer = read_hello_offer(key.public(), rest)?;
         let signer = party.channel_signer(name, &key, Role::Server, frames.peer, entropy).await?;
 
-        let (rng, mut nonce) = (&mut signer.stream(frames, &[]), [0; 32]);
-        rng.fill_bytes(&mut nonce);
-        let mut reply = message::begin(SUCCESS);
-        reply.bytes(&nonce);
-        let (session, state) = if let Some(peer_offer) = peer_offer {
-            let offer = Offer::new(rng);
-            reply.bytes(offer.public().as_slice());
-            let session = frames.session(&hello, &nonce, offer.public().as_slice());
-            let pair = PendingPair::new(&signer, session, offer, peer_offer, rng);
-            reply.bytes(&pair.reply.to_bytes());
-            (session, SigningState::PairSetup(Box::new(pair)))
-        } else {
-            (frames.session(&hello, &nonce, &[]), SigningState::Frost)
-        };
+        let (state, session, reply) = ServerState::new(&signer, frames, &hello, peer_offer);
         self.secrets = Some(ServerSecrets { signer: Box::new(signer), state });
-        Ok((session, reply.finish()))
+        Ok((session, reply))
     }
 
     /// Answers the device's requests until it asks for signatures. Returns `None` and closes the
@@ -156,7 +127,7 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
     }
 
     /// Receives a request and spends its number, before any check can depend on a secret.
-    async fn receive(&mut self, signer: &ChannelSigner) -> Result<Option<Vec<u8>>, PartyError> {
+    async fn receive(&mut self, signer: &RegisteredSigner) -> Result<Option<Vec<u8>>, PartyError> {
         let party = &mut *self.party;
         let frames = &mut self.frames;
         let deadline_ms = party.link.now_ms().saturating_add(IDLE_TIMEOUT_MS);
@@ -168,85 +139,5 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
             party.check_channel_key(signer).await?;
         }
         Ok(request)
-    }
-}
-
-/// Checks that a hello names this sharing, and returns the rest of it.
-fn check_hello<'a>(key: &PublicKeyPackage, hello: &'a [u8]) -> Result<&'a [u8], PartyError> {
-    let rest = hello.strip_prefix(&[HELLO]).ok_or_else(unexpected)?;
-    let rest = rest.strip_prefix(key.key_id().as_bytes());
-    let rest = rest.ok_or_else(|| stopped(CloseReason::WrongWallet))?;
-    rest.strip_prefix(key.sharing().as_bytes()).ok_or_else(|| stopped(CloseReason::StaleSharing))
-}
-
-impl SigningState {
-    /// Checks a request and writes its reply. If a batch is returned, the reply holds signature
-    /// shares and needs an approval. An error destroys the state.
-    fn answer(
-        self,
-        signer: &ChannelSigner,
-        frames: &FrameSequence,
-        request: &[u8],
-        reply: &mut Writer,
-    ) -> Result<(Self, Option<Batch>), PartyError> {
-        let key = signer.share.public();
-        match (self, request) {
-            (Self::PairSetup(pair), [EXTEND, body @ ..]) => {
-                let mut reader = Reader::new(body);
-                let pool = pair.complete(signer, &Reply::read(&mut reader).map_err(malformed)?);
-                Ok((Self::extend(pool, signer, frames, reader.rest(), reply)?, None))
-            }
-            (Self::Ecdsa(pool), [EXTEND, body @ ..]) => {
-                Ok((Self::extend(pool, signer, frames, body, reply)?, None))
-            }
-            (Self::Ecdsa(mut pool), [FINISH, body @ ..]) => {
-                pool.finish(&decode(body, read_list)?)?;
-                Ok((Self::Ecdsa(pool), None))
-            }
-            (Self::Ecdsa(mut pool), [SIGN, body @ ..]) => {
-                let (batch, second_round, openings) = decode(body, |reader| {
-                    Ok((Batch::read(key, reader)?, read_list(reader)?, read_list(reader)?))
-                })?;
-                let openings = groups(&openings, batch.items.len())?;
-                pool.finish(&second_round)?;
-
-                let rng = &mut signer.stream(frames, &batch.digest);
-                let mut responses = Vec::new();
-                let entries = pool.open(signer, frames, &batch.items, rng)?;
-                for (entry, [opening]) in entries.into_iter().zip(openings) {
-                    responses.extend(entry.respond(signer, opening)?);
-                }
-                write_list(reply, responses);
-                Ok((Self::Ecdsa(pool), Some(batch)))
-            }
-            (Self::Frost, [SIGN, body @ ..]) => {
-                let (batch, commitments) =
-                    decode(body, |reader| Ok((Batch::read(key, reader)?, read_list(reader)?)))?;
-                let commitments = groups(&commitments, batch.items.len())?;
-
-                let rng = &mut signer.stream(frames, &batch.digest);
-                let mut responses = Vec::new();
-                for (item, [commitment]) in batch.items.iter().zip(commitments) {
-                    let nonces = CommittedNonces::new(signer, item, rng)?;
-                    responses.extend(nonces.respond(signer, commitment)?);
-                }
-                write_list(reply, responses);
-                Ok((Self::Frost, Some(batch)))
-            }
-            _ => Err(unexpected()),
-        }
-    }
-
-    fn extend(
-        mut pool: EntryPool,
-        signer: &ChannelSigner,
-        frames: &FrameSequence,
-        body: &[u8],
-        reply: &mut Writer,
-    ) -> Result<Self, PartyError> {
-        let first_round = decode(body, read_list)?;
-        write_list(reply, pool.start(signer, frames, first_round.len() / 2)?);
-        write_list(reply, pool.multiply(&first_round)?);
-        Ok(Self::Ecdsa(pool))
     }
 }

@@ -1,5 +1,7 @@
 //! The key material of one end of a channel, and the checks that it may still sign.
 
+use core::ops::Deref;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::error::stopped;
@@ -52,17 +54,17 @@ impl ChannelKey {
 #[derive(Debug)]
 pub(super) struct ChannelSigner {
     pub(super) name: String,
-    role: Role,
-    pub(super) connection: ConnectionId,
-    entropy: Entropy,
+    /// Names the kind of channel and this end's role.
+    pub(super) label: &'static str,
+    /// Differs between any two channels of one key and label, even if the generator repeats.
+    pub(super) stream_id: Vec<u8>,
+    pub(super) entropy: Entropy,
     pub(super) identity: Arc<IdentityKey>,
     pub(super) me: NodeId,
     pub(super) peer: NodeId,
     pub(super) peer_key: IdentityPublic,
     pub(super) roster: Roster,
-    pub(super) share: KeyShare,
-    /// The wallet record that allowed this channel. A plain key has none.
-    wallet_record: Option<Vec<u8>>,
+    pub(super) share: Arc<KeyShare>,
 }
 
 impl ChannelSigner {
@@ -70,24 +72,51 @@ impl ChannelSigner {
         self.share.public().purpose() == Purpose::Ecdsa
     }
 
+    /// The two ends. The roster may have more members.
+    pub(super) fn signers(&self) -> BTreeSet<NodeId> {
+        BTreeSet::from([self.me, self.peer])
+    }
+
     /// Creates the stream for all random values of one message. Call it once for each message.
     pub(super) fn stream(&self, frames: &FrameSequence, batch_digest: &[u8]) -> HedgedRng {
-        let label = match self.role {
-            Role::Device => "channel/device",
-            Role::Server => "channel/server",
-        };
         let sharing = self.share.public().sharing();
         let context = [
             self.name.as_bytes(),
             sharing.as_bytes(),
-            &self.connection.counter.to_be_bytes(),
+            &self.stream_id,
             &frames.number.to_be_bytes(),
             frames.accepted.as_flattened(),
             batch_digest,
         ];
         let secret = self.identity.dangerous_to_seed();
-        HedgedRng::new(label, &(self.entropy)(), secret.as_slice(), &context)
+        HedgedRng::new(self.label, &(self.entropy)(), secret.as_slice(), &context)
     }
+}
+
+/// The signer of a channel that the key's [`ChannelRegistry`] counts.
+#[derive(Debug)]
+pub(super) struct RegisteredSigner {
+    signer: ChannelSigner,
+    role: Role,
+    pub(super) connection: ConnectionId,
+    /// The wallet record that allowed this channel. A plain key has none.
+    wallet_record: Option<Vec<u8>>,
+}
+
+impl Deref for RegisteredSigner {
+    type Target = ChannelSigner;
+
+    fn deref(&self) -> &ChannelSigner {
+        &self.signer
+    }
+}
+
+pub(super) fn check_purpose(key: &PublicKeyPackage) -> Result<(), Misuse> {
+    if key.purpose() == Purpose::EcdsaRaw {
+        let why = "a channel signs no raw digests; use a key of another purpose";
+        return Err(Misuse::InvalidRequest(why));
+    }
+    Ok(())
 }
 
 /// # Channels: blocked devices
@@ -162,16 +191,13 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         role: Role,
         peer: NodeId,
         entropy: Entropy,
-    ) -> Result<ChannelSigner, PartyError> {
+    ) -> Result<RegisteredSigner, PartyError> {
         if key.roster().len() != 2 || peer == self.me {
             return Err(
                 Misuse::InvalidSigners("a channel needs both members of a 2-of-2 key").into()
             );
         }
-        if key.public().purpose() == Purpose::EcdsaRaw {
-            let why = "a channel signs no raw digests; use a key of another purpose";
-            return Err(Misuse::InvalidRequest(why).into());
-        }
+        check_purpose(key.public())?;
 
         let peer_key = key.member(&peer)?.identity;
         let tag = random_nonce();
@@ -184,25 +210,28 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             ChannelKey::Plain(key) => (self.records.secrets(name, key).await?.share, None),
         };
 
-        Ok(ChannelSigner {
+        let signer = ChannelSigner {
             name: name.to_owned(),
-            role,
-            connection,
+            label: match role {
+                Role::Device => "channel/device",
+                Role::Server => "channel/server",
+            },
+            stream_id: connection.counter.to_be_bytes().to_vec(),
             entropy,
             identity: Arc::clone(&self.identity),
             me: self.me,
             peer,
             peer_key,
             roster: key.roster().clone(),
-            share,
-            wallet_record,
-        })
+            share: Arc::new(share),
+        };
+        Ok(RegisteredSigner { signer, role, connection, wallet_record })
     }
 
     /// Fails if another handle has paused, refreshed or recovered the key.
     pub(super) async fn check_channel_key(
         &mut self,
-        signer: &ChannelSigner,
+        signer: &RegisteredSigner,
     ) -> Result<(), PartyError> {
         // The same bytes passed the checks below at the handshake, and decoding them is slow.
         if let Some(record) = &signer.wallet_record
@@ -217,7 +246,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     }
 
     /// As [`Self::check_channel_key`], and fails if another channel has caused a block.
-    pub(super) async fn check_channel(&mut self, signer: &ChannelSigner) -> Result<(), PartyError> {
+    pub(super) async fn check_channel(
+        &mut self,
+        signer: &RegisteredSigner,
+    ) -> Result<(), PartyError> {
         let record = ChannelRegistry::key(&signer.name);
         let registry = self.records.read(&record, ChannelRegistry::decode).await?;
         registry.ok_or_else(|| stopped(CloseReason::Expired))?.check_unblocked(signer.role)?;
@@ -227,7 +259,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// Counts `error` if it is a failed check, and returns the error for the caller.
     pub(super) async fn count_failed_check(
         &mut self,
-        signer: &ChannelSigner,
+        signer: &RegisteredSigner,
         error: PartyError,
     ) -> PartyError {
         let PartyError::Protocol(Error::Aborted(abort)) = error else {

@@ -11,7 +11,7 @@ use super::{CloseReason, MAX_MESSAGE, message};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::MAX_BODY;
 use crate::id::{NodeId, SessionId};
-use crate::identity::IdentityPublic;
+use crate::identity::{IdentityKey, IdentityPublic};
 use crate::party::frame::Frame;
 use crate::party::link::Event;
 use crate::party::{Party, PartyError, RecordStore};
@@ -67,7 +67,7 @@ fn frame_digest(signed: &[u8]) -> [u8; 32] {
 pub(super) struct FrameSequence {
     pub(super) peer: NodeId,
     /// The device's nonce during the handshake, then the session id.
-    channel: [u8; 32],
+    pub(super) channel: [u8; 32],
     /// The number of the current request.
     pub(super) number: u32,
     /// The digests of the last accepted frames, oldest first.
@@ -77,6 +77,12 @@ pub(super) struct FrameSequence {
 impl FrameSequence {
     pub(super) const fn new(peer: NodeId, device_nonce: [u8; 32]) -> Self {
         Self { peer, channel: device_nonce, number: 0, accepted: Vec::new() }
+    }
+
+    /// The sequence that a hello starts. Verifies nothing.
+    pub(super) fn of_hello(peer: NodeId, hello: &[Vec<u8>]) -> Result<Self, PartyError> {
+        let first = hello.first().map(Vec::as_slice).unwrap_or_default();
+        Ok(Self::new(peer, ChannelFrame::decode(first).map_err(malformed)?.channel))
     }
 
     /// Derives the session id from the hello and the server's nonce and base OT offer.
@@ -100,6 +106,76 @@ impl FrameSequence {
         (0..=u8::MAX).map(move |position| hash.clone().u8(position).digest())
     }
 
+    /// Splits a message into signed frames with the current number.
+    pub(super) fn seal(&self, identity: &IdentityKey, message: &[u8]) -> Vec<Vec<u8>> {
+        let mut frames = Vec::new();
+        let mut chunks = (0..=u8::MAX).zip(message.chunks(MAX_BODY)).peekable();
+        while let Some((part, chunk)) = chunks.next() {
+            let mut out = Writer::with_capacity(chunk.len().saturating_add(128));
+            out.bytes(&self.channel).u32(self.number);
+            out.u8(part).u8(chunks.peek().is_some().into()).bytes(chunk);
+            let mut frame = out.finish();
+            frame.extend(identity.sign(&frame_digest(&frame)));
+            frames.push(frame);
+        }
+        frames
+    }
+
+    /// Verifies and joins exactly the frames of the peer's message with the current number.
+    pub(super) fn open(
+        &mut self,
+        peer_key: &IdentityPublic,
+        frames: &[Vec<u8>],
+    ) -> Result<Vec<u8>, PartyError> {
+        let mut message = Vec::new();
+        let mut parts = (0..=u8::MAX).zip(frames).peekable();
+        while let Some((part, bytes)) = parts.next() {
+            let frame = ChannelFrame::decode(bytes).map_err(malformed)?;
+            let digest = frame_digest(frame.signed);
+            if !peer_key.verify(&digest, frame.signature) {
+                return Err(invalid(Rejection::BadSignature));
+            }
+            self.append(&frame, digest, part, &mut message)?;
+
+            match (frame.has_more, parts.peek()) {
+                (true, _) => {}
+                (false, None) => return Ok(message),
+                (false, Some(_)) => break,
+            }
+        }
+        Err(message::wrong_count())
+    }
+
+    /// Appends a verified frame to `message`, if it is this part of the current message.
+    fn append(
+        &mut self,
+        frame: &ChannelFrame<'_>,
+        digest: [u8; 32],
+        part: u8,
+        message: &mut Vec<u8>,
+    ) -> Result<(), PartyError> {
+        if frame.channel != self.channel {
+            return Err(invalid(Rejection::WrongSession));
+        }
+        if (frame.number, frame.part) < (self.number, part) {
+            return Err(invalid(Rejection::Replayed));
+        }
+        if (frame.number, frame.part) > (self.number, part) {
+            return Err(malformed(DecodeError::new("number", Problem::Unknown)));
+        }
+        if message.len().saturating_add(frame.chunk.len()) > MAX_MESSAGE {
+            return Err(malformed(DecodeError::new("message", Problem::Length)));
+        }
+
+        if self.accepted.len() == REPEAT_WINDOW {
+            self.accepted.remove(0);
+        }
+        self.accepted.push(digest);
+        message.reserve_exact(frame.chunk.len());
+        message.extend_from_slice(frame.chunk);
+        Ok(())
+    }
+
     pub(super) fn timed_out(&self) -> PartyError {
         Error::TimedOut { missing: BTreeSet::from([self.peer]) }.into()
     }
@@ -111,13 +187,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         frames: &FrameSequence,
         message: &[u8],
     ) -> Result<(), PartyError> {
-        let mut chunks = (0..=u8::MAX).zip(message.chunks(MAX_BODY)).peekable();
-        while let Some((part, chunk)) = chunks.next() {
-            let mut out = Writer::with_capacity(chunk.len().saturating_add(128));
-            out.bytes(&frames.channel).u32(frames.number);
-            out.u8(part).u8(chunks.peek().is_some().into()).bytes(chunk);
-            let mut frame = out.finish();
-            frame.extend(self.identity.sign(&frame_digest(&frame)));
+        for frame in frames.seal(&self.identity, message) {
             self.link.send(frames.peer, &Frame::Channel(frame)).await?;
         }
         Ok(())
@@ -208,24 +278,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 self.link.channel_frame = Some(input);
                 return Ok(None);
             }
-            if frame.channel != frames.channel {
-                return Err(invalid(Rejection::WrongSession));
-            }
-            if (frame.number, frame.part) < (frames.number, part) {
-                return Err(invalid(Rejection::Replayed));
-            }
-            if (frame.number, frame.part) > (frames.number, part) {
-                return Err(malformed(DecodeError::new("number", Problem::Unknown)));
-            }
-            if message.len().saturating_add(frame.chunk.len()) > MAX_MESSAGE {
-                return Err(malformed(DecodeError::new("message", Problem::Length)));
-            }
-            if frames.accepted.len() == REPEAT_WINDOW {
-                frames.accepted.remove(0);
-            }
-            frames.accepted.push(digest);
-            message.reserve_exact(frame.chunk.len());
-            message.extend_from_slice(frame.chunk);
+            frames.append(&frame, digest, part, &mut message)?;
             if !frame.has_more {
                 return Ok(Some(message));
             }
