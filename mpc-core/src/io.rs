@@ -9,14 +9,21 @@ mod unix_transport;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub use self::file_store::FileStore;
 pub use self::unix_transport::UnixTransport;
 
-/// Adds the path to an error.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {source}", path.display())]
+struct PathError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+/// Adds the path to an error. The original, with the system's error number, becomes its source.
 fn at(path: &Path) -> impl Fn(io::Error) -> io::Error {
-    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+    move |source| io::Error::new(source.kind(), PathError { path: path.to_owned(), source })
 }
 
 /// Creates a directory that only its owner can access, or checks that an existing one is such.

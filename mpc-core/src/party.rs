@@ -138,8 +138,8 @@ pub struct Party<S, T> {
     declines_mismatches: bool,
     /// The raised limits on the gap between this node's next reshare attempt and a peer's, by key.
     attempt_margins: BTreeMap<String, u32>,
-    /// Whether the last operation may have left writes undone.
-    needs_recovery: bool,
+    /// The key of the last operation, if that may have left writes undone.
+    interrupted: Option<String>,
 }
 
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
@@ -149,7 +149,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         self.records.refuse_wallet(name).await?;
         self.refuse_copied_identity().await?;
         let key = self.records.usable_key(name, &self.me).await?;
-        self.needs_recovery = true;
+        self.interrupted = Some(name.to_owned());
         Ok((key, self.deadline_ms()))
     }
 
@@ -162,23 +162,25 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         self.records.refuse_wallet(name).await?;
         let key = self.records.cached_key(name).await?;
         self.records.check_conflict(name, &self.me).await?;
-        self.needs_recovery = true;
+        self.interrupted = Some(name.to_owned());
         Ok((key, self.deadline_ms()))
     }
 
     /// Ends an operation that has made all its writes.
-    const fn finish<O>(&mut self, output: O) -> O {
-        self.needs_recovery = false;
+    fn finish<O>(&mut self, output: O) -> O {
+        self.interrupted = None;
         output
     }
 
     async fn recover(&mut self) -> Result<(), PartyError> {
-        if self.needs_recovery {
-            self.records.cache.clear();
+        if let Some(name) = &self.interrupted {
+            // An operation changes the key and share records of one key only.
+            let shares = format!("share.{name}.");
+            self.records.cache.remove(name);
             self.poison.save(&mut self.records).await?;
             self.recheck_messages().await?;
-            self.records.erase_all_old_shares().await?;
-            self.needs_recovery = false;
+            self.records.erase_surplus_shares(&shares).await?;
+            self.interrupted = None;
         } else if self.poison.has_deferred_checks() {
             self.recheck_messages().await?;
         }

@@ -50,9 +50,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             timeout_ms: DEFAULT_TIMEOUT_MS,
             declines_mismatches: false,
             attempt_margins: BTreeMap::new(),
-            needs_recovery: true,
+            interrupted: None,
         };
-        party.recover().await?;
+        party.recheck_messages().await?;
+        party.records.erase_surplus_shares("share.").await?;
         Ok(party)
     }
 

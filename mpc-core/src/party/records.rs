@@ -206,9 +206,10 @@ impl<S: RecordStore> Records<S> {
         self.erase_old_shares(name, key, &stored).await
     }
 
-    pub(super) async fn erase_all_old_shares(&mut self) -> Result<(), PartyError> {
+    /// Erases the shares under `prefix` that their key records no longer list.
+    pub(super) async fn erase_surplus_shares(&mut self, prefix: &str) -> Result<(), PartyError> {
         let mut by_name: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for record in self.store.list("share.").await? {
+        for record in self.store.list(prefix).await? {
             if let Some(name) = record.split('.').nth(1).filter(|name| is_valid_name(name)) {
                 by_name.entry(name.to_owned()).or_default().push(record);
             }
