@@ -2,11 +2,12 @@
 //!
 //! The key record is its only stored source, so a crash cannot leave it stale.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::records::{KeyRecord, Records, Secrets, key_record, read_version, share_key};
 use super::{PartyError, RecordStore};
 use crate::codec::{DecodeError, Reader};
+use crate::id::NodeId;
 use crate::keys::PublicKeyPackage;
 use crate::lineage::Sharing;
 use crate::lineage::tip::LineageTip;
@@ -25,6 +26,8 @@ pub(super) struct ActiveKey {
     first_certificate: Vec<u8>,
     /// `None` for the key's first sharing.
     certificate: Option<Certificate>,
+    /// Set by the first signature. Wiped with the cache's entry, so before the share is erased.
+    secrets: OnceLock<Arc<Secrets>>,
 }
 
 impl ActiveKey {
@@ -35,6 +38,7 @@ impl ActiveKey {
             held: key.lineage.held().iter().copied().collect(),
             first_certificate: key.first_certificate.clone(),
             certificate: key.lineage.chain().last().cloned(),
+            secrets: OnceLock::new(),
         }
     }
 
@@ -50,7 +54,8 @@ impl ActiveKey {
         let LineageTip { active, certificate, held } = LineageTip::decode(reader.rest())?;
         let roster =
             certificate.as_ref().map_or(first_roster, |last| last.request().roster().clone());
-        Ok(Self { public: active, roster, held, first_certificate, certificate })
+        let secrets = OnceLock::new();
+        Ok(Self { public: active, roster, held, first_certificate, certificate, secrets })
     }
 }
 
@@ -87,6 +92,22 @@ impl<S: RecordStore> Records<S> {
         key: &KeyRecord,
     ) -> Result<Secrets, PartyError> {
         self.secrets(name, &ActiveKey::of(key)).await
+    }
+
+    /// As [`Self::secrets`], from memory if an earlier signature has read and checked them.
+    pub(super) async fn cached_secrets(
+        &mut self,
+        name: &str,
+        key: &ActiveKey,
+        me: &NodeId,
+    ) -> Result<Arc<Secrets>, PartyError> {
+        if let Some(secrets) = key.secrets.get() {
+            // Any read fails if another handle of a shared store has written during the handshake.
+            self.check_conflict(name, me).await?;
+            return Ok(Arc::clone(secrets));
+        }
+        let secrets = self.secrets(name, key).await?;
+        Ok(Arc::clone(key.secrets.get_or_init(|| Arc::new(secrets))))
     }
 
     /// Reads this node's share and pair setups of the active sharing.

@@ -261,7 +261,7 @@ impl<T: Transport<Error: core::error::Error + Send + Sync + 'static>> Link<T> {
         Ok(crate::driver::advance(session, input, self.now_ms())?)
     }
 
-    /// One broadcast round: sends `own`, and returns it with one verified envelope of every peer.
+    /// One broadcast round: sends `own`, and returns it, then one verified envelope of every peer.
     pub(super) async fn exchange(
         &mut self,
         agreement: &Agreement,

@@ -71,6 +71,7 @@ impl KeyRecord {
 }
 
 /// The secrets of one sharing. Every sharing of an ECDSA key has its own pair setups.
+#[derive(Debug)]
 pub(super) struct Secrets {
     pub(super) share: KeyShare,
     pub(super) pairs: BTreeMap<NodeId, Arc<PairRecord>>,

@@ -89,15 +89,16 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let call = ("sign-ecdsa", &arguments[..], period.into());
         let (key, agreement) = self.agree_to_sign(name, signers, call, check).await?;
 
-        let mut secrets = self.records.secrets(name, &key).await?;
+        let secrets = self.records.cached_secrets(name, &key, &self.me).await?;
         let signers: BTreeSet<NodeId> = signers.iter().copied().collect();
         let session = *agreement.session.as_bytes();
         let id = RequestId::from_bytes(session);
         let request = SigningRequest::new(&key.public, &signers, path, payload, id)?;
 
-        secrets.pairs.retain(|peer, _| signers.contains(peer));
+        let mut pairs = secrets.pairs.clone();
+        pairs.retain(|peer, _| signers.contains(peer));
         self.poison.check_key(name)?;
-        for pair in secrets.pairs.values() {
+        for pair in pairs.values() {
             self.poison.check_pair(pair)?;
         }
 
@@ -106,7 +107,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             me: self.me,
             signers,
             pool_id: PoolId::from_bytes(session),
-            pairs: secrets.pairs,
+            pairs,
         };
         let rounds =
             self.run_ecdsa(name, &setup, &secrets.share, &request, &agreement, share_released);

@@ -73,31 +73,36 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let (key, agreement) = self.agree_to_sign(name, signers, call, check).await?;
         let public = &key.public;
         let roster = &key.roster;
-        let share = self.records.secrets(name, &key).await?.share;
+        let secrets = self.records.cached_secrets(name, &key, &self.me).await?;
+        let share = &secrets.share;
         if signers.iter().any(|node| roster.get(node).is_none()) {
             return Err(Misuse::InvalidSigners("a signer holds no share of the key").into());
         }
 
-        let (nonces, commitment) =
-            frost::commit_for_session(&share, agreement.session, &mut rng())?;
+        let (nonces, commitment) = frost::commit_for_session(share, agreement.session, &mut rng())?;
         let own = wire::seal_commitment(&self.identity, public, &BOOT_ID, &commitment);
         let round = self.link.exchange(&agreement, roster, own, self.timeout_ms);
-        let mut commitments = BTreeMap::new();
-        for bytes in round.await? {
-            let published = wire::open_commitment(roster, public, &bytes)?;
+        let mut commitments = BTreeMap::from([(share.index(), commitment)]);
+        // The first envelope of a round is this node's own.
+        for bytes in round.await?.iter().skip(1) {
+            let published = wire::open_commitment(roster, public, bytes)?;
             commitments.insert(published.index, published.commitment);
         }
 
         let package = Package::new(public, commitments, request)?;
         let id = RequestId::from_bytes(*agreement.session.as_bytes());
-        let response = frost::sign(nonces, &share, &package)?;
+        let response = frost::sign(nonces, share, &package)?;
         let own = wire::seal_share(&self.identity, &package, id, Attempt(0), &response)?;
         *share_released = true;
         let round = self.link.exchange(&agreement, roster, own, self.timeout_ms);
         let envelopes = round.await?;
         self.link.flush().await?;
-        let open = |bytes: &Vec<u8>| wire::open_share(roster, &package, id, Attempt(0), bytes);
-        let responses = envelopes.iter().map(open).collect::<Result<_, _>>()?;
+
+        let mut responses = BTreeMap::from([(share.index(), response)]);
+        for bytes in envelopes.iter().skip(1) {
+            let (index, response) = wire::open_share(roster, &package, id, Attempt(0), bytes)?;
+            responses.insert(index, response);
+        }
         Ok(self.finish(frost::aggregate(&package, &responses)?))
     }
 }
