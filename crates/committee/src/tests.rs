@@ -3,11 +3,13 @@
 #![expect(clippy::arithmetic_side_effects, reason = "an overflow should fail the test")]
 
 mod approval;
+mod batches;
 mod ceremonies;
 mod cluster;
 mod connections;
 mod crashes;
 mod files;
 mod liveness;
+mod replacement;
 
 pub(crate) use self::crashes::FaultyStore;

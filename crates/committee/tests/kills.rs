@@ -12,13 +12,15 @@ use std::{env, fs, process, thread};
 
 use k256::ecdsa::signature::Verifier as _;
 use k256::ecdsa::{Signature, VerifyingKey};
-use quorate_committee::{Host, Item, Members, Purpose, Scheme, StoreKey};
+use quorate_committee::{Batch, Committee, Error, Host, Item, Members, Purpose, Scheme, StoreKey};
 use quorate_testkit::process::current_test;
 use quorate_testkit::size::quick_or_full;
 
 /// Makes this test run as the member with that address, which also names its store.
 const ADDRESS: &str = "QUORATE_TEST_MEMBER";
 const JOBS_PER_KILL: usize = 6;
+/// One more than a round takes, so that a kill can fall between two rounds.
+const BATCH_ITEMS: usize = 17;
 
 struct Member(Child);
 
@@ -55,10 +57,28 @@ impl Drop for Member {
 }
 
 async fn open(path: impl AsRef<Path>) -> Host {
-    Host::open(path, StoreKey::take(&mut [7; 32])).await.unwrap().with_time_scale(30)
+    let host = Host::open(path, StoreKey::take(&mut [7; 32])).await.unwrap();
+    host.with_time_scale(30).with_batches()
 }
 
-/// Reports the key, and then each job's number once k256 has verified its signature.
+/// Signs a job and verifies it with k256. Every fifth job is a batch.
+async fn sign(committee: &Committee, key: &VerifyingKey, job: usize) -> Result<(), Error> {
+    let item = |part| Item::new(Scheme::EcdsaSha256, "m".parse().unwrap(), format!("{job}.{part}"));
+    let count = if job.is_multiple_of(5) { BATCH_ITEMS } else { 1 };
+    let items: Vec<Item> = (0..count).map(item).collect();
+    let signatures = match items.as_slice() {
+        [item] => vec![committee.sign("key", item.clone()).await?],
+        _ => committee.sign_batch("key", Batch::new(items.clone(), [])?).await?,
+    };
+
+    assert_eq!(signatures.len(), count);
+    for (item, signed) in items.iter().zip(signatures) {
+        key.verify(&item.preimage, &Signature::from_slice(&signed.to_bytes()).unwrap()).unwrap();
+    }
+    Ok(())
+}
+
+/// Reports the key, and then each job's number once it is signed.
 async fn run_member(address: String) {
     let members = Members::read("members.txt").unwrap();
     let approve = async |_| Ok::<(), String>(());
@@ -70,13 +90,8 @@ async fn run_member(address: String) {
     for job in stdin().lines().map_while(Result::ok) {
         let committee = committee.clone();
         tokio::spawn(async move {
-            let item = Item::new(Scheme::EcdsaSha256, "m".parse().unwrap(), job.as_str());
-            match committee.sign("key", item).await {
-                Ok(signed) => {
-                    let signature = Signature::from_slice(&signed.to_bytes()).unwrap();
-                    key.verify(job.as_bytes(), &signature).unwrap();
-                    println!("report: {job}");
-                }
+            match sign(&committee, &key, job.parse().unwrap()).await {
+                Ok(()) => println!("report: {job}"),
                 Err(error) => println!("report: job {job} failed: {error}"),
             }
         });
