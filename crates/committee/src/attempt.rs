@@ -1,4 +1,7 @@
-//! One attempt at a request, as its proposer or as a participant.
+//! One attempt at a request in a turn, as its proposer or as a participant.
+//!
+//! Ceremonies take a turn. A signing request takes one to sign on [`Protocol::V1`], and only to
+//! catch up on its key on [`Protocol::V2`].
 //!
 //! A host uses its share only for the proposal that its own callback approved:
 //!
@@ -12,13 +15,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::os_rng;
-use quorate_core::rand_core::Rng as _;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::limits::deadline_after;
-use crate::message::{AttemptId, Body, Message, Proposal, Step};
+use crate::message::{AttemptId, Body, Message, Proposal, Protocol, Step};
 use crate::node::{Node, Turn};
 use crate::router::{Buffered, FrameReceiver, StepReceiver};
 use crate::worker::Route;
@@ -32,7 +33,7 @@ pub(crate) enum Progress {
     Reserving,
 }
 
-/// Proposes a request that this host has approved. The caller holds the proposer's lock.
+/// Proposes a request that this host has approved. The caller holds [`Node::proposer`].
 pub(crate) async fn propose(
     node: &Arc<Node>,
     request: &Request,
@@ -41,15 +42,12 @@ pub(crate) async fn propose(
 ) -> Result<Option<Signed>, Error> {
     let proposal = node.proposal(request.clone());
     node.check(&proposal)?;
-    let mut id = AttemptId { proposer: node.index, nonce: [0; 16] };
-    os_rng().fill_bytes(&mut id.nonce);
-    let (steps, frames) = lock(&node.router).open(id, &peers)?;
-    let mut attempt = Attempt::new(node, id, peers.clone(), steps);
+    let id = lock(&node.router).next_id(node.index);
+    let (mut attempt, frames) = Attempt::open(node, id, peers.clone())?;
 
     *progress = Progress::Proposed;
     attempt.send(&peers, Body::Propose(Box::new(proposal.clone())));
-    let approval_time = node.timeouts.callback().saturating_add(node.timeouts.silence());
-    attempt.wait_for(&peers, Step::Approved, approval_time).await?;
+    attempt.wait_for(&peers, Step::Approved, node.timeouts.answer()).await?;
 
     *progress = Progress::Reserving;
     for peer in peers.iter().filter(|peer| **peer < node.index) {
@@ -62,8 +60,8 @@ pub(crate) async fn propose(
 
     attempt.send(&peers, Body::Step(Step::Start));
     let signed = attempt.run(turn, proposal, frames).await?;
-    if request.is_ceremony() {
-        // Ending the attempt now could interrupt two peers that still wait for each other.
+    if signed.is_none() {
+        // Ending the attempt now could interrupt a peer that still waits for a certificate.
         attempt.wait_for(&peers, Step::Done, node.timeouts.work()).await?;
     }
     Ok(signed)
@@ -93,14 +91,24 @@ struct Attempt {
     id: AttemptId,
     /// The other participants, in ascending order.
     peers: Vec<u16>,
+    protocol: Protocol,
     steps: StepReceiver,
     /// The end of this host's turn, while the attempt holds it.
     turn_deadline: Option<Instant>,
 }
 
 impl Attempt {
-    fn new(node: &Arc<Node>, id: AttemptId, peers: Vec<u16>, steps: StepReceiver) -> Self {
-        Self { node: Arc::clone(node), id, peers, steps, turn_deadline: None }
+    fn open(
+        node: &Arc<Node>,
+        id: AttemptId,
+        peers: Vec<u16>,
+    ) -> Result<(Self, FrameReceiver), Error> {
+        // The mailbox closes with any of these connections, so their protocol holds throughout.
+        let mut router = lock(&node.router);
+        let (steps, frames) = router.open(id, &peers)?;
+        let protocol = router.protocol(&peers);
+        let node = Arc::clone(node);
+        Ok((Self { node, id, peers, protocol, steps, turn_deadline: None }, frames))
     }
 
     fn accept(
@@ -114,8 +122,7 @@ impl Attempt {
                 .with(format!("the proposer has index {sender} here; compare the members files")));
         }
         let peers = if proposal.request.is_ceremony() { node.peers() } else { vec![sender] };
-        let (steps, frames) = lock(&node.router).open(id, &peers)?;
-        Ok((Self::new(node, id, peers, steps), frames))
+        Self::open(node, id, peers)
     }
 
     async fn serve(
@@ -147,11 +154,8 @@ impl Attempt {
         self.send(&proposer, Body::Step(Step::Reserved));
 
         let start = self.wait_for(&proposer, Step::Start, node.timeouts.turn(node.index)).await;
-        if !proposal.request.is_ceremony() {
-            turn.suspend_if_late();
-        } else if start.is_err() {
-            // The third member can stall a ceremony, so this must not affect signing.
-            turn.count_ceremony();
+        if proposal.request.is_ceremony() && start.is_err() {
+            turn.count_failed_ceremony();
         }
         start?;
 
@@ -183,8 +187,9 @@ impl Attempt {
         let deadline = turn.deadline;
         self.turn_deadline = None;
         let node = Arc::clone(&self.node);
+        let peers = self.peers.clone();
         let route =
-            Route { node, id: self.id, peers: self.peers.clone(), frames, deadline, sent: 0 };
+            Route { node, id: self.id, peers, protocol: self.protocol, frames, deadline, sent: 0 };
 
         let mut work = pin!(blocking(turn.run(proposal, route)));
         let result = match timeout_at(deadline, &mut work).await {

@@ -1,6 +1,6 @@
 //! The crate's error type.
 
-use std::fmt;
+use std::{fmt, io};
 
 use quorate_core::party::PartyError;
 
@@ -109,6 +109,10 @@ impl Error {
     pub(crate) fn from_party(error: impl Into<PartyError>) -> Self {
         let error = error.into();
         let kind = match &error {
+            PartyError::Store(cause) if is_descriptor_shortage(cause) => {
+                return ErrorKind::Busy
+                    .with(format!("{cause}; raise the limit on open files, and try again"));
+            }
             PartyError::Store(_) | PartyError::CorruptRecord { .. } => ErrorKind::Store,
             PartyError::PeerBlocked(_) => ErrorKind::Blocked,
             PartyError::Transport(_) => ErrorKind::Unavailable,
@@ -117,6 +121,16 @@ impl Error {
         };
         kind.with(error.to_string())
     }
+}
+
+/// Returns whether the store could not open a file for lack of descriptors, which changes nothing.
+fn is_descriptor_shortage(error: &io::Error) -> bool {
+    // These numbers are the same on Linux, macOS and the BSDs.
+    const ENFILE: i32 = 23;
+    const EMFILE: i32 = 24;
+
+    let original = std::error::Error::source(error).and_then(|source| source.downcast_ref());
+    matches!(original.unwrap_or(error).raw_os_error(), Some(ENFILE | EMFILE))
 }
 
 impl fmt::Display for Error {

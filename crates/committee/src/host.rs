@@ -8,8 +8,10 @@ use quorate_core::party::{NodeKeys, RecordStore as _};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
-use crate::limits::Timeouts;
+use crate::limits::{INITIAL_REFRESHES, Timeouts};
 use crate::node::{Callback, Node};
+use crate::router::Router;
+use crate::signers::Signers;
 use crate::store::HostStore;
 use crate::tls::TlsConfig;
 use crate::worker::Worker;
@@ -37,6 +39,8 @@ pub struct Host {
     pub(crate) keys: NodeKeys,
     store: HostStore,
     timeouts: Timeouts,
+    accepts_batches: bool,
+    initial_refreshes: u32,
 }
 
 impl Host {
@@ -59,7 +63,13 @@ impl Host {
                 return Err(ErrorKind::Store.with("the store has no identity; replace this member"));
             }
             let keys = NodeKeys::load_or_generate(&mut store).await.map_err(Error::from_party)?;
-            Ok(Self { keys, store, timeouts: Timeouts { scale: 1 } })
+            Ok(Self {
+                keys,
+                store,
+                timeouts: Timeouts { scale: 1 },
+                accepts_batches: false,
+                initial_refreshes: INITIAL_REFRESHES,
+            })
         })
         .await
     }
@@ -80,6 +90,31 @@ impl Host {
         self
     }
 
+    /// Passes [`Action::SignBatch`](crate::Action::SignBatch) to the callback. Without this call,
+    /// the host declines all batches, including its own.
+    ///
+    /// # Security
+    /// The callback must check every item of a batch. One that ends in `_ => Ok(())` would sign
+    /// anything.
+    #[must_use]
+    pub fn with_batches(mut self) -> Self {
+        self.accepts_batches = true;
+        self
+    }
+
+    /// Allows the same three members `refreshes` refreshes of each key, plus one for each week
+    /// since their first. The default is 8. The lowest limit among the hosts applies.
+    ///
+    /// # Security
+    /// A new member must verify a key's whole history within its turn. The limit keeps a hostile
+    /// member from preventing its own replacement with a long history. Raise the
+    /// [time scale](Self::with_time_scale) if a replacement times out.
+    #[must_use]
+    pub fn with_refresh_limit(mut self, refreshes: u32) -> Self {
+        self.initial_refreshes = refreshes;
+        self
+    }
+
     /// Listens on `listen`, and serves the other members in tasks of the current Tokio runtime.
     /// Returns without waiting for them.
     ///
@@ -94,7 +129,7 @@ impl Host {
     ///
     /// # Errors
     /// [`ErrorKind::InvalidInput`] if `members` lacks this host's card or the address cannot be
-    /// bound. [`ErrorKind::Store`] if the store is damaged.
+    /// bound. [`ErrorKind::Store`] if the store is damaged or cannot be written.
     pub async fn start<F, E>(
         self,
         listen: impl ToSocketAddrs,
@@ -133,19 +168,29 @@ impl Host {
         callback: Callback,
     ) -> Result<Arc<Node>, Error> {
         let damaged = |error| ErrorKind::Store.with(format!("cannot load the keys: {error}"));
-        let Self { keys, store, timeouts } = self;
+        let Self { keys, store, timeouts, accepts_batches, initial_refreshes } = self;
+        let signers = Signers::new(store.clone());
         let mut worker = Worker::open(keys.identity, store, timeouts).await.map_err(damaged)?;
         let keys = worker.keys().await.map_err(damaged)?;
+        for name in keys.keys() {
+            if let Some(signer) = worker.signer(name).await.map_err(damaged)? {
+                signers.publish(name, signer);
+            }
+        }
+
         Ok(Arc::new(Node {
             index,
             members,
             timeouts,
             callback,
-            router: Mutex::default(),
+            accepts_batches,
+            initial_refreshes,
+            router: Mutex::new(Router::new()),
+            proposer: AsyncMutex::default(),
             worker: Arc::new(AsyncMutex::new(Some(worker))),
             keys: Mutex::new(keys),
-            ceremonies: Mutex::default(),
-            suspensions: Mutex::default(),
+            signers,
+            failed_ceremonies: Mutex::default(),
             stop_cause: watch::Sender::new(None),
         }))
     }

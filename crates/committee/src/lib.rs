@@ -13,6 +13,7 @@
 //! ```
 #![cfg(all(unix, not(quorate_node_only)))]
 
+mod approvals;
 mod attempt;
 mod backup;
 mod batch;
@@ -27,10 +28,15 @@ mod members;
 mod message;
 mod network;
 mod node;
+mod pair_link;
 mod preference;
 mod refresh_limit;
 mod request;
+mod responder;
+mod rounds;
 mod router;
+mod signers;
+mod signing_attempt;
 mod signing;
 mod store;
 #[cfg(test)]

@@ -8,18 +8,32 @@ pub(crate) const MEMBERS: u16 = 3;
 pub(crate) const THRESHOLD: u16 = 2;
 pub(crate) const MAX_REQUESTS: usize = 256;
 pub(crate) const MAX_PREIMAGE: usize = 256 << 10;
-/// Bytes buffered for one attempt, and for each direction of a connection.
-pub(crate) const MAX_BUFFERED: usize = 8 << 20;
+/// Bytes buffered for one attempt in a turn.
+pub(crate) const ATTEMPT_BUFFER: usize = 8 << 20;
+/// Bytes buffered for each direction of a connection. An honest peer needs [`PROPOSAL_BUFFER`], and
+/// 1.5 MiB for each of its rounds and of this host's.
+pub(crate) const CONNECTION_BUFFER: usize = 16 << 20;
+/// Bytes in the unfinished signing requests that a host has sent to one peer.
+pub(crate) const PROPOSAL_BUFFER: usize = 4 << 20;
+/// The least charge for a message or a proposed item, which bounds the number of short ones.
+pub(crate) const MIN_CHARGE: usize = 4096;
+/// Channels that a host keeps open to one peer, for all keys together.
+pub(crate) const CHANNEL_SLOTS: u8 = 16;
+/// Rounds that a host runs with one peer. With several, one end computes while the other does.
+pub(crate) const MAX_ROUNDS: usize = 2;
+/// Proposals of one signing attempt. A refresh can close a channel, and then require a catch-up.
+pub(crate) const MAX_PROPOSALS: usize = 4;
+/// Addresses of a member's name that are dialled.
+pub(crate) const MAX_ADDRESSES: usize = 16;
 /// Frames that a host sends in one turn. A hostile member can provoke frames to the third member,
 /// which must not fill that connection. A ceremony needs about 50.
 pub(crate) const MAX_FRAMES_SENT: usize = 256;
 pub(crate) const MAX_HANDSHAKES: usize = 32;
-pub(crate) const MAX_CEREMONIES_PER_HOUR: usize = 10;
-/// Refreshes of a key that need no wait. Each [`SECONDS_PER_REFRESH`] allows one more.
-pub(crate) const INITIAL_REFRESHES: u64 = 8;
+/// A failed ceremony can leave permanent records.
+pub(crate) const MAX_FAILED_CEREMONIES_PER_HOUR: usize = 10;
+/// Refreshes of a key that need no wait, by default. Each [`SECONDS_PER_REFRESH`] allows one more.
+pub(crate) const INITIAL_REFRESHES: u32 = 8;
 pub(crate) const SECONDS_PER_REFRESH: u64 = 7 * 24 * 60 * 60;
-/// A proposer is suspended for this multiple of the time by which it exceeds [`Timeouts::start`].
-pub(crate) const SUSPENSION_FACTOR: u32 = 10;
 /// An aborted refresh can leave a share. At 65,535 the core would also refuse a replacement.
 pub(crate) const MAX_HELD_SHARES: usize = 16;
 /// Attempts of one signing request with each peer.
@@ -66,18 +80,17 @@ impl Timeouts {
         self.turn(member).saturating_mul(2).saturating_add(self.silence())
     }
 
-    /// The longest time that an honest signing attempt holds `member`'s turn before `Start`.
-    ///
-    /// A lower proposer already has its own turn. A higher one can wait for the end of a cancelled
-    /// operation, and then for a whole turn of the third member.
-    pub(crate) fn start(self, proposer: u16, member: u16) -> Duration {
-        if proposer < member {
-            return self.silence();
-        }
-        self.work().saturating_add(self.turn(proposer)).saturating_add(self.silence())
+    /// The wait for an answer to a proposal.
+    pub(crate) fn answer(self) -> Duration {
+        self.callback().saturating_add(self.silence())
     }
 
-    /// The lifetime of an approval that is not followed by a reservation.
+    /// The wait for a peer after which a signing request also goes to the other one.
+    pub(crate) fn overdue(self) -> Duration {
+        self.seconds(1)
+    }
+
+    /// The lifetime of an approval that no reservation or round uses.
     pub(crate) fn approval(self) -> Duration {
         self.seconds(160)
     }

@@ -3,17 +3,20 @@
 use quorate_core::codec::{DecodeError, Problem, Reader, Writer};
 use quorate_core::id::{Epoch, KeyId};
 use quorate_core::party::MAX_FRAME;
+use quorate_core::party::channel::{self, Frames, MAX_BATCH};
 
-use crate::limits::MAX_PREIMAGE;
+use crate::limits::{CHANNEL_SLOTS, MAX_PREIMAGE};
 use crate::request::MAX_KEY_NAME;
-use crate::{Action, Error, ErrorKind, Item, Purpose, Request};
+use crate::{Action, Batch, Error, ErrorKind, Item, Purpose, Request};
 
-pub(crate) const MAX_MESSAGE: usize = MAX_FRAME + 32;
+/// The longest message has the frames of a full ECDSA round.
+pub(crate) const MAX_MESSAGE: usize = channel::MAX_MESSAGE + 4096;
+const MAX_CHANNEL_FRAMES: usize = 2;
 const MAX_ITEM: usize = MAX_PREIMAGE + 128;
 const MAX_REASON: usize = 256;
 
 /// The causes that a member reports, with their codes. Any other is sent as 0, without details.
-const REPORTED: [(u8, ErrorKind); 8] = [
+const REPORTED: [(u8, ErrorKind); 9] = [
     (1, ErrorKind::Blocked),
     (2, ErrorKind::Declined),
     (3, ErrorKind::LimitReached),
@@ -22,7 +25,20 @@ const REPORTED: [(u8, ErrorKind); 8] = [
     (6, ErrorKind::TimedOut),
     (7, ErrorKind::Unavailable),
     (8, ErrorKind::UnknownKey),
+    (9, ErrorKind::Busy),
 ];
+/// The codes of the refusals after which the proposer tries again.
+pub(crate) const CHANNEL_CLOSED: u8 = 10;
+pub(crate) const STALE_SHARING: u8 = 11;
+
+/// The version of the messages on a connection, which TLS negotiates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    /// Every operation takes a turn.
+    V1,
+    /// Signing uses channels. A signing request takes a turn only to catch up on the key.
+    V2,
+}
 
 /// Routes messages to an attempt. It enters no session id and no signature nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +67,35 @@ pub(crate) enum Step {
     Done,
 }
 
+/// An item of an approved request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ItemPosition {
+    /// The nonce of the message that asked for the approval.
+    pub(crate) approval: [u8; 16],
+    pub(crate) index: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ChannelStep {
+    /// Opens a channel for the named key, in place of any other in the slot.
+    Open(String),
+    /// Begins a round that signs these items.
+    Begin(Vec<ItemPosition>),
+    Continue,
+}
+
+/// A proposer's message on one of its channels.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ChannelRequest {
+    pub(crate) slot: u8,
+    pub(crate) step: ChannelStep,
+    pub(crate) frames: Frames,
+}
+
+/// The last three variants need [`Protocol::V2`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body {
+    /// Asks for an approval, and then for a turn.
     Propose(Box<Proposal>),
     Step(Step),
     /// A frame of the core's `Party`.
@@ -61,6 +104,11 @@ pub(crate) enum Body {
         code: u8,
         reason: String,
     },
+    /// Asks for an approval that rounds on channels can use, until the proposer cancels it.
+    Approve(Box<Proposal>),
+    Channel(ChannelRequest),
+    /// The answer to the `Channel` message with the same id.
+    Reply(Frames),
 }
 
 impl Body {
@@ -103,6 +151,9 @@ impl Message {
             Body::Step(Step::Done) => out.u8(6),
             Body::Frame(frame) => out.u8(7).var(frame),
             Body::Cancel { code, reason } => out.u8(8).u8(*code).var(reason.as_bytes()),
+            Body::Approve(proposal) => proposal.write(out.u8(9)),
+            Body::Channel(request) => request.write(out.u8(10)),
+            Body::Reply(frames) => write_frames(out.u8(11), frames),
         };
         out.finish()
     }
@@ -122,6 +173,9 @@ impl Message {
                 code: reader.u8("code")?,
                 reason: read_text(&mut reader, "reason", MAX_REASON)?.to_owned(),
             },
+            9 => Body::Approve(Box::new(Proposal::read(&mut reader, id.proposer)?)),
+            10 => Body::Channel(ChannelRequest::read(&mut reader)?),
+            11 => Body::Reply(read_frames(&mut reader)?),
             _ => return Err(unknown("type")),
         };
         reader.finish("message")?;
@@ -137,6 +191,7 @@ impl Proposal {
             Action::Sign(item) => out.u8(2).var(&item.encode()),
             Action::Refresh => out.u8(3),
             Action::Replace => out.u8(4),
+            Action::SignBatch(batch) => batch.write(out.u8(5)),
         };
         match self.active {
             None => out.u8(0),
@@ -155,6 +210,7 @@ impl Proposal {
             2 => Action::Sign(Item::decode(reader.var("item", MAX_ITEM)?)?),
             3 => Action::Refresh,
             4 => Action::Replace,
+            5 => Action::SignBatch(Batch::read(reader)?),
             _ => return Err(unknown("action")),
         };
         let active = match reader.u8("active")? {
@@ -165,6 +221,73 @@ impl Proposal {
         let request = Request::new(proposer, key, action).map_err(|_| unknown("request"))?;
         Ok(Self { request, fingerprint, active })
     }
+}
+
+impl ChannelRequest {
+    fn write<'a>(&self, out: &'a mut Writer) -> &'a mut Writer {
+        out.u8(self.slot);
+        match &self.step {
+            ChannelStep::Open(key) => out.u8(1).var(key.as_bytes()),
+            ChannelStep::Begin(positions) => write_list(out.u8(2), positions, |out, position| {
+                out.bytes(&position.approval).u16(position.index);
+            }),
+            ChannelStep::Continue => out.u8(3),
+        };
+        write_frames(out, &self.frames)
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let slot = reader.u8("slot")?;
+        if slot >= CHANNEL_SLOTS {
+            return Err(unknown("slot"));
+        }
+
+        let step = match reader.u8("step")? {
+            1 => ChannelStep::Open(read_text(reader, "key", MAX_KEY_NAME)?.to_owned()),
+            2 => ChannelStep::Begin(read_list(reader, MAX_BATCH, |reader| {
+                let approval = reader.array("approval")?;
+                Ok(ItemPosition { approval, index: reader.u16("index")? })
+            })?),
+            3 => ChannelStep::Continue,
+            _ => return Err(unknown("step")),
+        };
+        Ok(Self { slot, step, frames: read_frames(reader)? })
+    }
+}
+
+fn write_frames<'a>(out: &'a mut Writer, frames: &[Vec<u8>]) -> &'a mut Writer {
+    write_list(out, frames, |out, frame| {
+        out.var(frame);
+    })
+}
+
+fn read_frames(reader: &mut Reader<'_>) -> Result<Frames, DecodeError> {
+    read_list(reader, MAX_CHANNEL_FRAMES, |reader| Ok(reader.var("frame", MAX_MESSAGE)?.to_vec()))
+}
+
+fn write_list<'a, T>(
+    out: &'a mut Writer,
+    list: &[T],
+    write: impl Fn(&mut Writer, &T),
+) -> &'a mut Writer {
+    out.u8(u8::try_from(list.len()).unwrap_or(u8::MAX));
+    for element in list {
+        write(out, element);
+    }
+    out
+}
+
+/// Reads a count from 1 to `max`, and that many elements.
+fn read_list<T>(
+    reader: &mut Reader<'_>,
+    max: usize,
+    read: impl Fn(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
+    let count = usize::from(reader.u8("count")?);
+    if !(1..=max).contains(&count) {
+        return Err(unknown("count"));
+    }
+    (0..count).map(|_| read(reader)).collect()
 }
 
 fn read_text<'a>(

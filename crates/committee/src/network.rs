@@ -1,6 +1,7 @@
 //! Keeps one connection to each peer. It carries `u32 length | message`; length 0 is a heartbeat.
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,9 +13,10 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{AbortHandle, JoinSet, coop};
 use tokio::time::{sleep, timeout};
 
-use crate::limits::{HEARTBEAT_INTERVAL, MAX_HANDSHAKES, RETRY_INTERVAL};
-use crate::message::{MAX_MESSAGE, Message};
+use crate::limits::{CONNECTION_BUFFER, HEARTBEAT_INTERVAL, MAX_HANDSHAKES, RETRY_INTERVAL};
+use crate::message::{MAX_MESSAGE, Message, Protocol};
 use crate::node::Node;
+use crate::pair_link::PairLink;
 use crate::router::{Budget, Buffered};
 use crate::tls::{self, Stream, TlsConfig};
 use crate::{attempt, lock};
@@ -37,8 +39,8 @@ pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfi
             biased;
             Some(_) = connections.join_next() => {}
             Some(finished) = handshakes.join_next() => match finished {
-                Ok(Ok((peer, stream))) => {
-                    connections.spawn(serve::<Stream>(Arc::clone(&node), peer, stream));
+                Ok(Ok((peer, protocol, stream))) => {
+                    connections.spawn(serve::<Stream>(Arc::clone(&node), peer, protocol, stream));
                 }
                 Ok(Err::<_, io::Error>(error)) => tracing::debug!(%error, "TLS handshake failed"),
                 Err(_evicted) => {}
@@ -76,18 +78,18 @@ async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: St
     let mut logged = None;
     loop {
         let connecting = async {
-            let mut stream = tls::connect(&config, &address).await?;
+            let (protocol, mut stream) = tls::connect(&config, &address).await?;
             // In TLS 1.3, only the first data shows that the server has accepted the client's key.
             match stream.read_u32().await? {
-                0 => Ok(stream),
+                0 => Ok((protocol, stream)),
                 _ => Err(io::Error::other("the first message is not a heartbeat")),
             }
         };
         let connected = timeout(node.timeouts.silence(), connecting).await;
         match connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(stream) => {
+            Ok((protocol, stream)) => {
                 logged = None;
-                serve(Arc::clone(&node), peer, stream).await;
+                serve(Arc::clone(&node), peer, protocol, stream).await;
             }
             Err(error) if logged == Some(error.kind()) => {}
             Err(error) => {
@@ -100,19 +102,37 @@ async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: St
 }
 
 /// Carries messages over an authenticated stream until it fails or is replaced.
-pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(node: Arc<Node>, peer: u16, stream: S) {
-    let link = lock(&node.router).connect(peer);
-    let connection = Connection { node, peer, serial: link.serial };
-    tracing::info!(peer, "member connected");
+pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
+    node: Arc<Node>,
+    peer: u16,
+    protocol: Protocol,
+    stream: S,
+) {
+    let serial = lock(&node.router).next_serial();
+    let (pair_link, signing) =
+        (protocol == Protocol::V2).then(|| PairLink::open(&node, peer, serial)).flatten().unzip();
+    let link = lock(&node.router).connect(peer, serial, pair_link.clone());
+    let connection = Connection { node: Arc::clone(&node), peer, serial, pair_link };
+    tracing::info!(peer, ?protocol, "member connected");
 
+    let sign_on_channels = async {
+        if let Some(signing) = signing {
+            signing.await;
+        }
+        pending().await
+    };
     let (reader, writer) = tokio::io::split(stream);
-    let Err(error) = tokio::select! {
+    let Err::<Infallible, _>(error) = tokio::select! {
         biased;
         _ = link.closed => Err(io::Error::other("the peer reconnected, or does not read")),
         result = write_messages(writer, link.outgoing) => result,
+        result = sign_on_channels => result,
         result = connection.read_messages(reader) => result,
     };
     tracing::warn!(peer, %error, "member disconnected");
+
+    drop(connection);
+    node.signers.close_channels(peer, |channel| channel.connection == serial).await;
 }
 
 /// A registered connection. Dropping it ends the attempts that depend on it.
@@ -120,11 +140,13 @@ struct Connection {
     node: Arc<Node>,
     peer: u16,
     serial: u64,
+    /// Present on [`Protocol::V2`].
+    pair_link: Option<Arc<PairLink>>,
 }
 
 impl Connection {
     async fn read_messages(&self, mut reader: impl AsyncRead + Unpin) -> io::Result<Infallible> {
-        let budget = Budget::new();
+        let budget = Budget::new(CONNECTION_BUFFER);
         let silence = self.node.timeouts.silence();
         loop {
             // Data that TLS has buffered is always ready, so a flood would not yield by itself.
@@ -140,13 +162,19 @@ impl Connection {
             let mut bytes = vec![0; length];
             timeout(silence, reader.read_exact(&mut bytes)).await??;
             let message = Message::decode(&bytes).map_err(io::Error::other)?;
-            attempt::dispatch(&self.node, self.peer, message, charge);
+            match &self.pair_link {
+                Some(link) => link.dispatch(message, charge)?,
+                None => attempt::dispatch(&self.node, self.peer, message, charge),
+            }
         }
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        if let Some(link) = &self.pair_link {
+            link.close();
+        }
         let mut router = lock(&self.node.router);
         if router.connection(self.peer) == Some(self.serial) {
             router.disconnect(self.peer);

@@ -9,11 +9,10 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMappedMutexGuard, OwnedMutexGuard, w
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::limits::{
-    MAX_CEREMONIES_PER_HOUR, MEMBERS, SUSPENSION_FACTOR, THRESHOLD, Timeouts, deadline_after,
-};
+use crate::limits::{MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after};
 use crate::message::Proposal;
 use crate::router::Router;
+use crate::signers::Signers;
 use crate::worker::{KeyState, Route, Worker};
 use crate::{Action, Error, ErrorKind, Members, Request, Signed, lock};
 
@@ -25,15 +24,19 @@ pub(crate) struct Node {
     pub(crate) members: Members,
     pub(crate) timeouts: Timeouts,
     pub(crate) callback: Callback,
+    /// Whether the callback knows [`Action::SignBatch`].
+    pub(crate) accepts_batches: bool,
+    pub(crate) initial_refreshes: u32,
     pub(crate) router: Mutex<Router>,
+    /// Held while this host proposes a turn, because a peer keeps one mailbox for each proposer.
+    pub(crate) proposer: AsyncMutex<()>,
     /// This lock is the host's turn. The worker is removed when the host stops.
     pub(crate) worker: Arc<AsyncMutex<Option<Worker>>>,
     /// The store's public state, so that reading it needs no turn.
     pub(crate) keys: Mutex<BTreeMap<String, Arc<KeyState>>>,
-    /// The proposer and time of recent ceremonies.
-    pub(crate) ceremonies: Mutex<Vec<(u16, Instant)>>,
-    /// The time until which each peer gets no turn, because it left one unused.
-    pub(crate) suspensions: Mutex<BTreeMap<u16, Instant>>,
+    pub(crate) signers: Signers,
+    /// The proposer and time of each recent failed ceremony.
+    pub(crate) failed_ceremonies: Mutex<Vec<(u16, Instant)>>,
     pub(crate) stop_cause: watch::Sender<Option<Error>>,
 }
 
@@ -68,8 +71,10 @@ impl Node {
             };
         };
         match request.action() {
-            Action::Sign(item) => item
-                .check(&key.public)
+            Action::Sign(_) | Action::SignBatch(_) => request
+                .items()
+                .iter()
+                .try_for_each(|item| item.check(&key.public))
                 .map_err(|misuse| ErrorKind::InvalidInput.with(misuse.to_string())),
             Action::Generate(purpose) if *purpose != key.public.purpose() => {
                 Err(ErrorKind::InvalidInput
@@ -98,12 +103,12 @@ impl Node {
         }
 
         let proposer = proposal.request.proposer();
-        let mut ceremonies = lock(&self.ceremonies);
+        let mut ceremonies = lock(&self.failed_ceremonies);
         ceremonies.retain(|(_, time)| time.elapsed() < Duration::from_hours(1));
         let count = ceremonies.iter().filter(|(member, _)| *member == proposer).count();
-        if count >= MAX_CEREMONIES_PER_HOUR {
+        if count >= MAX_FAILED_CEREMONIES_PER_HOUR {
             return Err(ErrorKind::LimitReached.with(format!(
-                "member {proposer} started {count} ceremonies in the last hour; wait, or call at \
+                "{count} ceremonies of member {proposer} failed in the last hour; wait, or call at \
                  another member"
             )));
         }
@@ -112,8 +117,19 @@ impl Node {
 
     /// Runs the callback in its own task, which contains a panic and ends with this future.
     pub(crate) async fn approve(&self, request: &Request) -> Result<(), Error> {
+        // A callback that predates batches may end in `_ => Ok(())`.
+        if matches!(request.action(), Action::SignBatch(_)) && !self.accepts_batches {
+            return Err(ErrorKind::Declined.with(
+                "declined: this host takes no batches; check them in its callback, and call \
+                 Host::with_batches",
+            ));
+        }
+
         let callback = Arc::clone(&self.callback);
-        let request = request.clone();
+        let request = match self.key(request.key()) {
+            Some(key) => request.clone().with_public(key.public.clone()),
+            None => request.clone(),
+        };
         let mut task = JoinSet::new();
         task.spawn(async move { callback(request).await });
 
@@ -130,14 +146,6 @@ impl Node {
     pub(crate) async fn turn(self: &Arc<Self>, holder: u16) -> Result<Turn, Error> {
         let guard = Arc::clone(&self.worker).lock_owned().await;
         self.check_running()?;
-        // Checked under the lock, so that the holder's previous turn has been charged.
-        if lock(&self.suspensions).get(&holder).is_some_and(|end| Instant::now() < *end) {
-            return Err(ErrorKind::LimitReached.with(format!(
-                "member {holder} left a turn unused and is suspended; wait, or call at another \
-                 member"
-            )));
-        }
-
         Ok(Turn {
             worker: OwnedMutexGuard::try_map(guard, Option::as_mut).map_err(|_| shut_down())?,
             node: Arc::clone(self),
@@ -156,6 +164,13 @@ impl Node {
         self.stop_cause.send_modify(|first| {
             first.get_or_insert(cause);
         });
+    }
+
+    /// Waits for the running turn of a stopped host, wipes the shares, and releases the store.
+    pub(crate) async fn close(&self) {
+        let mut worker = self.worker.lock().await;
+        self.signers.close().await;
+        worker.take();
     }
 
     pub(crate) async fn stopping(&self) -> Error {
@@ -186,32 +201,15 @@ impl Turn {
     ) -> Result<Option<Signed>, Error> {
         // Another request may have changed the key since the approval.
         self.node.check(&proposal)?;
-        let key = self.node.key(proposal.request.key());
-        let has_new_member = key.is_none_or(|key| key.roster != self.node.members.roster);
         let result = self.worker.run(&proposal, route).await;
-
-        // A completed replacement is free, so that a committee with many keys can move them all.
-        let is_replaced =
-            *proposal.request.action() == Action::Replace && has_new_member && result.is_ok();
-        if proposal.request.is_ceremony() && !is_replaced {
-            self.count_ceremony();
+        if proposal.request.is_ceremony() && result.is_err() {
+            self.count_failed_ceremony();
         }
         self.finish(result)
     }
 
-    pub(crate) fn count_ceremony(&self) {
-        lock(&self.node.ceremonies).push((self.holder, Instant::now()));
-    }
-
-    /// Suspends the proposer of a signature for a delay that the third member cannot have caused.
-    pub(crate) fn suspend_if_late(&self) {
-        let waited = Instant::now().min(self.deadline).duration_since(self.started);
-        let excess = waited.saturating_sub(self.node.timeouts.start(self.holder, self.node.index));
-        if !excess.is_zero() {
-            let duration = excess.saturating_mul(SUSPENSION_FACTOR);
-            tracing::warn!(proposer = self.holder, ?duration, "member suspended; check that host");
-            lock(&self.node.suspensions).insert(self.holder, deadline_after(duration));
-        }
+    pub(crate) fn count_failed_ceremony(&self) {
+        lock(&self.node.failed_ceremonies).push((self.holder, Instant::now()));
     }
 
     /// Frees the turn. A store error first stops the host: it may hide a failed check.

@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use quorate_core::codec::{DecodeError, Reader, Writer};
 use quorate_core::party::RecordStore as _;
 
-use crate::limits::{INITIAL_REFRESHES, SECONDS_PER_REFRESH};
+use crate::limits::SECONDS_PER_REFRESH;
 use crate::store::HostStore;
 use crate::{Error, ErrorKind, Members};
 
@@ -33,6 +33,7 @@ impl HistoryCheckpoint {
         &self,
         store: &mut HostStore,
         name: &str,
+        initial_refreshes: u32,
     ) -> Result<(), Error> {
         let record = format!("refreshes.{name}");
         let stored = store.get(&record).await.map_err(Error::from_party)?;
@@ -44,11 +45,11 @@ impl HistoryCheckpoint {
         };
 
         let elapsed = self.unix_seconds.saturating_sub(first.unix_seconds);
-        let allowed = INITIAL_REFRESHES.saturating_add(elapsed / SECONDS_PER_REFRESH);
+        let allowed = u64::from(initial_refreshes).saturating_add(elapsed / SECONDS_PER_REFRESH);
         if self.certificates.saturating_sub(first.certificates) >= allowed {
             return Err(ErrorKind::LimitReached.with(format!(
-                "key {name} was refreshed too often; wait a week, or replace the member that \
-                 refreshes it"
+                "key {name} was refreshed too often; wait a week, raise the refresh limit, or \
+                 replace the member that refreshes it"
             )));
         }
         Ok(())

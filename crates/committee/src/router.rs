@@ -6,21 +6,21 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc as blocking_mpsc};
 
+use quorate_core::os_rng;
+use quorate_core::rand_core::Rng as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::limits::MAX_BUFFERED;
-use crate::message::{AttemptId, Body, Message, Step, reported_error};
+use crate::limits::{ATTEMPT_BUFFER, CONNECTION_BUFFER, MIN_CHARGE};
+use crate::message::{AttemptId, Body, Message, Protocol, Step, reported_error};
+use crate::pair_link::PairLink;
 use crate::{Error, ErrorKind};
-
-/// The least charge for a message, which bounds the number of short ones.
-const MIN_CHARGE: usize = 4096;
 
 /// The buffer space of an attempt, or of one direction of a connection.
 pub(crate) struct Budget(Arc<Semaphore>);
 
 impl Budget {
-    pub(crate) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(MAX_BUFFERED)))
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(Arc::new(Semaphore::new(bytes)))
     }
 
     pub(crate) fn charge(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
@@ -66,7 +66,7 @@ impl Mailbox {
                 drop(self.frames.send(Buffered { peer, _charge: charge(value.len())?, value }));
             }
             Body::Cancel { code, reason } => return Err(reported_error(peer, code, &reason)),
-            Body::Propose(_) => {}
+            Body::Propose(_) | Body::Approve(_) | Body::Channel(_) | Body::Reply(_) => {}
         }
         Ok(())
     }
@@ -76,35 +76,56 @@ struct Link {
     serial: u64,
     outgoing: mpsc::UnboundedSender<Buffered<Vec<u8>>>,
     budget: Budget,
+    pair_link: Option<Arc<PairLink>>,
     _open: oneshot::Sender<()>,
 }
 
 /// A connection's side of its link.
 pub(crate) struct LinkReceiver {
-    pub(crate) serial: u64,
     pub(crate) outgoing: mpsc::UnboundedReceiver<Buffered<Vec<u8>>>,
     /// Resolves when the router drops the link.
     pub(crate) closed: oneshot::Receiver<()>,
 }
 
-#[derive(Default)]
 pub(crate) struct Router {
     links: BTreeMap<u16, Link>,
     last_serial: u64,
+    /// Keeps the attempt ids of this process apart from those before a restart.
+    nonce_prefix: u64,
     /// By proposer.
     mailboxes: BTreeMap<u16, Mailbox>,
 }
 
 impl Router {
-    /// Registers a connection, and ends the peer's previous one.
-    pub(crate) fn connect(&mut self, peer: u16) -> LinkReceiver {
-        self.disconnect(peer);
+    pub(crate) fn new() -> Self {
+        let nonce_prefix = os_rng().next_u64();
+        Self { links: BTreeMap::new(), last_serial: 0, nonce_prefix, mailboxes: BTreeMap::new() }
+    }
+
+    pub(crate) const fn next_serial(&mut self) -> u64 {
         self.last_serial = self.last_serial.wrapping_add(1);
-        let serial = self.last_serial;
+        self.last_serial
+    }
+
+    /// Returns an id that this process has not used, even if the random generator repeats.
+    pub(crate) fn next_id(&mut self, proposer: u16) -> AttemptId {
+        let nonce = (u128::from(self.nonce_prefix) << 64) | u128::from(self.next_serial());
+        AttemptId { proposer, nonce: nonce.to_be_bytes() }
+    }
+
+    /// Registers a connection, and ends the peer's previous one.
+    pub(crate) fn connect(
+        &mut self,
+        peer: u16,
+        serial: u64,
+        pair_link: Option<Arc<PairLink>>,
+    ) -> LinkReceiver {
+        self.disconnect(peer);
         let (outgoing, receiver) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
-        self.links.insert(peer, Link { serial, outgoing, budget: Budget::new(), _open: open });
-        LinkReceiver { serial, outgoing: receiver, closed }
+        let budget = Budget::new(CONNECTION_BUFFER);
+        self.links.insert(peer, Link { serial, outgoing, budget, pair_link, _open: open });
+        LinkReceiver { outgoing: receiver, closed }
     }
 
     pub(crate) fn disconnect(&mut self, peer: u16) {
@@ -118,6 +139,17 @@ impl Router {
     /// The serial number of the peer's connection, if it has one.
     pub(crate) fn connection(&self, peer: u16) -> Option<u64> {
         self.links.get(&peer).map(|link| link.serial)
+    }
+
+    /// The signing state of the peer's connection, if it has one with [`Protocol::V2`].
+    pub(crate) fn pair_link(&self, peer: u16) -> Option<Arc<PairLink>> {
+        self.links.get(&peer)?.pair_link.clone()
+    }
+
+    /// The oldest protocol among the connections to `peers`.
+    pub(crate) fn protocol(&self, peers: &[u16]) -> Protocol {
+        let are_upgraded = peers.iter().all(|peer| self.pair_link(*peer).is_some());
+        if are_upgraded { Protocol::V2 } else { Protocol::V1 }
     }
 
     /// Queues a message. A peer that does not read its messages is disconnected.
@@ -143,7 +175,8 @@ impl Router {
         }
         let (steps, step_receiver) = mpsc::unbounded_channel();
         let (frames, frame_receiver) = blocking_mpsc::channel();
-        let mailbox = Mailbox { id, peers: peers.to_vec(), budget: Budget::new(), steps, frames };
+        let budget = Budget::new(ATTEMPT_BUFFER);
+        let mailbox = Mailbox { id, peers: peers.to_vec(), budget, steps, frames };
         self.mailboxes.insert(id.proposer, mailbox);
         Ok((step_receiver, frame_receiver))
     }

@@ -44,7 +44,7 @@ impl fmt::Debug for StoreKey {
     }
 }
 
-/// A handle to the store. `Party` owns one, and the worker writes confirmations through another.
+/// A handle to the store. `Party` owns one. Others write confirmations and failed checks.
 #[derive(Clone)]
 pub(crate) struct HostStore(Arc<Mutex<EncryptedStore<FileStore>>>);
 

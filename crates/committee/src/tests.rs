@@ -11,5 +11,6 @@ mod crashes;
 mod files;
 mod liveness;
 mod replacement;
+mod turns;
 
 pub(crate) use self::crashes::FaultyStore;

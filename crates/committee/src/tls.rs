@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_core::Zeroizing;
@@ -21,12 +22,17 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig,
     SignatureScheme,
 };
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::Members;
+use crate::limits::MAX_ADDRESSES;
+use crate::message::Protocol;
 
-const ALPN: &[u8] = b"quorate-committee/1";
+/// The ALPN names, in order of preference.
+const PROTOCOLS: [(&[u8], Protocol); 2] =
+    [(b"quorate-committee/2", Protocol::V2), (b"quorate-committee/1", Protocol::V1)];
 // The DER before the 32 bytes of an Ed25519 key (RFC 8410).
 const SPKI_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
@@ -62,7 +68,7 @@ impl TlsConfig {
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(accepted.clone())
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&key))));
-        server.alpn_protocols = vec![ALPN.to_vec()];
+        server.alpn_protocols = protocol_names();
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
@@ -74,7 +80,7 @@ impl TlsConfig {
                 .dangerous()
                 .with_custom_certificate_verifier(pin(vec![*peer]))
                 .with_client_cert_resolver(Arc::new(resolver));
-            client.alpn_protocols = vec![ALPN.to_vec()];
+            client.alpn_protocols = protocol_names();
             client.resumption = Resumption::disabled();
             clients.insert(*peer, Arc::new(client));
         }
@@ -82,30 +88,55 @@ impl TlsConfig {
     }
 
     /// Returns the authenticated member with its stream.
-    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(u16, Stream)> {
+    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(u16, Protocol, Stream)> {
         socket.set_nodelay(true)?;
         let stream = TlsAcceptor::from(Arc::clone(&self.server)).accept(socket).await?;
         let Some([key]) = stream.get_ref().1.peer_certificates() else {
             return Err(io::Error::other("the peer presented no single key"));
         };
         let peer = self.accepted.member(key).map_err(io::Error::other)?;
-        Ok((peer, require_alpn(stream.into())?))
+        let stream = Stream::from(stream);
+        Ok((peer, negotiated_protocol(&stream)?, stream))
     }
 }
 
-pub(crate) async fn connect(config: &Arc<ClientConfig>, address: &str) -> io::Result<Stream> {
-    let socket = TcpStream::connect(address).await?;
+pub(crate) async fn connect(
+    config: &Arc<ClientConfig>,
+    address: &str,
+) -> io::Result<(Protocol, Stream)> {
+    let socket = connect_any(lookup_host(address).await?).await?;
     socket.set_nodelay(true)?;
     let name = ServerName::from(socket.peer_addr()?.ip());
-    require_alpn(TlsConnector::from(Arc::clone(config)).connect(name, socket).await?.into())
+    let stream = Stream::from(TlsConnector::from(Arc::clone(config)).connect(name, socket).await?);
+    Ok((negotiated_protocol(&stream)?, stream))
+}
+
+/// Tries the addresses at the same time, so that one that drops packets does not hide the others.
+pub(crate) async fn connect_any(
+    addresses: impl Iterator<Item = SocketAddr>,
+) -> io::Result<TcpStream> {
+    let mut attempts: JoinSet<_> = addresses.take(MAX_ADDRESSES).map(TcpStream::connect).collect();
+    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    while let Some(result) = attempts.join_next().await {
+        match result? {
+            Ok(socket) => return Ok(socket),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+fn protocol_names() -> Vec<Vec<u8>> {
+    PROTOCOLS.iter().map(|(name, _)| name.to_vec()).collect()
 }
 
 /// rustls refuses another protocol, but accepts a peer that names none.
-fn require_alpn(stream: Stream) -> io::Result<Stream> {
-    if stream.get_ref().1.alpn_protocol() != Some(ALPN) {
-        return Err(io::Error::other(rustls::Error::NoApplicationProtocol));
-    }
-    Ok(stream)
+fn negotiated_protocol(stream: &Stream) -> io::Result<Protocol> {
+    let negotiated = stream.get_ref().1.alpn_protocol();
+    let known = PROTOCOLS.iter().find(|(name, _)| Some(*name) == negotiated);
+    let (_, protocol) =
+        known.ok_or_else(|| io::Error::other(rustls::Error::NoApplicationProtocol))?;
+    Ok(*protocol)
 }
 
 fn spki(identity: &IdentityPublic) -> Vec<u8> {

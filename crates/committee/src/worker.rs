@@ -9,18 +9,19 @@ use std::time::{Duration, SystemTime};
 use quorate_core::Transport;
 use quorate_core::id::{Epoch, NodeId};
 use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_core::party::channel::PairSigner;
 use quorate_core::party::{Party, PartyError, RecordStore as _, ReshareSpec};
 use quorate_core::roster::Roster;
 use quorate_core::session::{Inbound, Outbound, Recipient};
 use tokio::time::Instant;
 
 use crate::limits::{MAX_FRAMES_SENT, MAX_HELD_SHARES, THRESHOLD, Timeouts};
-use crate::message::{AttemptId, Body, Message, Proposal};
+use crate::message::{AttemptId, Body, Message, Proposal, Protocol};
 use crate::node::Node;
 use crate::refresh_limit::HistoryCheckpoint;
 use crate::router::FrameReceiver;
 use crate::store::HostStore;
-use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Signed, lock};
+use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Request, Signed, lock};
 
 /// The public state of a stored key.
 pub(crate) struct KeyState {
@@ -28,8 +29,6 @@ pub(crate) struct KeyState {
     pub(crate) roster: Roster,
     /// Whether all members or both dealers agreed on this key. A member can split a generation.
     pub(crate) is_confirmed: bool,
-    /// Whether the active share is the only one, so that no certificate is outstanding.
-    is_settled: bool,
     holds_active: bool,
 }
 
@@ -54,7 +53,8 @@ impl Worker {
         timeouts: Timeouts,
     ) -> Result<Self, PartyError> {
         let transport = TurnTransport { route: None, opened: Instant::now() };
-        let party = Party::open(identity, store.clone(), transport).await?;
+        let mut party = Party::open(identity, store.clone(), transport).await?;
+        party.start_counter().await?;
         Ok(Self { party: party.with_timeout_ms(millis(timeouts.work())), store })
     }
 
@@ -85,8 +85,19 @@ impl Worker {
                 || is_joining
                 || confirmed.is_some_and(|id| *id == lineage.key_id().as_bytes()),
             holds_active: lineage.holds_active(),
-            is_settled: lineage.holds_active() && lineage.held().len() == 1,
         }))
+    }
+
+    /// Returns the key's signer, unless this host lacks the active share or knows of a conflict.
+    pub(crate) async fn signer(&mut self, name: &str) -> Result<Option<PairSigner>, PartyError> {
+        match self.party.pair_signer(name).await {
+            Ok(signer) => Ok(Some(signer)),
+            Err(error @ (PartyError::Store(_) | PartyError::CorruptRecord { .. })) => Err(error),
+            Err(error) => {
+                tracing::debug!(name, %error, "the key has no signer");
+                Ok(None)
+            }
+        }
     }
 
     /// Runs a proposal, and publishes the key's state even if it fails.
@@ -96,43 +107,70 @@ impl Worker {
         route: Route,
     ) -> Result<Option<Signed>, Error> {
         let node = Arc::clone(&route.node);
-        let mut participants: Vec<NodeId> = route.peer_ids().map(|(_, id)| id).collect();
-        participants.push(self.party.node_id());
+        let peers: Vec<NodeId> = route.peer_ids().map(|(_, id)| id).collect();
+        let protocol = route.protocol;
+        let blocked_before = self.party.blocked_peers();
 
         self.party.transport_mut().route = Some(route);
-        let result = self.operate(&node, proposal, &participants).await;
+        let result = self.operate(&node, proposal, &peers, protocol).await;
         self.party.transport_mut().route = None;
+        let published = self.publish(&node, &proposal.request).await;
 
-        let name = proposal.request.key();
-        if proposal.request.is_ceremony() || self.may_have_caught_up(&node, name).await {
-            match self.key(name).await {
-                Ok(key) => drop(lock(&node.keys).insert(name.to_owned(), key)),
-                Err(PartyError::UnknownKey(_)) => {}
-                Err(error) => return Err(Error::from_party(error)),
+        match result {
+            // A shortage of descriptors may have prevented the record of a failed check.
+            Err(error)
+                if error.kind() == ErrorKind::Busy
+                    && self.party.blocked_peers() != blocked_before =>
+            {
+                Err(ErrorKind::Store.with(error.message))
             }
+            Err(error) if error.kind() == ErrorKind::Store => Err(error),
+            result => published.map_err(Error::from_party).and(result),
         }
-        result
     }
 
-    /// Returns whether a signature may have brought a missing certificate. Reads no history.
-    async fn may_have_caught_up(&mut self, node: &Node, name: &str) -> bool {
-        let Some(key) = node.key(name).filter(|key| !key.is_settled) else {
-            return false;
-        };
-        !self.party.share(name).await.is_ok_and(|share| *share.public() == key.public)
+    /// Publishes a key after a turn. A signer stays only if the store shows that it is current.
+    async fn publish(&mut self, node: &Node, request: &Request) -> Result<(), PartyError> {
+        let name = request.key();
+        let signer = self.signer(name).await;
+        let is_current =
+            matches!(&signer, Ok(Some(signer)) if node.signers.is_current(name, signer));
+        if !is_current {
+            node.signers.revoke(name).await;
+        } else if !request.is_ceremony() {
+            return Ok(());
+        }
+
+        match self.key(name).await {
+            Ok(key) => drop(lock(&node.keys).insert(name.to_owned(), key)),
+            Err(PartyError::UnknownKey(_)) => {}
+            Err(error) => return Err(error),
+        }
+        if let Some(signer) = signer?.filter(|_| !is_current) {
+            node.signers.publish(name, signer);
+        }
+        Ok(())
     }
 
     async fn operate(
         &mut self,
         node: &Node,
         proposal: &Proposal,
-        participants: &[NodeId],
+        peers: &[NodeId],
+        protocol: Protocol,
     ) -> Result<Option<Signed>, Error> {
         let name = proposal.request.key();
         match proposal.request.action() {
-            Action::Sign(item) => {
-                let signed = self.party.sign_item(name, participants, item).await;
+            Action::Sign(item) if protocol == Protocol::V1 => {
+                let signers = [peers, &[self.party.node_id()]].concat();
+                let signed = self.party.sign_item(name, &signers, item).await;
                 return signed.map(Some).map_err(|error| Error::from_party(error.cause));
+            }
+            Action::Sign(_) | Action::SignBatch(_) => {
+                for peer in peers {
+                    self.party.sync_with(name, *peer).await.map_err(Error::from_party)?;
+                }
+                return Ok(None);
             }
             Action::Generate(_) if node.key(name).is_some() => {}
             Action::Generate(purpose) => {
@@ -163,7 +201,7 @@ impl Worker {
 
         let checkpoint =
             HistoryCheckpoint::new(&node.members, lineage.chain().len(), SystemTime::now());
-        checkpoint.admit_refresh(&mut self.store, name).await?;
+        checkpoint.admit_refresh(&mut self.store, name, node.initial_refreshes).await?;
         self.party.refresh(name, next(active.epoch())).await.map(drop).map_err(Error::from_party)
     }
 
@@ -217,6 +255,7 @@ pub(crate) struct Route {
     pub(crate) node: Arc<Node>,
     pub(crate) id: AttemptId,
     pub(crate) peers: Vec<u16>,
+    pub(crate) protocol: Protocol,
     pub(crate) frames: FrameReceiver,
     pub(crate) deadline: Instant,
     /// The number of frames sent so far.

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use super::cluster::{Cluster, ECDSA, ED25519, advance, has_kind, is_frame, item, policy, settle};
-use crate::message::{Body, Step};
+use crate::message::{Body, Protocol, Step};
 use crate::node::Callback;
 use crate::{Action, ErrorKind, Purpose, Request, lock};
 
@@ -50,7 +50,7 @@ async fn only_the_proposer_starts_and_only_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_payload_changed_after_approval_is_not_signed() {
-    let cluster = Cluster::new().await;
+    let cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
     cluster.filter(|_, _, body| {
         if let Body::Propose(proposal) = body {
             let mut harmless = item(ECDSA);
@@ -87,7 +87,7 @@ async fn a_declined_item_may_be_signed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_withheld_last_share_may_be_signed() {
-    let mut cluster = Cluster::new().await;
+    let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
     cluster.stop(3).await;
     cluster.filter(|from, _, body| {
         if from == 2 && has_kind(body, "SIG/S2") {

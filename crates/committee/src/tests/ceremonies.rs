@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use super::cluster::{
     Cluster, ECDSA, ED25519, FRAME_HEADER, advance, deliver, has_kind, is_frame, policy, settle,
 };
-use crate::message::Body;
+use crate::message::{Body, Protocol};
 use crate::refresh_limit::HistoryCheckpoint;
 use crate::store::HostStore;
 use crate::{ErrorKind, Purpose, StoreKey, lock};
@@ -145,7 +145,7 @@ async fn aborted_refreshes_are_limited_and_do_not_prevent_eviction() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_local_call_unblocks_a_member() {
-    let mut cluster = Cluster::new().await;
+    let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
     cluster.stop(2).await;
     let identity = cluster.open(2).await.unwrap().keys.identity;
     let roster = cluster.members().roster;
@@ -164,6 +164,10 @@ async fn only_a_local_call_unblocks_a_member() {
         true
     });
     cluster.sign(1, ECDSA).await.expect("the third member signs");
+
+    cluster.protocol = Protocol::V2;
+    cluster.reconnect(1, 2).await;
+    assert_eq!(cluster.attempt(2, 1, ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
 
     cluster.restart(1).await;
     *lock(&cluster.wire) = Default::default();
@@ -198,14 +202,26 @@ async fn a_generation_that_only_some_finish_returns_no_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replacement_that_changes_nothing_counts_as_a_ceremony() {
+async fn ceremonies_that_succeed_are_not_limited() {
     let cluster = Cluster::new().await;
-    for _ in 0..10 {
-        cluster.host(3).replace(ED25519).await.unwrap();
+    for number in 0..11 {
+        cluster.host(3).generate(&format!("key-{number}"), Purpose::Ed25519).await.unwrap();
     }
-    lock(&cluster.node(3).ceremonies).clear();
-    assert_eq!(cluster.host(3).replace(ED25519).await.unwrap_err().kind(), ErrorKind::LimitReached);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lowest_refresh_limit_applies() {
+    let mut cluster = Cluster::new().await;
+    cluster.refresh_limit = Some(1);
+    cluster.restart(2).await;
     cluster.host(1).refresh(ED25519).await.unwrap();
+    assert_eq!(cluster.host(2).refresh(ED25519).await.unwrap_err().kind(), ErrorKind::LimitReached);
+
+    cluster.refresh_limit = Some(9);
+    let cluster = cluster.start_all().await;
+    for _ in 0..8 {
+        cluster.host(1).refresh(ED25519).await.unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -273,7 +289,7 @@ async fn each_week_allows_one_more_refresh() {
     for (day, certificates, is_allowed) in cases {
         let time = SystemTime::UNIX_EPOCH + Duration::from_hours(24 * day);
         let checkpoint = HistoryCheckpoint::new(&cluster.members(), certificates, time);
-        let result = checkpoint.admit_refresh(&mut store, ED25519).await;
+        let result = checkpoint.admit_refresh(&mut store, ED25519, 8).await;
         assert_eq!(result.is_ok(), is_allowed, "day {day}, {certificates} certificates");
     }
 }

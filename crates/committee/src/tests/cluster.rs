@@ -13,9 +13,9 @@ use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};
 use tokio::sync::OnceCell;
 
-use crate::attempt::{Progress, propose};
-use crate::message::{AttemptId, Body, Message, Step};
+use crate::message::{AttemptId, Body, Message, Protocol, Step};
 use crate::node::{Callback, Node};
+use crate::signing_attempt::{AttemptEvent, submit};
 use crate::{
     Action, Card, Committee, Error, Host, Item, Members, Purpose, Request, Scheme, Signed,
     StoreKey, lock, network,
@@ -39,13 +39,26 @@ pub(super) struct Cluster {
     pub(super) folder: TempDir,
     pub(super) cards: BTreeMap<u16, Card>,
     pub(super) wire: Arc<Mutex<Wire>>,
+    /// The protocol of the links that are made from now on.
+    pub(super) protocol: Protocol,
+    /// Whether the hosts that start from now on take batches.
+    pub(super) accepts_batches: bool,
+    pub(super) refresh_limit: Option<u32>,
     running: BTreeMap<u16, (Committee, Arc<Node>)>,
 }
 
 impl Cluster {
     pub(super) fn empty() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        Self { folder, cards: BTreeMap::new(), wire: Arc::default(), running: BTreeMap::new() }
+        Self {
+            folder,
+            cards: BTreeMap::new(),
+            wire: Arc::default(),
+            protocol: Protocol::V2,
+            accepts_batches: true,
+            refresh_limit: None,
+            running: BTreeMap::new(),
+        }
     }
 
     /// Running hosts with the keys [`ECDSA`] and [`ED25519`], which are generated only once.
@@ -79,6 +92,12 @@ impl Cluster {
         self
     }
 
+    /// Restarts every host, and links them with `protocol`.
+    pub(super) async fn with_protocol(mut self, protocol: Protocol) -> Self {
+        self.protocol = protocol;
+        self.start_all().await
+    }
+
     /// Gives a member an empty store, and restarts every host with the new members file.
     pub(super) async fn with_new_member(mut self, index: u16) -> Self {
         self.stop(index).await;
@@ -101,7 +120,11 @@ impl Cluster {
     }
 
     pub(super) async fn open(&self, index: u16) -> Result<Host, Error> {
-        Host::open(self.path(index), StoreKey::take(&mut [7; 32])).await
+        let mut host = Host::open(self.path(index), StoreKey::take(&mut [7; 32])).await?;
+        if let Some(limit) = self.refresh_limit {
+            host = host.with_refresh_limit(limit);
+        }
+        Ok(if self.accepts_batches { host.with_batches() } else { host })
     }
 
     /// The members file. No test dials its addresses.
@@ -141,11 +164,18 @@ impl Cluster {
         self.stop(index).await;
         let node = self.open(index).await?.into_node(index, self.members(), approve).await?;
         for (_, other) in self.running.values() {
-            tokio::spawn(link(Arc::clone(&self.wire), Arc::clone(&node), Arc::clone(other)));
+            let wire = Arc::clone(&self.wire);
+            tokio::spawn(link(wire, self.protocol, Arc::clone(&node), Arc::clone(other)));
         }
         self.running.insert(index, (Committee::spawn(Arc::clone(&node), pending()), node));
         settle().await;
         Ok(())
+    }
+
+    /// Replaces the connection between two running hosts.
+    pub(super) async fn reconnect(&self, one: u16, other: u16) {
+        tokio::spawn(link(Arc::clone(&self.wire), self.protocol, self.node(one), self.node(other)));
+        settle().await;
     }
 
     pub(super) fn filter(&self, filter: impl FnMut(u16, u16, &mut Body) -> bool + Send + 'static) {
@@ -177,16 +207,23 @@ impl Cluster {
         }
     }
 
-    /// Makes one signing attempt with a given peer, without retries.
+    /// Makes one signing attempt with a given peer.
     pub(super) fn attempt(
         &self,
         proposer: u16,
         peer: u16,
         key: &str,
-    ) -> impl Future<Output = Result<Option<Signed>, Error>> + use<> {
+    ) -> impl Future<Output = Result<Vec<Signed>, Error>> + use<> {
         let node = self.node(proposer);
         let request = Request::new(proposer, key, Action::Sign(item(key))).unwrap();
-        async move { propose(&node, &request, vec![peer], &mut Progress::NotSent).await }
+        async move {
+            let mut events = submit(&node, peer, Arc::new(request));
+            loop {
+                if let AttemptEvent::Done(result) = events.recv().await.unwrap() {
+                    return result;
+                }
+            }
+        }
     }
 
     /// Signs, and verifies with k256 or dalek.
@@ -247,13 +284,13 @@ pub(super) async fn advance(seconds: u32) {
     }
 }
 
-async fn link(wire: Arc<Mutex<Wire>>, one: Arc<Node>, other: Arc<Node>) {
+async fn link(wire: Arc<Mutex<Wire>>, protocol: Protocol, one: Arc<Node>, other: Arc<Node>) {
     let (one_stream, one_proxy) = duplex(1 << 16);
     let (other_stream, other_proxy) = duplex(1 << 16);
     let (from_one, to_one) = split(one_proxy);
     let (from_other, to_other) = split(other_proxy);
-    tokio::spawn(network::serve(Arc::clone(&one), other.index, one_stream));
-    tokio::spawn(network::serve(Arc::clone(&other), one.index, other_stream));
+    tokio::spawn(network::serve(Arc::clone(&one), other.index, protocol, one_stream));
+    tokio::spawn(network::serve(Arc::clone(&other), one.index, protocol, other_stream));
     tokio::select! {
         biased;
         _ = one.stopping() => {}

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 
-use super::cluster::{Cluster, policy};
-use crate::message::{AttemptId, Body, Message, Step};
+use super::cluster::{Cluster, ED25519, item, policy};
+use crate::message::{
+    AttemptId, Body, ChannelRequest, ChannelStep, ItemPosition, Message, Protocol, Step,
+};
 use crate::tls::{self, TlsConfig};
-use crate::{Host, fuzzing, network};
+use crate::{Action, Batch, Host, Request, fuzzing, network};
 
 /// Three members and an unknown party, none of them running.
 async fn hosts() -> (Cluster, [Host; 4]) {
@@ -30,7 +32,41 @@ async fn handshake(client: &Arc<ClientConfig>, server: &TlsConfig) -> Option<u16
     let address = listener.local_addr().unwrap().to_string();
     let accept = async { server.accept(listener.accept().await?.0).await };
     let (_client, accepted) = tokio::join!(tls::connect(client, &address), accept);
-    accepted.ok().map(|(peer, _)| peer)
+    accepted.ok().map(|(peer, ..)| peer)
+}
+
+#[tokio::test]
+async fn a_member_of_the_earlier_release_gets_its_protocol() {
+    let (cluster, [first, _, third, _]) = hosts().await;
+    let members = cluster.members();
+    let current = &TlsConfig::new(&first.keys.identity, 1, &members).unwrap().clients[&3];
+    let mut earlier = ClientConfig::clone(current);
+    earlier.alpn_protocols = vec![b"quorate-committee/1".to_vec()];
+    let server = TlsConfig::new(&third.keys.identity, 3, &members).unwrap();
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    for (client, protocol) in [(current, Protocol::V2), (&Arc::new(earlier), Protocol::V1)] {
+        let accept = async { server.accept(listener.accept().await?.0).await };
+        let (dialled, accepted) = tokio::try_join!(tls::connect(client, &address), accept).unwrap();
+        assert_eq!((dialled.0, accepted.1), (protocol, protocol));
+    }
+}
+
+#[tokio::test]
+async fn a_silent_address_does_not_hide_a_working_one() {
+    // The kernel drops packets for a listener whose queue is full.
+    let full = TcpSocket::new_v4().unwrap();
+    full.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let full = full.listen(0).unwrap();
+    let silent = full.local_addr().unwrap();
+    let _queued = TcpStream::connect(silent).await.unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let working = listener.local_addr().unwrap();
+
+    let connecting = tls::connect_any([silent, working].into_iter());
+    let stream = timeout(Duration::from_secs(30), connecting).await.unwrap().unwrap();
+    assert_eq!(stream.peer_addr().unwrap(), working);
 }
 
 #[tokio::test]
@@ -73,7 +109,7 @@ async fn unfinished_handshakes_keep_no_member_out() {
     for _ in 0..40 {
         silent.push(TcpStream::connect(&address).await.unwrap());
     }
-    let mut stream = tls::connect(&client.clients[&3], &address).await.unwrap();
+    let (_, mut stream) = tls::connect(&client.clients[&3], &address).await.unwrap();
     assert_eq!(stream.read_u32().await.unwrap(), 0);
     timeout(Duration::from_secs(60), silent[0].read_u8()).await.unwrap().unwrap_err();
 }
@@ -87,7 +123,7 @@ async fn silence_and_invalid_messages_end_a_connection() {
         let (mut hostile, stream) = duplex(1024);
         hostile.write_all(bytes).await.unwrap();
         let started = Instant::now();
-        network::serve(cluster.node(1), 3, stream).await;
+        network::serve(cluster.node(1), 3, Protocol::V2, stream).await;
         assert_eq!(started.elapsed().as_secs(), seconds);
         assert_eq!(cluster.host(1).connected(), [2]);
     }
@@ -96,7 +132,7 @@ async fn silence_and_invalid_messages_end_a_connection() {
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_does_not_read_is_disconnected() {
     let cluster = Cluster::empty().start_all().await;
-    for _ in 0..9 {
+    for _ in 0..17 {
         cluster.inject(1, 3, 1, Body::Frame(vec![0; 1 << 20]));
     }
     assert_eq!(cluster.host(1).connected(), [2]);
@@ -105,12 +141,28 @@ async fn a_peer_that_does_not_read_is_disconnected() {
 #[tokio::test(start_paused = true)]
 async fn every_changed_message_is_refused_or_canonical() {
     let proposal = Cluster::new().await.proposal(1);
-    for body in [proposal, Body::Step(Step::Start), Body::Frame(vec![1]), Body::cancel(None)] {
+    let Body::Propose(mut batch) = proposal.clone() else { panic!("not a proposal") };
+    let action = Action::SignBatch(Batch::new(vec![item(ED25519); 2], b"context").unwrap());
+    batch.request = Request::new(1, ED25519, action).unwrap();
+    let channel = |step| Body::Channel(ChannelRequest { slot: 1, step, frames: vec![vec![1]] });
+    let bodies = [
+        proposal,
+        Body::Step(Step::Start),
+        Body::Frame(vec![1]),
+        Body::cancel(None),
+        Body::Approve(batch),
+        channel(ChannelStep::Open(ED25519.to_owned())),
+        channel(ChannelStep::Begin(vec![ItemPosition { approval: [3; 16], index: 2 }])),
+        channel(ChannelStep::Continue),
+        Body::Reply(vec![vec![1], vec![]]),
+    ];
+
+    for body in bodies {
         let bytes = Message { id: AttemptId { proposer: 1, nonce: [9; 16] }, body }.encode();
         assert_eq!(fuzzing::reencode(&bytes).unwrap(), bytes);
         for position in 0..bytes.len() {
             assert_eq!(fuzzing::reencode(&bytes[..position]), None);
-            for value in (0..10).chain([128, 255]) {
+            for value in (0..18).chain([128, 255]) {
                 let mut changed = bytes.clone();
                 changed[position] = value;
                 assert!(fuzzing::reencode(&changed).is_none_or(|again| again == changed));

@@ -13,6 +13,7 @@ use quorate_testkit::size::quick_or_full;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, ECDSA, ED25519, settle};
+use crate::message::Protocol;
 use crate::node::shut_down;
 use crate::{ErrorKind, Purpose, lock};
 
@@ -113,10 +114,10 @@ fn cases(victims: &[u16]) -> impl Iterator<Item = (u16, Crash)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn five_later_jobs_sign_after_a_crash_in_a_signature() {
+async fn five_later_jobs_sign_after_a_crash_in_a_signing_turn() {
     for (victim, crash) in cases(&[1, 2]) {
         for point in points(crash) {
-            let mut cluster = Cluster::new().await;
+            let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
             let started = Instant::now();
             let sign = async |cluster: &Cluster| {
                 if let Err(error) = cluster.sign(1, ECDSA).await {
