@@ -160,7 +160,7 @@ impl Committee {
     ///
     /// | input | [`Purpose`] | [`Scheme`](crate::Scheme) | preimage | witness |
     /// |---|---|---|---|---|
-    /// | P2WPKH | `Ecdsa` | `EcdsaDoubleSha256` | BIP 143, before hashing | signature in DER with the sighash byte; public key |
+    /// | P2WPKH | `Ecdsa` | `EcdsaDoubleSha256` | BIP 143, before hashing | [`to_der`](crate::EcdsaSignature::to_der) of [`Signed::Ecdsa`] with the sighash byte; the [child's key](PublicKeyPackage::derive) |
     /// | P2TR | `Bip340` | `TaprootKeyPath` | a zero byte, then BIP 341's `SigMsg` | [`Signed::to_bytes`] |
     ///
     /// ```no_run

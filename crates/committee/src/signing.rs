@@ -240,6 +240,8 @@ impl AttemptMonitor {
                 preference.record_late_approval(peer, sent);
                 self.stage = AttemptStage::Unanswered;
             }
+            // The attempt that holds up the queue reports its own peer.
+            (AttemptEvent::Overdue, AttemptStage::Queued) => {}
             (AttemptEvent::Done(Ok(_)), _) => preference.record_signature(peer),
             // A decline is an ordinary reply, unless it follows an approval.
             (AttemptEvent::Done(Err(error)), AttemptStage::Proposed(sent))
