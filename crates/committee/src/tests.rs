@@ -5,6 +5,7 @@
 mod approval;
 mod batches;
 mod ceremonies;
+mod channels;
 mod cluster;
 mod connections;
 mod crashes;

@@ -5,11 +5,10 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate_core::envelope::Envelope;
 use tokio::sync::Notify;
 
 use super::cluster::{
-    Cluster, ECDSA, ED25519, FRAME_HEADER, advance, deliver, has_kind, is_frame, policy, settle,
+    Cluster, ECDSA, ED25519, advance, deliver, has_kind, is_frame, policy, settle,
 };
 use crate::message::{Body, Protocol};
 use crate::refresh_limit::HistoryCheckpoint;
@@ -146,23 +145,7 @@ async fn aborted_refreshes_are_limited_and_do_not_prevent_eviction() {
 #[tokio::test(start_paused = true)]
 async fn only_a_local_call_unblocks_a_member() {
     let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
-    cluster.stop(2).await;
-    let identity = cluster.open(2).await.unwrap().keys.identity;
-    let roster = cluster.members().roster;
-    cluster.restart(2).await;
-    cluster.filter(move |from, _, body| {
-        if from == 2
-            && has_kind(body, "SIG/P1P")
-            && let Body::Frame(frame) = body
-        {
-            let bytes = frame.split_off(FRAME_HEADER);
-            let envelope = Envelope::open(&roster, &bytes).unwrap();
-            let mut changed = envelope.body().to_vec();
-            changed[100] ^= 1;
-            frame.extend(Envelope::seal(&identity, envelope.header(), &changed));
-        }
-        true
-    });
+    cluster.corrupt_extensions(2).await;
     cluster.sign(1, ECDSA).await.expect("the third member signs");
 
     cluster.protocol = Protocol::V2;

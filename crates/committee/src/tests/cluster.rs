@@ -9,11 +9,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use k256::ecdsa::signature::Verifier as _;
+use quorate_core::envelope::Envelope;
+use quorate_core::transcript::{self, Tag};
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};
 use tokio::sync::OnceCell;
 
-use crate::message::{AttemptId, Body, Message, Protocol, Step};
+use crate::message::{AttemptId, Body, ChannelRequest, Message, Protocol, Step};
 use crate::node::{Callback, Node};
 use crate::signing_attempt::{AttemptEvent, submit};
 use crate::{
@@ -24,7 +26,7 @@ use crate::{
 pub(super) const ECDSA: &str = "ecdsa";
 pub(super) const ED25519: &str = "ed25519";
 /// The bytes of a core frame before its envelope.
-pub(super) const FRAME_HEADER: usize = 34;
+const FRAME_HEADER: usize = 34;
 
 /// Takes sender, receiver and message, and returns whether to deliver it.
 type Filter = Box<dyn FnMut(u16, u16, &mut Body) -> bool + Send>;
@@ -180,6 +182,47 @@ impl Cluster {
 
     pub(super) fn filter(&self, filter: impl FnMut(u16, u16, &mut Body) -> bool + Send + 'static) {
         lock(&self.wire).filter = Some(Box::new(filter));
+    }
+
+    /// Makes `hostile` sign a wrong OT extension, in its requests and in its replies.
+    pub(super) async fn corrupt_extensions(&mut self, hostile: u16) {
+        self.stop(hostile).await;
+        let identity = self.open(hostile).await.unwrap().keys.identity;
+        let roster = self.members().roster;
+        self.restart(hostile).await;
+
+        self.filter(move |from, _, body| {
+            let frame = match body {
+                Body::Channel(ChannelRequest { frames, .. }) | Body::Reply(frames) => {
+                    &mut frames[0]
+                }
+                Body::Frame(frame) => frame,
+                _ => return true,
+            };
+            if from == hostile
+                && let Some(kind) = frame.windows(7).position(|name| name == b"SIG/P1P")
+            {
+                let start = kind - 2;
+                // A frame of a turn has one envelope, and no signature of its own.
+                let is_turn = start == FRAME_HEADER;
+                let length = u32::from_be_bytes(frame[start - 4..start].try_into().unwrap());
+                let end =
+                    if is_turn { frame.len() } else { start + usize::try_from(length).unwrap() };
+                let bytes = &mut frame[start..end];
+                let envelope = Envelope::open(&roster, bytes).unwrap();
+                let mut changed = envelope.body().to_vec();
+                changed[100] ^= 1;
+                let sealed = Envelope::seal(&identity, envelope.header(), &changed);
+                bytes.copy_from_slice(&sealed);
+
+                if !is_turn {
+                    frame.truncate(frame.len() - 64);
+                    let digest = transcript::hash(Tag::CHANNEL_FRAME).field(&frame).digest();
+                    frame.extend(identity.sign(&digest));
+                }
+            }
+            true
+        });
     }
 
     /// Counts the matching messages that a member has sent.

@@ -12,7 +12,7 @@ use quorate_core::party::RecordStore;
 use quorate_testkit::size::quick_or_full;
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, ECDSA, ED25519, settle};
+use super::cluster::{Cluster, ECDSA, ED25519, policy, settle};
 use crate::message::Protocol;
 use crate::node::shut_down;
 use crate::{ErrorKind, Purpose, lock};
@@ -20,13 +20,32 @@ use crate::{ErrorKind, Purpose, lock};
 /// The number of writes that succeed before one fails, by store.
 static WRITES_LEFT: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
 
-/// A file store that can fail just after a write.
+/// The prefix of the records that cannot be opened for lack of descriptors, by store.
+static SHORTAGES: Mutex<BTreeMap<PathBuf, &str>> = Mutex::new(BTreeMap::new());
+
+pub(super) fn exhaust_descriptors(store: &Path, prefix: &'static str) {
+    lock(&SHORTAGES).insert(store.to_owned(), prefix);
+}
+
+pub(super) fn free_descriptors(store: &Path) {
+    lock(&SHORTAGES).remove(store);
+}
+
+/// A file store that can fail before it opens a file, or just after a write.
 pub(crate) struct FaultyStore(FileStore, PathBuf);
 
 impl FaultyStore {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         lock(&WRITES_LEFT).remove(path);
         Ok(Self(FileStore::open(path)?, path.to_owned()))
+    }
+
+    fn take_descriptor(&self, key: &str) -> io::Result<()> {
+        const EMFILE: i32 = 24;
+        match lock(&SHORTAGES).get(&self.1) {
+            Some(prefix) if key.starts_with(prefix) => Err(io::Error::from_raw_os_error(EMFILE)),
+            _ => Ok(()),
+        }
     }
 
     fn count_write(&self) -> io::Result<()> {
@@ -39,19 +58,23 @@ impl FaultyStore {
 
 impl RecordStore for FaultyStore {
     async fn get(&mut self, key: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
+        self.take_descriptor(key)?;
         self.0.get(key).await
     }
 
     async fn list(&mut self, prefix: &str) -> io::Result<Vec<String>> {
+        self.take_descriptor("")?;
         self.0.list(prefix).await
     }
 
     async fn create(&mut self, key: &str, value: &[u8]) -> io::Result<bool> {
+        self.take_descriptor(key)?;
         let is_new = self.0.create(key, value).await?;
         self.count_write().map(|()| is_new)
     }
 
     async fn put(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
+        self.take_descriptor(key)?;
         self.0.put(key, value).await?;
         self.count_write()
     }
@@ -140,6 +163,38 @@ async fn five_later_jobs_sign_after_a_crash_in_a_signing_turn() {
             assert!(started.elapsed() < Duration::from_secs(1), "nobody waited for a time limit");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_third_member_signs_after_a_crash_on_a_channel() {
+    for point in 0..4 {
+        let mut cluster = Cluster::new().await;
+        let started = Instant::now();
+        let node = cluster.node(2);
+        let mut count = 0;
+        cluster.filter(move |from, _, _| {
+            count += usize::from(from == 2);
+            if count > point {
+                node.stop(shut_down());
+            }
+            from != 2 || count <= point
+        });
+        cluster.sign(1, ECDSA).await.unwrap();
+        cluster.node(2).check_running().unwrap_err();
+
+        lock(&cluster.wire).filter = None;
+        cluster.restart(2).await;
+        cluster.attempt(1, 2, ECDSA).await.unwrap();
+        assert!(started.elapsed() < Duration::from_secs(1), "nobody waited for a time limit");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_that_cannot_count_its_start_does_not_start() {
+    let mut cluster = Cluster::new().await;
+    exhaust_descriptors(&cluster.path(1), "starts");
+    let error = cluster.restart_with(1, policy(|_| true)).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Store);
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, ED25519, advance, is_frame, settle};
 use crate::message::{Body, Protocol, Step};
-use crate::{Action, Error, ErrorKind, Request, lock};
+use crate::{Action, Error, Request, lock};
 
 const ORDERS: [[u16; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
 
