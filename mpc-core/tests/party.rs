@@ -13,6 +13,7 @@ mod inbox;
 mod items;
 mod migration;
 mod operations;
+mod pair;
 mod poison;
 mod records;
 mod search;

@@ -1,6 +1,6 @@
 //! The cached active sharing, and the pruning of spend records.
 
-use std::fs;
+use std::{fs, io};
 
 use quorate_core::id::{Epoch, Purpose};
 use quorate_core::party::{PartyError, RecordStore as _};
@@ -31,6 +31,59 @@ fn signing_decodes_no_old_certificate_and_reads_the_key_record_once() {
             sign(&mut party, KEY, &key, &signers).await.unwrap();
         }
     });
+}
+
+#[test]
+fn signing_reads_the_share_once_and_a_refresh_replaces_it() {
+    for purpose in [Purpose::Ed25519, Purpose::Ecdsa] {
+        let (cluster, key) = Cluster::two_of_two(purpose);
+        let signers = cluster.ids(BOTH);
+        let shares = [0, 1].map(|node| cluster.records(node, "share.").remove(0));
+        cluster.run(BOTH, async |node| {
+            let mut party = cluster.open(node);
+            sign(&mut party, KEY, &key, &signers).await.unwrap();
+
+            let path = cluster.path(node).join(&shares[node]);
+            let intact = fs::read(&path).unwrap();
+            fs::write(&path, [1]).unwrap();
+            sign(&mut party, KEY, &key, &signers).await.unwrap();
+
+            fs::write(&path, intact).unwrap();
+            party.refresh(KEY, Epoch(1)).await.unwrap();
+            sign(&mut party, KEY, &key, &signers).await.unwrap();
+        });
+    }
+}
+
+#[test]
+fn a_failed_call_rereads_no_other_key() {
+    let (cluster, key) = Cluster::two_of_two(Purpose::Ed25519);
+    let roster = cluster.roster(BOTH);
+    cluster.agree(BOTH, async |party| party.generate("other", Purpose::Ed25519, &roster, 2).await);
+
+    let signers = cluster.ids(BOTH);
+    cluster.run(BOTH, async |node| {
+        let mut party = cluster.open(node);
+        // Every read of the other key now fails.
+        let other = cluster.path(node).join("key.other");
+        fs::remove_file(&other).unwrap();
+        fs::create_dir(&other).unwrap();
+
+        sign(&mut party, KEY, &key, &signers[..1]).await.unwrap_err();
+        sign(&mut party, KEY, &key, &signers).await.unwrap();
+    });
+}
+
+#[test]
+fn a_file_error_keeps_its_number() {
+    let cluster = Cluster::new(1);
+    let path = cluster.path(0).join("directory");
+    fs::create_dir(&path).unwrap();
+
+    let error = now(cluster.load(0).1.get("directory")).unwrap_err();
+    let source = std::error::Error::source(&error).unwrap().downcast_ref::<io::Error>().unwrap();
+    assert_eq!(source.raw_os_error(), fs::read(&path).unwrap_err().raw_os_error());
+    assert!(error.to_string().contains("directory: "), "{error}");
 }
 
 #[test]
