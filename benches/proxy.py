@@ -56,7 +56,9 @@ class WaitCounter:
                 self.is_locked &= not has_ended
 
 
-def forward(source: socket.socket, sink: socket.socket, seconds: float, observe: Callable[[bytes], None] | None) -> None:
+def forward(
+    source: socket.socket, sink: socket.socket, seconds: Callable[[], float], observe: Callable[[bytes], None] | None
+) -> None:
     """Copies one direction with a delay, until either side closes."""
     queue: deque[tuple[float, bytes]] = deque()
     with suppress(OSError):
@@ -67,7 +69,7 @@ def forward(source: socket.socket, sink: socket.socket, seconds: float, observe:
                 data = source.recv(READ_BYTES)
                 if not data:
                     break
-                queue.append((time.monotonic() + seconds, data))
+                queue.append((time.monotonic() + seconds(), data))
                 if observe:
                     observe(data)
             while queue and queue[0][0] <= time.monotonic():
@@ -78,7 +80,10 @@ def forward(source: socket.socket, sink: socket.socket, seconds: float, observe:
 
 
 class DelayingProxy:
-    """Applies the whole delay on the way to the server, so that a round trip needs only one timer."""
+    """Applies the whole delay on the way to the server, so that a round trip needs only one timer.
+
+    A change of `delay_ms` also applies to open connections.
+    """
 
     def __init__(self, target: int, delay_ms: float, counts_waits: bool = False) -> None:
         self.target = target
@@ -99,9 +104,9 @@ class DelayingProxy:
         self.counters.append(counter)
         sent, received = (counter.sent, counter.received) if self.counts_waits else (None, None)
         with client, suppress(ConnectionRefusedError), socket.create_connection((HOST, self.target)) as server:
-            answers = Thread(target=forward, args=[server, client, 0, received], daemon=True)
+            answers = Thread(target=forward, args=[server, client, lambda: 0, received], daemon=True)
             answers.start()
-            forward(client, server, self.delay_ms / 1000, sent)
+            forward(client, server, lambda: self.delay_ms / 1000, sent)
             answers.join()
 
     def waits(self) -> int:

@@ -3,11 +3,21 @@
 //!
 //! The optional argument is the number of signatures in each of ten alternating batches. The
 //! default is 30, or 1 under `cargo test`.
+//!
+//! The repository's `benches/committee.py` also builds this program against a release. It uses only
+//! the crate's own dependencies for that reason, and has two more modes:
+//!
+//! * `host FOLDER SCALE` is one member, which takes commands on standard input.
+//! * `party FOLDER PURPOSE COUNT` prints the processor time of one signature of `Party`, in ms.
 #![expect(clippy::print_stdout, reason = "the results are this program's output")]
+#![expect(unexpected_cfgs, reason = "`without_batches` is set to build against f1ac19c2")]
+
+#[path = "overhead/member.rs"]
+mod member;
 
 use std::net::TcpListener;
 use std::path::Path;
-use std::{env, fs, thread};
+use std::{env, fs, process, thread};
 
 use quorate_committee::{Committee, Host, Item, Purpose, Scheme, StoreKey};
 use quorate_core::id::PartyIndex;
@@ -50,7 +60,22 @@ async fn start_hosts(folder: &Path) -> Result<Vec<Committee>> {
     Ok(committees)
 }
 
-async fn open_parties(folder: &Path) -> Result<(Vec<UnixParty>, Roster)> {
+fn parse_purpose(name: &str) -> Result<Purpose> {
+    Ok(Purpose::parse(name).ok_or("unknown purpose; pass ecdsa, ed25519 or bip340")?)
+}
+
+/// An item of about a payment's size. Items with different numbers differ.
+fn item(purpose: Purpose, number: u64) -> Result<Item> {
+    let scheme = match purpose {
+        Purpose::Ed25519 => Scheme::Ed25519,
+        Purpose::Bip340 => Scheme::TaprootScriptPath,
+        Purpose::Ecdsa | Purpose::EcdsaRaw => Scheme::EcdsaDoubleSha256,
+    };
+    Ok(Item::new(scheme, "m/0/7".parse()?, number.to_be_bytes().repeat(23)))
+}
+
+/// Generates a 2-of-3 key, and returns two of its holders.
+async fn open_signers(folder: &Path, purpose: Purpose) -> Result<Vec<UnixParty>> {
     let mut parties = Vec::new();
     let mut members = Vec::new();
     for index in 1..=3 {
@@ -61,7 +86,14 @@ async fn open_parties(folder: &Path) -> Result<(Vec<UnixParty>, Roster)> {
         let transport = UnixTransport::bind(folder.join("sockets"), node)?;
         parties.push(Party::open(keys.identity, store, transport).await?);
     }
-    Ok((parties, Roster::new(members)?))
+
+    let roster = Roster::new(members)?;
+    on_each(&mut parties, async |party| {
+        party.generate("key", purpose, &roster, 2).await?;
+        Ok(())
+    })?;
+    parties.truncate(2);
+    Ok(parties)
 }
 
 fn on_each(
@@ -76,48 +108,73 @@ fn on_each(
     })
 }
 
-#[tokio::main]
-async fn main() -> Result {
-    let default = if env::args().any(|argument| argument == "--bench") { 30 } else { 1 };
-    let batch: u32 = env::args().find_map(|argument| argument.parse().ok()).unwrap_or(default);
-    let folder = tempfile::tempdir()?;
-    let item = Item::new(Scheme::EcdsaKeccak256, "m/0/7".parse()?, [2; 120]);
-
-    let hosts = start_hosts(folder.path()).await?;
-    let proposer = hosts.first().ok_or("no host")?;
-    proposer.generate("key", Purpose::Ecdsa).await?;
-
-    let (mut parties, roster) = open_parties(folder.path()).await?;
-    on_each(&mut parties, async |party| {
-        party.generate("key", Purpose::Ecdsa, &roster, 2).await?;
+/// Returns the processor time of `count` signatures.
+fn party_ms(parties: &mut [UnixParty], item: &Item, count: u32) -> Result<f64> {
+    let signers: Vec<_> = parties.iter().map(Party::node_id).collect();
+    let start = processor_ms()?;
+    on_each(parties, async |party| {
+        for _ in 0..count {
+            party.sign_item("key", &signers, item).await?;
+        }
         Ok(())
     })?;
-    parties.truncate(2);
-    let signers: Vec<_> = parties.iter().map(Party::node_id).collect();
+    Ok(processor_ms()? - start)
+}
 
-    let mut party_ms = 0.0;
+async fn measure_party(folder: &Path, purpose: Purpose, count: u32) -> Result {
+    let mut parties = open_signers(folder, purpose).await?;
+    let total_ms = party_ms(&mut parties, &item(purpose, 0)?, count)?;
+    println!("{}", total_ms / f64::from(count));
+    Ok(())
+}
+
+async fn compare(folder: &Path, batch: u32) -> Result {
+    let item = item(Purpose::Ecdsa, 0)?;
+    let hosts = start_hosts(folder).await?;
+    let proposer = hosts.first().ok_or("no host")?;
+    proposer.generate("key", Purpose::Ecdsa).await?;
+    let mut parties = open_signers(folder, Purpose::Ecdsa).await?;
+
+    let mut parties_ms = 0.0;
     let mut committee_ms = 0.0;
     for _ in 0..BATCHES {
+        parties_ms += party_ms(&mut parties, &item, batch)?;
         let start = processor_ms()?;
-        on_each(&mut parties, async |party| {
-            for _ in 0..batch {
-                party.sign_item("key", &signers, &item).await?;
-            }
-            Ok(())
-        })?;
-        let middle = processor_ms()?;
         for _ in 0..batch {
             proposer.sign("key", item.clone()).await?;
         }
-        party_ms += middle - start;
-        committee_ms += processor_ms()? - middle;
+        committee_ms += processor_ms()? - start;
+    }
+    for host in hosts {
+        host.shutdown().await;
     }
 
     let count = f64::from(batch) * f64::from(BATCHES);
-    let ratio = committee_ms / party_ms;
+    let ratio = committee_ms / parties_ms;
     println!("processor time of all members for one signature, mean of {count}");
-    println!("Party on Unix sockets  {:.2} ms", party_ms / count);
+    println!("Party on Unix sockets  {:.2} ms", parties_ms / count);
     println!("Committee on loopback  {:.2} ms", committee_ms / count);
     println!("ratio                  {ratio:.2} (target: at most {MAX_RATIO})");
     Ok(())
+}
+
+#[tokio::main]
+async fn main() -> Result {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    match *arguments.as_slice() {
+        ["host", folder, scale] => member::run(folder, scale.parse()?).await,
+        ["party", folder, purpose, count] => {
+            measure_party(Path::new(folder), parse_purpose(purpose)?, count.parse()?).await
+        }
+        _ => {
+            let default = if arguments.contains(&"--bench") { 30 } else { 1 };
+            let batch = arguments.iter().find_map(|argument| argument.parse().ok());
+            let folder = env::temp_dir().join(format!("quorate-overhead-{}", process::id()));
+            fs::create_dir(&folder)?;
+            let result = compare(&folder, batch.unwrap_or(default)).await;
+            fs::remove_dir_all(folder)?;
+            result
+        }
+    }
 }

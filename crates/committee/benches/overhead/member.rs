@@ -1,0 +1,165 @@
+//! One member of a committee, which `benches/committee.py` controls.
+//!
+//! It prints its card, and then answers each line of standard input with one line: `ok` and the
+//! results, or `error` and the cause. The first line is `ADDRESS MEMBERS_FILE`.
+
+use std::io::stdin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use quorate_committee::{
+    Committee, Host, Item, Members, PublicKeyPackage, RecoveryKey, Signed, StoreKey,
+};
+use tokio::task::{JoinSet, block_in_place};
+use tokio::time::{sleep, timeout};
+
+use crate::{Result, item, parse_purpose};
+
+struct Member {
+    committee: Committee,
+    /// The time that the callback takes.
+    approval_ms: Arc<AtomicU64>,
+}
+
+impl Member {
+    async fn execute(&self, command: &[&str]) -> Result<String> {
+        let committee = &self.committee;
+        Ok(match *command {
+            ["connected"] => committee.connected().len().to_string(),
+            ["approve-after", ms] => {
+                self.approval_ms.store(ms.parse()?, Ordering::Relaxed);
+                String::new()
+            }
+            ["key", name] => describe(&committee.key(name)?)?,
+            ["generate", name, purpose] => {
+                describe(&committee.generate(name, parse_purpose(purpose)?).await?)?
+            }
+            ["refresh", name] => describe(&committee.refresh(name).await?)?,
+            ["replace", name] => describe(&committee.replace(name).await?)?,
+            ["backup", name, recovery_file] => {
+                let recipient = RecoveryKey::read(recovery_file)?.public();
+                hex::encode(committee.backup(name, &recipient).await?.encode())
+            }
+            ["sign", name] => {
+                let item = item(committee.key(name)?.purpose(), 0)?;
+                hex::encode(committee.sign(name, item).await?.to_bytes())
+            }
+            ["sign-all", name, count] => {
+                let purpose = committee.key(name)?.purpose();
+                let items = (0..count.parse()?).map(|number| item(purpose, number));
+                let items: Vec<Item> = items.collect::<Result<_>>()?;
+                let signatures = sign_all(committee, name, items).await?;
+                let signatures = signatures.iter().map(|signed| hex::encode(signed.to_bytes()));
+                signatures.collect::<Vec<_>>().join(" ")
+            }
+            ["load", name, callers, duration_ms, limit_ms] => {
+                let duration = Duration::from_millis(duration_ms.parse()?);
+                let limit = Duration::from_millis(limit_ms.parse()?);
+                load(committee, name, callers.parse()?, duration, limit).await?
+            }
+            _ => return Err("unknown command; see overhead/member.rs".into()),
+        })
+    }
+}
+
+/// The epoch, the public key of the items' path, and the whole public record.
+fn describe(key: &PublicKeyPackage) -> Result<String> {
+    let child = key.derive(&item(key.purpose(), 0)?.path)?;
+    let public_key = hex::encode(child.public_key);
+    Ok(format!("{} {public_key} {}", key.epoch().0, hex::encode(key.encode())))
+}
+
+/// Signs one batch. Its context has the size of a PSBT with a small previous transaction for each
+/// input.
+#[cfg(not(without_batches))]
+async fn sign_all(committee: &Committee, name: &str, items: Vec<Item>) -> Result<Vec<Signed>> {
+    let context = vec![0; items.len().saturating_mul(300)];
+    let batch = quorate_committee::Batch::new(items, context)?;
+    Ok(committee.sign_batch(name, batch).await?)
+}
+
+#[cfg(without_batches)]
+async fn sign_all(committee: &Committee, name: &str, items: Vec<Item>) -> Result<Vec<Signed>> {
+    let mut signatures = Vec::new();
+    for item in items {
+        signatures.push(committee.sign(name, item).await?);
+    }
+    Ok(signatures)
+}
+
+/// Each caller signs in a loop, and drops a call after `limit`. Returns when each call ended within
+/// `duration`, in ms from the start; a call without a signature has the prefix `!`.
+async fn load(
+    committee: &Committee,
+    name: &str,
+    callers: u64,
+    duration: Duration,
+    limit: Duration,
+) -> Result<String> {
+    let purpose = committee.key(name)?.purpose();
+    let start = Instant::now();
+    let mut tasks = JoinSet::new();
+    for caller in 0..callers {
+        let committee = committee.clone();
+        let name = name.to_owned();
+        let item = item(purpose, caller)?;
+        tasks.spawn(async move {
+            let mut ends = String::new();
+            let calls = async {
+                loop {
+                    let result = timeout(limit, committee.sign(&name, item.clone())).await;
+                    let prefix = if matches!(result, Ok(Ok(_))) { "" } else { "!" };
+                    ends.push_str(&format!("{prefix}{} ", start.elapsed().as_millis()));
+                    if let Ok(Err(_)) = result {
+                        sleep(Duration::from_millis(100)).await;
+                    }
+                }
+            };
+            let _elapsed = timeout(duration, calls).await;
+            ends
+        });
+    }
+    Ok(tasks.join_all().await.concat())
+}
+
+/// Returns `None` at the end of the input.
+fn read_line() -> Result<Option<String>> {
+    Ok(block_in_place(|| stdin().lines().next()).transpose()?)
+}
+
+pub(crate) async fn run(folder: &str, time_scale: u8) -> Result {
+    let host = Host::open(folder, StoreKey::take(&mut [7; 32])).await?.with_time_scale(time_scale);
+    #[cfg(not(without_batches))]
+    let host = host.with_batches();
+    println!("ok {}", host.card());
+
+    let Some(line) = read_line()? else {
+        return Ok(());
+    };
+    let (address, file) = line.split_once(' ').ok_or("expected ADDRESS MEMBERS_FILE")?;
+    let approval_ms = Arc::new(AtomicU64::new(0));
+    let delay_ms = Arc::clone(&approval_ms);
+    let approve = move |_| {
+        let delay = Duration::from_millis(delay_ms.load(Ordering::Relaxed));
+        async move {
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            Ok::<(), String>(())
+        }
+    };
+    let committee = host.start(address, Members::read(file)?, approve).await?;
+    let member = Member { committee, approval_ms };
+    println!("ok");
+
+    while let Some(line) = read_line()? {
+        let command: Vec<&str> = line.split_whitespace().collect();
+        match member.execute(&command).await {
+            Ok(results) => println!("ok {results}"),
+            Err(error) => println!("error {error}"),
+        }
+    }
+    member.committee.shutdown().await;
+    Ok(())
+}
