@@ -1,7 +1,7 @@
 //! Channels between any two holders of a key with threshold 2, without I/O or a store.
 //!
 //! They have no spend records. The session counter keeps the secrets of any two channels apart, and
-//! each step consumes its state, so an error destroys them (specification, 14.5).
+//! each step consumes its state, so an error destroys them (specification, 14.4).
 
 mod client;
 mod server;
