@@ -10,7 +10,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::party::channel::{
     Frames, Item, PairClient, PairError, PairServer, PairSigner, RoundStep, Scheme, Signed,
 };
-use quorate_core::party::{PartyError, RecordStore as _};
+use quorate_core::party::{PartyError, RecordStore as _, ReshareSpec};
 use quorate_core::transcript::{self, Tag};
 use quorate_core::{Error, Misuse};
 use secp256k1::{Message, PublicKey, Secp256k1, ecdsa, schnorr};
@@ -273,8 +273,30 @@ fn a_hello_is_accepted_only_between_the_ends_that_it_names() {
     assert!(is_refused(&hosts.signers[0].accept(peer, &reflected)));
     assert!(is_refused(&hosts.signers[0].accept(me, &hello)));
     assert!(is_refused(&hosts.signers[0].connect(me)));
-    assert!(is_refused(&hosts.signers[0].connect(Cluster::new(1).id(0))));
     hosts.signers[1].accept(me, &hello).unwrap();
+}
+
+#[test]
+fn an_old_member_that_missed_a_replacement_catches_up_with_the_new_one() {
+    let (cluster, key) = Cluster::with_key(4, Purpose::Ed25519);
+    let dealers = [0, 1].map(|node| cluster.keys[node].identity.public());
+    let roster = cluster.roster(&[0, 1, 3]);
+    let spec = ReshareSpec::new(key.key_id(), Epoch(1), dealers, roster, 2).unwrap();
+    cluster.crashes[0].replace(Some(Crash { write: 3, applied: false }));
+    let results = cluster.call(&[0, 1, 3], async |party| party.reshare(KEY, &spec).await.is_ok());
+    assert_eq!(results, [false, true, true]);
+
+    let [old, new] = [0, 3].map(|node| cluster.id(node));
+    let stale = signer(&mut cluster.open(0));
+    let (_, hello) = signer(&mut cluster.open(3)).connect(old).unwrap();
+    assert!(matches!(stale.connect(new), Err(PairError::StaleSharing)));
+    assert!(matches!(stale.accept(new, &hello), Err(PairError::StaleSharing)));
+
+    cluster.agree(&[0, 3], async |party| {
+        let peer = if party.node_id() == old { new } else { old };
+        party.sync_with(KEY, peer).await
+    });
+    signer(&mut cluster.open(0)).accept(new, &hello).unwrap();
 }
 
 #[test]

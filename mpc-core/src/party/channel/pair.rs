@@ -42,7 +42,8 @@ pub enum PairError {
     /// Any other failure. It has leaked nothing.
     #[error(transparent)]
     Failed(PartyError),
-    /// The peer's hello names another sharing of the key. That is only its claim.
+    /// The peer holds no share of this sharing, or its hello names another one. Either end may be
+    /// behind: see [`Party::sync_with`].
     #[error("the peer has another sharing of the key; synchronise with it, then connect again")]
     StaleSharing,
 }
@@ -148,10 +149,12 @@ impl PairSigner {
     /// Takes a counter value for a new channel, whether or not its handshake will succeed.
     fn begin(&self, role: Role, peer: NodeId) -> Result<PairEnd, PairError> {
         let key = &*self.0;
-        let Some(member) = key.roster.get(&peer).filter(|_| peer != key.me) else {
-            let misuse = Misuse::InvalidSigners("the peer must be another holder of the key");
+        if peer == key.me {
+            let misuse = Misuse::InvalidSigners("a node cannot open a channel to itself");
             return Err(PairError::Failed(misuse.into()));
-        };
+        }
+        // The peer may have joined in a reshare whose certificate this node has missed.
+        let member = key.roster.get(&peer).ok_or(PairError::StaleSharing)?;
 
         let signer = ChannelSigner {
             name: key.name.clone(),

@@ -51,7 +51,7 @@ impl PairSigner {
     /// Starts a channel, and returns the hello for the peer's [`Self::accept`].
     ///
     /// # Errors
-    /// [`PairError::Blocked`]; [`PairError::Failed`] unless `peer` is another holder of the key.
+    /// [`PairError::Blocked`]; [`PairError::StaleSharing`] if `peer` is not a member.
     pub fn connect(&self, peer: NodeId) -> Result<(PairHandshake, Frames), PairError> {
         let mut end = Box::new(self.begin(Role::Device, peer)?);
         let hello = end.step(|signer, frames| {
