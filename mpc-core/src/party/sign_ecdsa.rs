@@ -170,7 +170,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             Preprocessing::start(setup.clone(), identity, &mut rng(), now_ms, self.timeout_ms)?;
 
         let mut gate = FirstRoundGate::default();
-        let mut ready: Vec<Inbound> = Vec::new();
+        let mut ready: Vec<Envelope> = Vec::new();
         loop {
             let effects = match step.split() {
                 Ready::Now(effects) => effects,
@@ -185,10 +185,14 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 return Ok(entry);
             }
 
-            if let Some(input) = ready.pop() {
+            if let Some(envelope) = ready.pop() {
                 // Copies of a VM snapshot must not share factors (specification, 9.7).
                 session.redraw(&mut rng());
-                step = advance(&mut session, Some(input), self.link.now_ms())?;
+                let from = envelope.header().from;
+                step = match session.handle_opened(from, envelope, self.link.now_ms()) {
+                    Err(Error::Rejected(_)) => Step::idle(),
+                    next => next?,
+                };
                 continue;
             }
 
@@ -204,20 +208,19 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             let from = input.from;
             match gate.admit(setup, &session, input) {
                 Admission::None => {}
-                Admission::SecondRound(input) => ready.push(input),
+                Admission::SecondRound(envelope) => ready.push(envelope),
                 Admission::FirstRound { commit, extend } => {
                     let record = FirstRound {
                         name: name.to_owned(),
                         peer: from,
                         signers: setup.signers.clone(),
-                        commit,
-                        extend,
+                        commit: commit.as_bytes().to_vec(),
+                        extend: extend.as_bytes().to_vec(),
                     };
                     // Stored before the check, so that a crash cannot hide a failure.
                     let key = FirstRound::key(&from);
                     self.records.store.put(&key, &record.encode()).await?;
-                    let messages = [record.extend, record.commit];
-                    ready.extend(messages.map(|bytes| Inbound { from, bytes }));
+                    ready.extend([extend, commit]);
                 }
             }
             step = Step::idle();
@@ -228,17 +231,17 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
 /// Holds back each peer's two first-round messages until both are there, so that exactly the
 /// messages that are stored for a recheck reach the session.
 #[derive(Default)]
-struct FirstRoundGate(BTreeMap<(NodeId, Kind), Vec<u8>>);
+struct FirstRoundGate(BTreeMap<(NodeId, Kind), Envelope>);
 
 enum Admission {
     None,
-    FirstRound { commit: Vec<u8>, extend: Vec<u8> },
-    SecondRound(Inbound),
+    FirstRound { commit: Envelope, extend: Envelope },
+    SecondRound(Envelope),
 }
 
 impl FirstRoundGate {
     fn admit(&mut self, setup: &Setup, session: &Preprocessing, input: Inbound) -> Admission {
-        let Ok(envelope) = Envelope::open(&setup.roster, &input.bytes) else {
+        let Ok(envelope) = Envelope::open_owned(&setup.roster, input.bytes) else {
             return Admission::None;
         };
         let kind = envelope.header().kind;
@@ -246,14 +249,16 @@ impl FirstRoundGate {
         let to = match kind {
             Kind::EcdsaCommit => Recipient::Everyone,
             Kind::EcdsaExtend => Recipient::One(setup.me),
-            Kind::EcdsaMultiply => return Admission::SecondRound(input),
+            Kind::EcdsaMultiply if envelope.header().from == from => {
+                return Admission::SecondRound(envelope);
+            }
             _ => return Admission::None,
         };
         let expected = Header { kind, session: session.first_name(), round: 1, from, to };
         if *envelope.header() != expected || self.0.contains_key(&(from, kind)) {
             return Admission::None;
         }
-        self.0.insert((from, kind), input.bytes);
+        self.0.insert((from, kind), envelope);
         let held = |kind| self.0.get(&(from, kind)).cloned();
         match (held(Kind::EcdsaCommit), held(Kind::EcdsaExtend)) {
             (Some(commit), Some(extend)) => Admission::FirstRound { commit, extend },
