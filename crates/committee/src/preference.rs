@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Reply times that are kept for each peer.
 const SAMPLES: usize = 16;
 /// Differences below this are noise.
 const TOLERANCE: Duration = Duration::from_millis(20);
@@ -13,28 +12,40 @@ const TOLERANCE: Duration = Duration::from_millis(20);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBE_SPACING: u32 = 16;
 
+/// The most recent waits for one kind of reply, from the newest.
 #[derive(Default)]
-struct PeerHistory {
-    /// The newest is first.
-    reply_times: [Duration; SAMPLES],
-    last_reply: Option<Instant>,
-    /// Set by a failure or by silence, and cleared by a signature.
-    is_suspect: bool,
-}
+struct ReplyTimes([Duration; SAMPLES]);
 
-impl PeerHistory {
-    fn push(&mut self, reply_time: Duration) {
-        self.reply_times.rotate_right(1);
-        self.reply_times[0] = reply_time;
+impl ReplyTimes {
+    fn push(&mut self, time: Duration) {
+        self.0.rotate_right(1);
+        self.0[0] = time;
     }
 
-    /// The mean reply time. It omits the longest, so that one slow callback changes nothing.
-    fn latency(&self) -> Duration {
-        let mut times = self.reply_times;
+    /// Omits the longest wait, so that one slow callback changes nothing.
+    fn mean(&self) -> Duration {
+        let mut times = self.0;
         times.sort_unstable();
         let [shorter @ .., _longest] = times;
         let count = u32::try_from(shorter.len()).unwrap_or(u32::MAX);
         shorter.iter().sum::<Duration>().checked_div(count).unwrap_or_default()
+    }
+}
+
+#[derive(Default)]
+struct PeerHistory {
+    /// Separate from the rounds, because one round follows up to 16 approvals, which would hide it.
+    approvals: ReplyTimes,
+    rounds: ReplyTimes,
+    last_reply: Option<Instant>,
+    /// Set by a failure or by silence, and cleared by a signature. One outage affects many requests
+    /// but counts as one wait, so that a few probes restore the peer's rank.
+    is_suspect: bool,
+}
+
+impl PeerHistory {
+    fn latency(&self) -> Duration {
+        self.approvals.mean().saturating_add(self.rounds.mean())
     }
 
     fn is_clearly_faster(&self, other: &Self) -> bool {
@@ -76,7 +87,7 @@ impl PeerPreference {
     /// frees a long batch from a peer whose replies are slow but never overdue.
     pub(crate) fn is_lagging(&self, peer: u16) -> bool {
         self.histories.get(&peer).is_some_and(|history| {
-            let is_slow = history.latency().saturating_mul(2) >= self.reply_limit;
+            let is_slow = history.rounds.mean().saturating_mul(2) >= self.reply_limit;
             let has_faster = self.histories.values().any(|other| other.is_clearly_faster(history));
             history.is_suspect || (is_slow && has_faster)
         })
@@ -93,10 +104,20 @@ impl PeerPreference {
         true
     }
 
-    pub(crate) fn record_reply(&mut self, peer: u16, reply_time: Duration) {
-        let reply_time = reply_time.min(self.reply_limit);
+    /// Records the wait for an approval or a decline.
+    pub(crate) fn record_approval(&mut self, peer: u16, wait: Duration) {
+        let wait = wait.min(self.reply_limit);
         self.update(peer, |history| {
-            history.push(reply_time);
+            history.approvals.push(wait);
+            history.last_reply = Some(Instant::now());
+        });
+    }
+
+    /// Records the wait for one reply in a round.
+    pub(crate) fn record_round(&mut self, peer: u16, wait: Duration) {
+        let wait = wait.min(self.reply_limit);
+        self.update(peer, |history| {
+            history.rounds.push(wait);
             history.last_reply = Some(Instant::now());
         });
     }
@@ -106,8 +127,10 @@ impl PeerPreference {
     pub(crate) fn record_late_approval(&mut self, peer: u16, sent: Instant) {
         let reply_limit = self.reply_limit;
         self.update(peer, |history| {
-            history.push(reply_limit);
-            history.is_suspect |= history.last_reply.is_none_or(|reply| reply <= sent);
+            if !history.is_suspect {
+                history.approvals.push(reply_limit);
+                history.is_suspect = history.last_reply.is_none_or(|reply| reply <= sent);
+            }
         });
     }
 
@@ -115,8 +138,10 @@ impl PeerPreference {
     pub(crate) fn record_failure(&mut self, peer: u16) {
         let reply_limit = self.reply_limit;
         self.update(peer, |history| {
-            history.push(reply_limit);
-            history.is_suspect = true;
+            if !history.is_suspect {
+                history.rounds.push(reply_limit);
+                history.is_suspect = true;
+            }
         });
     }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use quorate_core::party::channel::MAX_BATCH;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout};
 
@@ -28,8 +29,8 @@ pub(crate) async fn sign(
     let mut call = SigningCall {
         node,
         preference,
-        // A batch is too much work to do twice.
-        is_probe: request.items().len() == 1 && lock(preference).take_probe(),
+        // More than one round is too much work to do twice.
+        is_probe: request.items().len() <= MAX_BATCH && lock(preference).take_probe(),
         request: Arc::new(request),
         peers: peers.into_iter().map(|peer| (peer, PeerAttempts::default())).collect(),
         is_sent: false,
@@ -231,11 +232,11 @@ impl AttemptMonitor {
             (AttemptEvent::Sent, _) => self.stage = AttemptStage::Proposed(Instant::now()),
             (AttemptEvent::Approved, stage) => {
                 if let AttemptStage::Proposed(sent) = stage {
-                    preference.record_reply(peer, sent.elapsed());
+                    preference.record_approval(peer, sent.elapsed());
                 }
                 self.stage = AttemptStage::Approved;
             }
-            (AttemptEvent::Answered(reply_time), _) => preference.record_reply(peer, *reply_time),
+            (AttemptEvent::Answered(wait), _) => preference.record_round(peer, *wait),
             (AttemptEvent::Overdue, AttemptStage::Proposed(sent)) => {
                 preference.record_late_approval(peer, sent);
                 self.stage = AttemptStage::Unanswered;
@@ -247,7 +248,7 @@ impl AttemptMonitor {
             (AttemptEvent::Done(Err(error)), AttemptStage::Proposed(sent))
                 if error.kind() == ErrorKind::Declined =>
             {
-                preference.record_reply(peer, sent.elapsed());
+                preference.record_approval(peer, sent.elapsed());
             }
             (AttemptEvent::Done(Err(error)), AttemptStage::Unanswered)
                 if error.kind() == ErrorKind::Declined => {}

@@ -195,16 +195,44 @@ async fn probes_find_a_peer_that_has_recovered() {
 fn a_batch_leaves_a_peer_whose_rounds_are_slow_but_never_overdue() {
     let mut preference = PeerPreference::new(&[2, 3], SECOND);
     for _ in 0..16 {
-        preference.record_reply(2, Duration::from_millis(150));
-        preference.record_reply(3, Duration::from_millis(50));
+        preference.record_round(2, Duration::from_millis(150));
+        preference.record_round(3, Duration::from_millis(50));
     }
     assert!(!preference.is_lagging(2), "a busy peer's work is not done twice");
 
     for _ in 0..8 {
-        preference.record_reply(2, Duration::from_millis(900));
+        preference.record_round(2, Duration::from_millis(900));
     }
     assert!(preference.is_lagging(2) && !preference.is_lagging(3));
     assert_eq!(preference.preferred(), 3);
+}
+
+#[test]
+fn prompt_approvals_do_not_hide_slow_rounds() {
+    let mut preference = PeerPreference::new(&[2, 3], SECOND);
+    for _ in 0..16 {
+        preference.record_approval(3, Duration::from_millis(50));
+        preference.record_round(3, Duration::from_millis(50));
+    }
+    for _ in 0..5 {
+        for _ in 0..16 {
+            preference.record_approval(2, Duration::from_millis(1));
+        }
+        preference.record_round(2, Duration::from_millis(900));
+    }
+    assert_eq!(preference.preferred(), 3);
+}
+
+#[test]
+fn one_outage_does_not_leave_a_slow_peer_preferred() {
+    let mut preference = PeerPreference::new(&[2, 3], SECOND);
+    for _ in 0..64 {
+        preference.record_failure(2);
+        preference.record_round(3, Duration::from_millis(400));
+    }
+    assert_eq!(preference.preferred(), 3);
+    preference.record_signature(2);
+    assert_eq!(preference.preferred(), 2);
 }
 
 #[tokio::test(start_paused = true)]
