@@ -25,8 +25,9 @@ use crate::{
 /// # Concurrency
 /// Signing calls run concurrently, and concurrent calls for one key share their round trips. A slow
 /// callback delays only its own request. A call asks the member that has recently answered faster,
-/// and also asks the other after an error or one second without a reply. So both callbacks may see
-/// a request: count payments by their content, not by calls.
+/// and also asks the other after an error or one second without a reply. An occasional call
+/// asks both. So both callbacks may see a request, even several times: count payments by their
+/// content, not by calls.
 ///
 /// # Cancellation
 /// Every call is safe to drop, for example by `tokio::time::timeout`. The host keeps running, and
@@ -162,6 +163,10 @@ impl Committee {
     /// |---|---|---|---|---|
     /// | P2WPKH | `Ecdsa` | `EcdsaDoubleSha256` | BIP 143, before hashing | [`to_der`](crate::EcdsaSignature::to_der) of [`Signed::Ecdsa`] with the sighash byte; the [child's key](PublicKeyPackage::derive) |
     /// | P2TR | `Bip340` | `TaprootKeyPath` | a zero byte, then BIP 341's `SigMsg` | [`Signed::to_bytes`] |
+    ///
+    /// In the `bitcoin` crate, `SighashCache::segwit_v0_encode_signing_data_to` and
+    /// `taproot_encode_signing_data_to` write these preimages. An item's path is the input's path
+    /// below the key's [`xpub`](PublicKeyPackage::xpub).
     ///
     /// ```no_run
     /// # use quorate_committee::{Batch, Committee, Item, Scheme};

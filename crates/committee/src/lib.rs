@@ -1,5 +1,20 @@
 #![doc = include_str!("../README.md")]
 //!
+//! # Write a withdrawal service
+//!
+//! A withdrawal is paid at most once if all its signatures are for transactions that exclude each
+//! other. The committee can sign a request several times, so the service must ensure this:
+//!
+//! 1. Before you sign, store the withdrawal with its whole unsigned transaction. That fixes its
+//!    nonce on Ethereum, or its coins on Bitcoin.
+//! 2. In each host's callback, look the withdrawal up in a source that the proposer cannot change,
+//!    and compare chain, recipient, amount, fee, and nonce or coins. Approve the same request again.
+//! 3. Call [`Committee::sign`] or [`Committee::sign_batch`] in the request's own task, under a
+//!    [timeout](Committee#cancellation). No queue of your own is needed.
+//! 4. After an error, a timeout or a crash, sign the stored transaction again, at any host. Give
+//!    the withdrawal another nonce or other coins only once a conflicting transaction is final.
+//! 5. Alert on [`Committee::connected`], [`Committee::keys_to_replace`] and [`Committee::stopped`].
+//!
 //! # A complete program: payments on Ethereum
 //!
 //! It also depends on `alloy-consensus = "2"`, `alloy-primitives = "1"` and `alloy-rlp = "0.3"`.
