@@ -195,3 +195,21 @@ fn a_party_answers_no_check_after_another_handle_has_failed_one() {
     assert!(matches!(result, Err(PartyError::Store(error)) if StaleHandle::is_cause_of(&error)));
     assert!(honest.sent(0, "SIG/P2").is_empty());
 }
+
+#[test]
+fn handles_on_a_shared_store_get_different_starts_and_stay_current() {
+    let (cluster, _) = Cluster::two_of_two(Purpose::Ed25519);
+    let shared = copy_to_memory(&cluster, 0);
+    let mut handles = [(); 2].map(|()| {
+        let store = now(FencedStore::open(shared.clone())).unwrap();
+        now(Party::open(cluster.load(0).0.identity, store, cluster.channel(0))).unwrap()
+    });
+
+    for handle in &mut handles {
+        now(handle.start_counter()).unwrap();
+    }
+    for handle in &mut handles {
+        now(handle.pair_signer(KEY)).unwrap();
+    }
+    assert_eq!(shared.disk.borrow()["starts"], [1, 0, 0, 0, 0, 0, 0, 0, 2]);
+}
