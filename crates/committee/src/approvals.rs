@@ -71,7 +71,7 @@ impl Approvals {
 }
 
 /// Runs the callback for the peer's proposal in a new task, which keeps `charge` until the approval
-/// ends. The connection's buffer therefore bounds both the callbacks and the approved bytes.
+/// ends. The connection's buffer therefore bounds the waiting and the approved requests.
 pub(crate) fn start(
     link: &Arc<PairLink>,
     id: AttemptId,
@@ -116,7 +116,9 @@ async fn approve_until_expiry(
     let request = &proposal.request;
     node.check(proposal)?;
     node.signers.check_unblocked(request.key(), link.peer_id)?;
+    let permit = node.quota(link.peer)?.callbacks.acquire().await;
     node.approve(request).await?;
+    drop(permit);
 
     link.approvals.grant(id, request);
     link.send(id, Body::Step(Step::Approved));

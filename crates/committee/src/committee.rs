@@ -52,6 +52,8 @@ use crate::{
 /// | preimage | 256 KiB; 32 KiB for Ed25519 |
 /// | [`Batch`] | 256 items; 1,000,000 bytes with its context |
 /// | unfinished calls of one host | 256; then [`ErrorKind::Busy`] |
+/// | callbacks at once for one peer's signing requests | 64; others wait |
+/// | open channels to one peer, one or two for each key in use | 16; a new one costs a round trip, and for ECDSA about 90 ms |
 /// | failed ceremonies | 10 an hour for each proposer |
 /// | refreshes of a key by the same three members | 8 [by default](crate::Host::with_refresh_limit), plus one for each week since the first |
 /// | wait for missing members | 60 s, without delaying other requests |

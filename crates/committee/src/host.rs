@@ -8,8 +8,8 @@ use quorate_core::party::{NodeKeys, RecordStore as _};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
-use crate::limits::{INITIAL_REFRESHES, Timeouts};
-use crate::node::{Callback, Node};
+use crate::limits::{INITIAL_REFRESHES, MEMBERS, Timeouts};
+use crate::node::{Callback, Node, PeerQuota};
 use crate::router::Router;
 use crate::signers::Signers;
 use crate::store::HostStore;
@@ -124,7 +124,8 @@ impl Host {
     /// * declines with an error, whose text goes to the proposer. A panic or taking over 10 seconds
     ///   also declines.
     /// * can run concurrently, see the same request again, and be cancelled at any `await`. It must
-    ///   not block its thread. A hostile member can call it at any rate.
+    ///   not block its thread. A hostile member can call it at any rate, for up to 64 signing
+    ///   requests at once.
     /// * does not learn the result. Count an approved item as signed.
     ///
     /// # Errors
@@ -187,6 +188,7 @@ impl Host {
             initial_refreshes,
             router: Mutex::new(Router::new()),
             proposer: AsyncMutex::default(),
+            quotas: (1..=MEMBERS).map(|member| (member, PeerQuota::new())).collect(),
             worker: Arc::new(AsyncMutex::new(Some(worker))),
             keys: Mutex::new(keys),
             signers,

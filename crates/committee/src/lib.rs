@@ -51,8 +51,8 @@ mod responder;
 mod rounds;
 mod router;
 mod signers;
-mod signing_attempt;
 mod signing;
+mod signing_attempt;
 mod store;
 #[cfg(test)]
 mod tests;

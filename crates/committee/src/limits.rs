@@ -17,6 +17,8 @@ pub(crate) const CONNECTION_BUFFER: usize = 16 << 20;
 pub(crate) const PROPOSAL_BUFFER: usize = 4 << 20;
 /// The least charge for a message or a proposed item, which bounds the number of short ones.
 pub(crate) const MIN_CHARGE: usize = 4096;
+/// Callbacks that run at once for one peer's signing requests.
+pub(crate) const MAX_CALLBACKS: usize = 64;
 /// Channels that a host keeps open to one peer, for all keys together.
 pub(crate) const CHANNEL_SLOTS: u8 = 16;
 /// Rounds that a host runs with one peer. With several, one end computes while the other does.

@@ -5,11 +5,13 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Mutex as AsyncMutex, OwnedMappedMutexGuard, OwnedMutexGuard, watch};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMappedMutexGuard, OwnedMutexGuard, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::limits::{MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after};
+use crate::limits::{
+    MAX_CALLBACKS, MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after,
+};
 use crate::message::Proposal;
 use crate::router::Router;
 use crate::signers::Signers;
@@ -18,6 +20,21 @@ use crate::{Action, Error, ErrorKind, Members, Request, Signed, lock};
 
 type Approval = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
 pub(crate) type Callback = Arc<dyn Fn(Request) -> Approval + Send + Sync>;
+
+/// The resources of one member at this host. A new connection does not renew them.
+pub(crate) struct PeerQuota {
+    /// Callbacks may share a database or descriptors, which one peer must not use up.
+    pub(crate) callbacks: Semaphore,
+    /// Taken before [`Node::proposer`] to sign in a turn, so that a stalling peer has only one
+    /// place in that queue.
+    pub(crate) signing_turn: AsyncMutex<()>,
+}
+
+impl PeerQuota {
+    pub(crate) fn new() -> Self {
+        Self { callbacks: Semaphore::new(MAX_CALLBACKS), signing_turn: AsyncMutex::default() }
+    }
+}
 
 pub(crate) struct Node {
     pub(crate) index: u16,
@@ -30,6 +47,7 @@ pub(crate) struct Node {
     pub(crate) router: Mutex<Router>,
     /// Held while this host proposes a turn, because a peer keeps one mailbox for each proposer.
     pub(crate) proposer: AsyncMutex<()>,
+    pub(crate) quotas: BTreeMap<u16, PeerQuota>,
     /// This lock is the host's turn. The worker is removed when the host stops.
     pub(crate) worker: Arc<AsyncMutex<Option<Worker>>>,
     /// The store's public state, so that reading it needs no turn.
@@ -43,6 +61,10 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn peers(&self) -> Vec<u16> {
         (1..=MEMBERS).filter(|index| *index != self.index).collect()
+    }
+
+    pub(crate) fn quota(&self, peer: u16) -> Result<&PeerQuota, Error> {
+        self.quotas.get(&peer).ok_or_else(|| Error::unavailable(peer))
     }
 
     pub(crate) fn key(&self, name: &str) -> Option<Arc<KeyState>> {

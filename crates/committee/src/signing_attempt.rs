@@ -135,14 +135,18 @@ impl SigningAttempt {
 
     /// Exchanges missing certificates with the peer in a turn. If another attempt already does so,
     /// only waits for it, and returns false.
+    ///
+    /// The request has already been sent. The catch-up keeps its place even if the call is dropped,
+    /// because the wait for a turn can exceed every caller's patience.
     async fn catch_up(&self, link: &PairLink) -> Result<bool, Error> {
         let Ok(_running) = link.catch_up.try_lock() else {
             return self.unless_abandoned(link.catch_up.lock()).await.map(|_| false);
         };
-        let _proposer = self.unless_abandoned(self.node.proposer.lock()).await?;
-        if link.is_closed() {
-            return Err(Error::unavailable(self.peer));
-        }
+        let _proposer = tokio::select! {
+            biased;
+            () = link.closed() => return Err(Error::unavailable(self.peer)),
+            proposer = self.node.proposer.lock() => proposer,
+        };
         self.propose_turn().await.map(|_| true)
     }
 
@@ -154,7 +158,12 @@ impl SigningAttempt {
         }
 
         let signing = async {
+            let quota = self.node.quota(self.peer)?;
+            let _place = self.unless_abandoned(quota.signing_turn.lock()).await?;
             let _proposer = self.unless_abandoned(self.node.proposer.lock()).await?;
+            self.check_connected()?;
+            self.report_sent()?;
+
             let started = Instant::now();
             // A peer that has reconnected with channels only catches up.
             let signed = self.propose_turn().await?.ok_or_else(|| Error::unavailable(self.peer))?;
@@ -166,8 +175,6 @@ impl SigningAttempt {
 
     /// The caller holds [`Node::proposer`].
     async fn propose_turn(&self) -> Result<Option<Signed>, Error> {
-        self.check_connected()?;
-        self.report_sent()?;
         propose(&self.node, &self.request, vec![self.peer], &mut Progress::NotSent).await
     }
 

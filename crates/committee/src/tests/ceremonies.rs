@@ -6,23 +6,26 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{
-    Cluster, ECDSA, ED25519, advance, deliver, has_kind, is_frame, policy, settle,
+    Cluster, ECDSA, ED25519, advance, deliver, has_kind, is_frame, item, policy, settle,
 };
-use crate::message::{Body, Protocol};
+use crate::message::{Body, Protocol, Step};
 use crate::refresh_limit::HistoryCheckpoint;
 use crate::store::HostStore;
 use crate::{ErrorKind, Purpose, StoreKey, lock};
 
-/// Member 3 withholds its part of the certificate from `victims`, and cancels once every member
-/// has stored a share.
+/// Member 3 withholds its part of the certificate from `victims`, or member 1 from member 3. The
+/// proposer cancels once every member has stored a share.
 async fn withhold_certificate<T>(
     cluster: &Cluster,
     victims: &[u16],
     ceremony: impl Future<Output = T>,
 ) {
     let is_last = |body: &Body| has_kind(body, "DKG/R3") || has_kind(body, "RESHARE/R3");
+    let withholder = |victim| if victim == 3 { 1 } else { 3 };
     let victims = victims.to_vec();
     let mut parts = 0;
     let all_sent = Arc::new(Notify::new());
@@ -35,7 +38,7 @@ async fn withhold_certificate<T>(
         // Later frames are dropped too: they would bring the certificate, or end the wait for it.
         let is_handshake =
             is_frame(body) && parts > 0 && !has_kind(body, "DKG/") && !has_kind(body, "RESHARE/");
-        !(is_handshake || from == 3 && victims.contains(&to) && is_last(body))
+        !(is_handshake || from == withholder(to) && victims.contains(&to) && is_last(body))
     });
     tokio::select! {
         _ = ceremony => panic!("the ceremony ended before its last round"),
@@ -292,4 +295,34 @@ async fn a_new_member_without_the_certificate_starts_and_signs() {
         cluster.sign(2, name).await.unwrap();
         assert_eq!(cluster.host(2).key(name).unwrap(), key);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_remaining_member_without_the_certificate_signs_with_the_new_one() {
+    for proposer in [1, 2] {
+        let mut cluster = Cluster::new().await.with_new_member(2).await;
+        withhold_certificate(&cluster, &[1], cluster.host(3).replace(ED25519)).await;
+        cluster.stop(3).await;
+        assert_eq!([1, 2].map(|index| cluster.host(index).key(ED25519).unwrap().epoch().0), [0, 1]);
+        cluster.sign(proposer, ED25519).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_stalls_signing_turns_cannot_prevent_a_catch_up() {
+    let mut cluster = Cluster::new().await;
+    withhold_certificate(&cluster, &[3], cluster.host(1).refresh(ED25519)).await;
+    assert_eq!([2, 3].map(|index| cluster.host(index).key(ED25519).unwrap().epoch().0), [1, 0]);
+    cluster.protocol = Protocol::V1;
+    cluster.reconnect(1, 2).await;
+    cluster.filter(|from, _, body| from != 1 || *body != Body::Step(Step::Reserved));
+
+    let mut calls = JoinSet::new();
+    for _ in 0..150 {
+        let host = cluster.host(2);
+        let call = async move { host.sign(ED25519, item(ED25519)).await };
+        calls.spawn(timeout(Duration::from_secs(6), call));
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert!(calls.join_all().await.iter().any(|result| matches!(result, Ok(Ok(_)))));
 }

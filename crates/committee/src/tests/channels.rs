@@ -1,7 +1,8 @@
 //! A channel answers only approved items with a current share, whatever its peer sends.
 
-use std::future::pending;
+use std::future::{pending, ready};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -342,6 +343,29 @@ async fn a_member_that_floods_and_holds_the_turns_delays_nobody() {
     assert_eq!(cluster.host(1).connected(), [2], "unused approvals have filled the buffer");
     cluster.sign(1, ECDSA).await.unwrap();
     assert!(started.elapsed() < Duration::from_secs(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_peer_runs_a_bounded_number_of_callbacks() {
+    let mut cluster = Cluster::new().await;
+    let hostile_calls = Arc::new(AtomicUsize::new(0));
+    let calls = Arc::clone(&hostile_calls);
+    let callback: Callback = Arc::new(move |request| {
+        if request.proposer() != 3 {
+            return Box::pin(ready(Ok(())));
+        }
+        calls.fetch_add(1, Ordering::Relaxed);
+        Box::pin(pending())
+    });
+    cluster.restart_with(1, callback).await.unwrap();
+
+    let hostile = lock(&cluster.node(3).router).pair_link(1).unwrap();
+    for _ in 0..1000 {
+        hostile.ask(approval_request(&cluster, 3, ED25519, Action::Sign(item(ED25519))));
+    }
+    settle().await;
+    cluster.attempt(2, 1, ED25519).await.unwrap();
+    assert_eq!(hostile_calls.load(Ordering::Relaxed), 64);
 }
 
 #[tokio::test(start_paused = true)]

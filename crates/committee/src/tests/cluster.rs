@@ -208,14 +208,15 @@ impl Cluster {
                 let length = u32::from_be_bytes(frame[start - 4..start].try_into().unwrap());
                 let end =
                     if is_turn { frame.len() } else { start + usize::try_from(length).unwrap() };
-                let bytes = &mut frame[start..end];
-                let envelope = Envelope::open(&roster, bytes).unwrap();
+                let envelope = Envelope::open(&roster, &frame[start..end]).unwrap();
                 let mut changed = envelope.body().to_vec();
                 changed[100] ^= 1;
                 let sealed = Envelope::seal(&identity, envelope.header(), &changed);
-                bytes.copy_from_slice(&sealed);
+                let length = u32::try_from(sealed.len()).unwrap().to_be_bytes();
+                frame.splice(start..end, sealed);
 
                 if !is_turn {
+                    frame[start - 4..start].copy_from_slice(&length);
                     frame.truncate(frame.len() - 64);
                     let digest = transcript::hash(Tag::CHANNEL_FRAME).field(&frame).digest();
                     frame.extend(identity.sign(&digest));

@@ -113,8 +113,11 @@ async fn a_damaged_store_stops_only_its_host() {
     cluster.restart(2).await;
     let share = records.keys().find(|name| name.starts_with("share.ed25519.")).unwrap();
     fs::write(cluster.path(2).join(share), swapped).unwrap();
+    cluster.attempt(1, 2, ED25519).await.expect("signing reads no record");
+    cluster.host(1).refresh(ED25519).await.unwrap_err();
+    assert_eq!(cluster.node(2).check_running().unwrap_err().kind(), ErrorKind::Store);
+    cluster.stop(2).await;
     cluster.sign(1, ED25519).await.unwrap();
-    assert_eq!(cluster.host(2).stopped().await.kind(), ErrorKind::Store);
 
     fs::remove_file(cluster.path(2).join("identity")).unwrap();
     assert_eq!(cluster.open(2).await.unwrap_err().kind(), ErrorKind::Store);
