@@ -9,10 +9,12 @@
 //!    nonce on Ethereum, or its coins on Bitcoin.
 //! 2. In each host's callback, look the withdrawal up in a source that the proposer cannot change,
 //!    and compare chain, recipient, amount, fee, and nonce or coins. Approve the same request again.
+//!    To pass the withdrawal's id to the callbacks, make it the context of a [`Batch`] of one item.
 //! 3. Call [`Committee::sign`] or [`Committee::sign_batch`] in the request's own task, under a
 //!    [timeout](Committee#cancellation). No queue of your own is needed.
 //! 4. After an error, a timeout or a crash, sign the stored transaction again, at any host. Give
 //!    the withdrawal another nonce or other coins only once a conflicting transaction is final.
+//!    This also holds after a decline, because a dishonest peer can propose the same bytes later.
 //! 5. Alert on [`Committee::connected`], [`Committee::keys_to_replace`] and [`Committee::stopped`].
 //!
 //! # A complete program: payments on Ethereum
