@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod codec;
 pub mod credential;
 pub mod digest;
+pub(crate) mod digits;
 pub(crate) mod ed25519;
 pub mod id;
 #[cfg(not(quorate_node_only))]

@@ -3,7 +3,7 @@
 //!
 //! A type that was released under an older name appears here under the name of its definition.
 
-pub use crate::base::amount::group_digits;
+pub use crate::base::digits::group_digits;
 pub use crate::base::ed25519::use_ed25519_verifier;
 pub use crate::base::quota_share::QuotaShare;
 pub use crate::base::text::label::{LabelError, MAX_LABEL_CHARS, check_label};

@@ -9,6 +9,8 @@ use core::fmt;
 
 use ruint::aliases::U256;
 
+use super::digits::group_digits;
+
 /// The longest decimal text of a 256-bit integer: 2^256 - 1 has 78 digits.
 const MAX_DIGITS: usize = 78;
 
@@ -178,19 +180,6 @@ pub(crate) fn decimal(amount: Amount, places: u8) -> String {
 /// Formats an amount with thousands separators.
 pub(crate) fn grouped(amount: Amount, decimals: u8) -> String {
     group_digits(&decimal(amount, decimals))
-}
-
-/// Inserts commas between the thousands of a decimal number.
-#[doc(hidden)]
-#[must_use]
-pub fn group_digits(number: &str) -> String {
-    let mut text = number.to_owned();
-    let mut end = text.find(|digit: char| !digit.is_ascii_digit()).unwrap_or(text.len());
-    while let Some(start @ 1..) = end.checked_sub(3) {
-        text.insert(start, ',');
-        end = start;
-    }
-    text
 }
 
 #[cfg(test)]

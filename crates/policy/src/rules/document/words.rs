@@ -21,12 +21,6 @@ pub enum Value {
     Amount(Amount),
     /// Everything matches.
     Any,
-    /// A wait that starts with the approvals.
-    AfterApprovals(Period),
-    /// The approvals of either of two groups.
-    Either(Requirement, Requirement),
-    /// No approval lets a payment exceed the budget.
-    HardCap,
     /// Yes or no.
     Flag(bool),
     /// A limit of a rule.
@@ -37,6 +31,15 @@ pub enum Value {
     Quorum(Requirement),
     /// A name, address, key or timestamp. It is never translated.
     Text(String),
+    /// A wait that starts with the approvals.
+    #[doc(hidden)]
+    AfterApprovals(Period),
+    /// The approvals of either of two groups.
+    #[doc(hidden)]
+    Either(Requirement, Requirement),
+    /// No approval lets a payment exceed the budget.
+    #[doc(hidden)]
+    HardCap,
 }
 
 impl fmt::Display for Value {
