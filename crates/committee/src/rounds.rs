@@ -232,6 +232,7 @@ impl Round {
                     RoundStep::Done(client, signatures) => {
                         (ChannelState::Idle(client), RoundProgress::Done(signatures))
                     }
+                    _ => return Ok(None),
                 }));
             }
             (_, Some(_)) => return Ok(None),

@@ -133,6 +133,7 @@ fn round(
         match step {
             RoundStep::Send(next, frames) => (round, request) = (next, frames),
             RoundStep::Done(client, signatures) => return Ok(((client, server), signatures)),
+            other => panic!("an unknown step: {other:?}"),
         }
     }
 }

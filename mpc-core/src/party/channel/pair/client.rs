@@ -40,6 +40,7 @@ enum RoundStage {
 
 /// The result of [`PairRound::advance`].
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum RoundStep {
     /// Send the request, and pass its reply to the round.
     Send(PairRound, Frames),
