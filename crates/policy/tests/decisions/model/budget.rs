@@ -54,7 +54,7 @@ pub(super) struct PriceSpec {
     ceiling: u64,
 }
 
-/// What an earlier request added to one counter.
+/// An earlier request's charge on one counter.
 #[derive(Serialize)]
 pub(super) struct ChargeSpec {
     counter: CounterSpec,
