@@ -234,9 +234,16 @@ impl<'a> Client<'a> {
         &self,
         status: &v1::TransferStatus,
     ) -> Result<v1::TransferStatus, tonic::Status> {
+        self.waive_by_id(status.transfer_id.clone(), status).await
+    }
+
+    async fn waive_by_id(
+        &self,
+        transfer_id: Bytes,
+        status: &v1::TransferStatus,
+    ) -> Result<v1::TransferStatus, tonic::Status> {
         let authorization = Some(report("relayer", vec![outcome(status, "blocked")], Vec::new()));
-        let (transfer_id, round) = (status.transfer_id.clone(), status.round);
-        let request = v1::WaiveRoundRequest { transfer_id, round, authorization };
+        let request = v1::WaiveRoundRequest { transfer_id, round: status.round, authorization };
         Ok(self.transfers().waive_round(request).await?.into_inner())
     }
 }
@@ -438,6 +445,40 @@ async fn rounds_end_by_non_signing_commitments_a_retry_or_observers() {
     let mut changes = watched.into_inner();
     assert_eq!(changes.message().await.expect("answers").expect("a status").state, "failed");
     assert_eq!(changes.message().await.expect("ends"), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_waiver_by_the_id_of_a_retry_announces_the_transfer_again() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let announcements =
+        || -> usize { nodes.iter().map(|node| node.announced.load(Ordering::Relaxed)).sum() };
+
+    let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    let transfer = client.sign(&transfer, 0).await;
+    client.report(&transfer, "unpaid").await;
+
+    let retry = Intent {
+        raw_tx: RetryIntent::unverified(decode(&transfer), 0, Vec::new()).encode(),
+        idempotency_key: "retry".into(),
+        ..decode(&transfer).intent().clone()
+    };
+    let before_retry = announcements();
+    let retry_id = client.send(retry).await.expect("accepted").retry_id;
+    eventually("the retry's announcement", || announcements() >= before_retry + nodes.len()).await;
+    client.approve(&retry_id).await;
+    let transfer = client.get(&transfer).await;
+    assert_eq!(transfer.round, 1);
+
+    // The nodes have signed in a round of which the store has no attempt, as after a restore.
+    for node in &nodes {
+        node.books.lock().expect("lock").signed.insert(round_id(&decode(&transfer).digest(), 1));
+    }
+    let before_waiver = announcements();
+    assert_eq!(code(client.waive_by_id(retry_id, &transfer).await), Some(FailureCode::Conflict));
+    eventually("the transfer's announcement", || announcements() > before_waiver).await;
 }
 
 /// Returns the names of a transfer's payment events, once its coordinator has stopped.
