@@ -378,6 +378,40 @@ fn an_undecided_outflow_is_reported_once_and_then_cleared() {
 }
 
 #[test]
+fn the_outflows_of_a_removed_chain_hide_no_others() {
+    with_journal(|journal| {
+        let (tx, removed) = (&journal.tx, Chain::Ethereum(10));
+        let endpoints = [(CHAIN, "honest".to_owned()), (removed, "removed".to_owned())];
+        let follower = followers::register(tx, &endpoints).unwrap()[1];
+        let directory = Directory {
+            chain: removed,
+            accounts: Arc::default(),
+            tokens: BTreeSet::new(),
+            policy: Arc::clone(&journal.directory.policy),
+            blocked: Arc::default(),
+            ..journal.directory
+        };
+        let context = FollowerContext { follower, directory: &directory, now_ms: NOW_MS };
+        let outflow = |number: u32| movement(MovementKind::Transaction, &number.to_string());
+        let movements = (0..200).map(outflow).collect();
+        let block = Block { height: 1, hash: "1".to_owned(), movements, ..Block::default() };
+        blocks::apply(tx, context, &block, &final_head(1, "1")).unwrap();
+
+        followers::register(tx, &endpoints[..1]).unwrap();
+        journal.add(HONEST, 1, &[&movement(MovementKind::Transaction, "theft")]);
+
+        let due = || outflows::due(tx, MovementState::New, NOW_MS).unwrap();
+        for batch in [due(), outflows::overdue(tx, u64::MAX).unwrap()] {
+            assert_eq!(Vec::from_iter(batch.iter().map(|outflow| outflow.chain)), [CHAIN]);
+        }
+
+        // They are checked once the chain is configured again.
+        followers::register(tx, &endpoints).unwrap();
+        assert!(due().iter().any(|outflow| outflow.chain == removed));
+    });
+}
+
+#[test]
 fn a_wallet_keeps_its_first_key_until_the_operator_allows_another() {
     with_journal(|journal| {
         let is_pinned = |key: u8, may_change| {
