@@ -305,6 +305,29 @@ fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
 }
 
 #[test]
+fn a_coinbase_output_that_matures_in_skipped_blocks_is_released_after_a_lost_journal() {
+    let chain = Chain::parse("bitcoin:regtest").unwrap();
+    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let lost = Books::open(first.as_mut().unwrap(), chain);
+    let [released, held] = ["released", "held"].map(|name| deposit(name, CUSTOMER));
+    lost.report(&ALL, &block(10, &[(&released, Cause::Immature)]));
+    lost.mine(&ALL, 11..=108);
+    lost.report(&ALL, &block(109, &[(&held, Cause::Immature)]));
+    lost.mine(&ALL, 110..=111);
+    let extent = ledger::extent(&lost.tx, chain).unwrap().unwrap();
+    skip::skip_to(&lost.tx, chain, extent, 500).unwrap();
+    let page = lost.seal();
+    assert_eq!((page.rows.len(), page.chains[0].block), (4, 499));
+
+    let books = Books::open(second.as_mut().unwrap(), chain);
+    books.import(&page);
+    books.mine(&ALL, 500..=502);
+    assert_eq!(summary(&books.seal().rows), ["held -5 in 500", "deposit 5 in 500"]);
+    assert_eq!(books.events(), [("deposit-confirmed".to_owned(), hex::encode(held.id(chain)))]);
+    assert_eq!(books.balance(), "10");
+}
+
+#[test]
 fn a_recovery_between_the_pages_of_one_block_books_each_row_once() {
     let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
     let lost = Books::open(first.as_mut().unwrap(), CHAIN);
