@@ -321,3 +321,6 @@ fn unwraps(posting: &Posting, coins: SignedAmount) -> bool {
     let contract = posting.holding().and_then(|holding| token_address(holding.asset));
     contract.is_some_and(|contract| posting.counterparty == Some(contract.to_string()))
 }
+
+#[cfg(test)]
+mod tests;
