@@ -4,6 +4,7 @@ mod bitcoin;
 mod evm;
 mod held;
 mod solana;
+mod stale_books;
 mod tron;
 
 use std::{fs, path::Path, process::Output, time::Duration};
