@@ -96,7 +96,8 @@ compile() {
   if [ "$2" = quorate-wallet-server ]; then selection+=(--package quorate-wallet-server-cli); fi
   cd "$source"
   # The allocator's C code contains its build date. Cargo tracks the variable, so the commit's time would rebuild most crates after every commit.
-  SOURCE_DATE_EPOCH=0 CARGO_ENCODED_RUSTFLAGS=$flags \
+  # Released programs keep the entropy source that .cargo/config.toml leaves out.
+  SOURCE_DATE_EPOCH=0 AWS_LC_SYS_NO_JITTER_ENTROPY=0 CARGO_ENCODED_RUSTFLAGS=$flags \
     CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
     cargo build --release --locked "${selection[@]}" --target "$triple" --target-dir "$folder" \
     --config "target.$triple.linker='$gnu-gcc'" >&2 || exit

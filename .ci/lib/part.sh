@@ -18,8 +18,6 @@ if [ "${CI:-}" = true ]; then
   mkdir -p target/ci/home
   if [ -f "${CARGO_HOME:-$HOME/.cargo}/config.toml" ]; then cp "${CARGO_HOME:-$HOME/.cargo}/config.toml" target/ci/home/; fi
   export CARGO_HOME=$PWD/target/ci/home CARGO_TARGET_DIR=$PWD/target/ci/build CARGO_INCREMENTAL=0
-  # AWS-LC's CPU jitter entropy source slows the start of each of the tests' thousands of processes. The kernel's source remains.
-  export AWS_LC_SYS_NO_JITTER_ENTROPY=1
 else
   # A developer's run shares the developer's build, so it sets nothing that changes what is built.
   CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -67,7 +65,7 @@ counted() {
 # Compiles a program into $release as a release does, so that the part `dist` reuses the build. A warning fails.
 build_release() {
   local built
-  { built=$(env -u AWS_LC_SYS_NO_JITTER_ENTROPY deploy/build.sh --compile "$1") && install -D -t "$release" "$built"; } 2>&1 |
+  { built=$(deploy/build.sh --compile "$1") && install -D -t "$release" "$built"; } 2>&1 |
     tee "$work/compiler"
   if grep -q -e '-->' "$work/compiler"; then echo "$1 compiles with warnings; fix them" && exit 1; fi
 
