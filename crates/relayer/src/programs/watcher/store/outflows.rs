@@ -86,8 +86,14 @@ pub(crate) struct OutflowCounts {
 }
 
 /// Returns a batch of the outflows that meet a condition.
+///
+/// It leaves out the chains that are no longer configured, which have no followers. No task decides
+/// their outflows, so those would fill every batch.
 fn select(tx: &Tx<'_>, condition: &str, values: impl Params) -> Stored<Vec<Outflow>> {
-    let sql = format!("SELECT {COLUMNS} FROM movement WHERE {condition} LIMIT {BATCH}");
+    let sql = format!(
+        "SELECT {COLUMNS} FROM movement \
+        WHERE chain IN (SELECT chain FROM follower) AND {condition} LIMIT {BATCH}"
+    );
     let mut statement = tx.prepare_cached(&sql)?;
     statement.query_and_then(values, Outflow::from_columns)?.collect()
 }
