@@ -5,7 +5,7 @@
 use bitcoin::constants::COINBASE_MATURITY;
 use quorate_policy::chain::{Chain, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
-use rusqlite::params;
+use rusqlite::{named_params, params};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -15,6 +15,9 @@ use super::{
     query_all, query_value, query_values, row_ids, unsigned,
 };
 use crate::programs::journal::{integer, storage};
+
+/// A coinbase output is released this many blocks after its own, because the next may spend it.
+const MATURITY_DEPTH: u32 = COINBASE_MATURITY - 1;
 
 /// The event that a row raises when it is final.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,8 +134,20 @@ fn maturity_height(chain: Chain, row: &Row) -> Option<u64> {
     if row.kind != RowKind::Held || chain.family() != Family::Bitcoin || row.reverses.is_some() {
         return None;
     }
-    let first_spending_block = row.block.saturating_add(COINBASE_MATURITY.into());
-    Some(first_spending_block.saturating_sub(1))
+    Some(row.block.saturating_add(MATURITY_DEPTH.into()))
+}
+
+/// Has each coinbase output released at its maturity, but not before the block at `next_height`,
+/// with which the ledger continues after a gap. A second release of an output books nothing.
+pub(super) fn defer_releases(tx: &Tx<'_>, chain: Chain, next_height: u64) -> Stored<()> {
+    let update = "UPDATE entry SET matures = max(block + :depth, :next_height) \
+        WHERE chain = :chain AND matures NOT NULL";
+    let values = named_params! {
+        ":chain": chain.to_string(),
+        ":depth": MATURITY_DEPTH,
+        ":next_height": integer(next_height),
+    };
+    execute(tx, update, values)
 }
 
 /// Returns the row that cancels another one.

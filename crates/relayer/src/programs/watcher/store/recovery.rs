@@ -100,6 +100,8 @@ fn resume(tx: &Tx<'_>, progress: &ChainProgress) -> Stored<()> {
     };
     ledger::start(tx, chain, progress.opened_block, progress.opened_ms, &tip)?;
     mark_recovered(tx, &progress.chain, tip.height)?;
+    // The pages may end with skipped blocks, in which no coinbase output was released.
+    entries::defer_releases(tx, chain, tip.height.saturating_add(1))?;
 
     if let Some(height) = progress.reconciled_block {
         passes::assume_complete(tx, chain, height)?;

@@ -23,11 +23,9 @@ pub(crate) fn skip_to(tx: &Tx<'_>, chain: Chain, extent: LedgerExtent, height: u
     let last_final = params![chain_name, integer(extent.final_height)];
     execute(tx, "DELETE FROM ledger_block WHERE chain = ?1 AND height > ?2", last_final)?;
     execute(tx, "INSERT OR IGNORE INTO skip VALUES (?1, ?2 + 1)", last_final)?;
+    entries::defer_releases(tx, chain, height)?;
 
     for statement in [
-        // The coinbase outputs that mature within the gap are released by the first block after it.
-        "UPDATE entry SET matures = ?2 WHERE chain = ?1 AND matures < ?2 \
-        AND matures > (SELECT final FROM ledger WHERE chain = ?1)",
         "UPDATE ledger SET tip = ?2 - 1, final = ?2 - 1 WHERE chain = ?1",
         "DELETE FROM reported_block \
         WHERE follower IN (SELECT id FROM follower WHERE chain = ?1) AND height < ?2",
