@@ -11,7 +11,7 @@ use quorate_proto::books::Row;
 use super::{
     StepError, Task, Wait, Watcher,
     store::{
-        entries::Announcement,
+        entries::{Announcement, UNSIGNED},
         outbox::{self, QueuedEvent},
         outflows::Outflow,
         screening::Screening,
@@ -120,15 +120,19 @@ pub(super) fn of_row(
                 "the balance differs from the books by this amount, and no cause was found",
             )
             .with("next_step", "do not credit it; look up the address's history up to this block"),
-        Announcement::Unverified => alert("outflow-unverified", now_ms)
-            .with("movement", hex::encode(movement))
-            .with("transaction_hash", row.transaction_hash.as_deref())
-            .with("recipient", row.counterparty.as_deref())
-            .with(
-                "reason",
-                "only reconciliation found it, so it was not compared with the requests",
-            )
-            .with("next_step", RUNBOOK),
+        Announcement::Unverified => {
+            let reason = if row.has_mark(UNSIGNED) {
+                "a trace shows that code at the address sent the coins, which no request authorises"
+            } else {
+                "only reconciliation found it, so it was not compared with the requests"
+            };
+            alert("outflow-unverified", now_ms)
+                .with("movement", hex::encode(movement))
+                .with("transaction_hash", row.transaction_hash.as_deref())
+                .with("recipient", row.counterparty.as_deref())
+                .with("reason", reason)
+                .with("next_step", RUNBOOK)
+        }
     };
 
     // The events of outflows have no sign.

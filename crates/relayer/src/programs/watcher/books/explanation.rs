@@ -17,7 +17,7 @@ use crate::{
     },
     programs::watcher::store::{
         Stored, Tx,
-        entries::{self, Announcement, Entry},
+        entries::{self, Announcement, Entry, UNSIGNED},
         holdings::{self, Holding},
         ledger,
         postings::{Posting, PostingSource},
@@ -128,7 +128,8 @@ impl<'a> HoldingInBlock<'a> {
         row.counterparty = Some(counterparty.to_string());
         // Only code at the address can send its coins, and the cluster signs none.
         if amount.is_negative() {
-            row.marks.push("unsigned".to_owned());
+            row.marks.push(UNSIGNED.to_owned());
+            return Some(Entry::in_own_block(row, Some(Announcement::Unverified)));
         }
         Some(Entry::in_own_block(row, None))
     }

@@ -16,6 +16,8 @@ use super::{
 };
 use crate::programs::journal::{integer, storage};
 
+/// The mark of a loss that the cluster did not sign.
+pub(crate) const UNSIGNED: &str = "unsigned";
 /// A coinbase output is released this many blocks after its own, because the next may spend it.
 const MATURITY_DEPTH: u32 = COINBASE_MATURITY - 1;
 
@@ -31,8 +33,8 @@ pub(crate) enum Announcement {
     Held,
     /// A difference without a cause.
     Unexplained,
-    /// A withdrawal that only a search has found. It is raised only if no outflow of the row's
-    /// transaction was checked.
+    /// A loss that only a search has found. Unless the row is marked [`UNSIGNED`] from the start,
+    /// it is raised only if no outflow of the row's transaction was checked.
     Unverified,
 }
 

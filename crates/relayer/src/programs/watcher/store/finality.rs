@@ -11,7 +11,7 @@ use rusqlite::params;
 
 use super::{
     MovementState, Stored, Tx, decode_movement,
-    entries::{self, Announcement},
+    entries::{self, Announcement, UNSIGNED},
     execute, exists, ledger, outbox, outflows, query_all, query_value, retries, row_ids,
 };
 use crate::{
@@ -100,7 +100,7 @@ fn verdicts_in(
             }
             Some(MovementState::Expected) => {}
             Some(MovementState::Unsigned | MovementState::Answered) => {
-                verdict.mark = Some("unsigned");
+                verdict.mark = Some(UNSIGNED);
             }
             // An unsigned outflow in the same transaction matters more.
             _ => verdict.mark = verdict.mark.or(Some("unverified")),
@@ -142,7 +142,10 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
         let mut row = entries::decode_row(&body)?;
         let mut announcement = decode_announcement(announcement.as_deref())?;
 
-        let is_missed_withdrawal = announcement == Some(Announcement::Unverified);
+        // No check of a transaction covers the coins that code at the address sent during it. Such
+        // a loss is booked as unsigned, and always raises its own alert.
+        let is_missed_withdrawal =
+            announcement == Some(Announcement::Unverified) && !row.has_mark(UNSIGNED);
         if let Some(verdict) = verdicts.get(tx, chain, &row)? {
             verdict.apply_to(chain, &mut row);
             // The transaction was checked after all, and has raised any alert itself.
