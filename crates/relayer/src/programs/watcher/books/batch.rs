@@ -1,5 +1,9 @@
 //! Reconciles a batch of holdings: compares them with the chain, has each difference searched, and
 //! books the results in one transaction.
+//!
+//! A *holding* is one asset at one address. Its *difference* is its balance on the chain minus the
+//! sum of its rows. The *ledger* is the branch of blocks that is booked, and its *tip* the newest.
+//! A *check* is a stored reminder to compare a holding with the chain.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -36,7 +40,8 @@ const MAX_FAILURES: u8 = 4;
 /// The poll intervals after which a holding without a result is read again.
 const RECHECK_POLLS: u32 = 4;
 
-/// Books the entries that a search has found, and watches further addresses beyond theirs.
+/// Books the entries that a search has found, and completes those whose blocks are final. Their
+/// addresses count as used, so that the watcher derives more addresses beyond them.
 pub(super) fn book_found(tx: &Tx<'_>, directory: &Directory, found: &[Entry]) -> Stored<()> {
     for entry in found {
         entries::book(tx, directory.chain, entry)?;
@@ -60,7 +65,8 @@ impl BatchReconciler {
         Self { reader, recheck_pause, failures: HashMap::new() }
     }
 
-    /// Returns the heights that were read, or `None` if a reorg has made the result void.
+    /// Compares the holdings with the chain, and books rows for their differences. Returns the
+    /// heights that were read, or `None` if a reorg has made the result void.
     pub(super) async fn reconcile(
         &mut self,
         watcher: &Watcher,
@@ -81,7 +87,7 @@ impl BatchReconciler {
         let directory = Arc::clone(directory);
         let recheck_ms = now_ms().saturating_add(to_ms(self.recheck_pause));
         let commit = move |tx: &Tx<'_>| {
-            // The findings hold only for the branch that was read.
+            // The findings hold only while the ledger has every block that was read.
             if heights.high > tip.height
                 || ledger::hash_at(tx, directory.chain, tip.height)? != Some(tip.hash)
             {
@@ -102,8 +108,8 @@ impl BatchReconciler {
         watcher.database.transact(read_tip).await
     }
 
-    /// Compares holdings at `tip`. Without a block to read at, a difference must show twice,
-    /// because a load balancer may answer from a node that lags.
+    /// Compares holdings at `tip`. Some chains' endpoints cannot tie a balance to one block, and a
+    /// load balancer may answer from a node that lags. There a difference must show twice.
     async fn compare(
         &self,
         watcher: &Watcher,
@@ -113,9 +119,9 @@ impl BatchReconciler {
         let target = ComparisonTarget::Tip(tip);
         let first = self.reader.compare(&watcher.database, holdings, target).await?;
 
-        let names_its_block =
+        let is_tied_to_block =
             self.reader.has_history() || self.reader.chain.family() == Family::Bitcoin;
-        if names_its_block || !first.iter().any(|comparison| comparison.differs()) {
+        if is_tied_to_block || !first.iter().any(|comparison| comparison.differs()) {
             return Ok(first);
         }
 
@@ -128,7 +134,8 @@ impl BatchReconciler {
         Ok(second)
     }
 
-    /// Searches for the cause of each difference.
+    /// Searches for the cause of each difference, and sorts the holdings into finished and
+    /// postponed ones. `comparisons` has one element for each holding.
     async fn examine(
         &mut self,
         watcher: &Watcher,
@@ -142,14 +149,17 @@ impl BatchReconciler {
         let mut findings = BatchFindings::default();
 
         for (holding, comparison) in holdings.into_iter().zip(comparisons) {
-            if comparison == Comparison::Unreadable {
-                // A token that reports no balance would stay due for ever.
-                findings.finish(holding, tip);
-                continue;
-            }
-            let Comparison::Agreed { difference: amount, heights } = comparison else {
-                findings.postponed.push(holding);
-                continue;
+            let (amount, heights) = match comparison {
+                Comparison::Agreed { difference, heights } => (difference, heights),
+                // A token that reports no balance would otherwise be read again for ever.
+                Comparison::Unreadable => {
+                    findings.finish(holding, tip);
+                    continue;
+                }
+                Comparison::Pruned | Comparison::Open => {
+                    findings.postponed.push(holding);
+                    continue;
+                }
             };
 
             let failures = self.failures.remove(&holding).unwrap_or(0);
@@ -232,7 +242,7 @@ impl BatchFindings {
         self.entries.extend(rows.entries);
         self.finish(holding, heights.low.min(rows.through));
 
-        // The change in the newest block waits for a successor.
+        // The search has left out the newest block, so the holding needs another reading.
         if rows.through < heights.high {
             self.postponed.push(holding);
         }
@@ -242,6 +252,8 @@ impl BatchFindings {
     /// `recheck_ms` on.
     fn save(self, tx: &Tx<'_>, directory: &Directory, height: u64, recheck_ms: u64) -> Stored<()> {
         let chain = directory.chain;
+
+        // A holding's first comparison can find an opening balance. A postponed one has not had it.
         for &holding in &self.postponed {
             coverage::keep_unread(tx, chain, holding)?;
         }

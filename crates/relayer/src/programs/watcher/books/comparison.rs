@@ -1,5 +1,9 @@
 //! Compares the endpoints' readings of balances with the books.
 //!
+//! A *holding* is one asset at one address. A *reading* is one endpoint's balances of several
+//! holdings, with the range of blocks from which it may have answered. The *ledger* is the branch
+//! of blocks that is booked.
+//!
 //! Endpoints may answer from different blocks, so they vote on the difference from the books at
 //! their own block, not on the balance.
 
@@ -8,7 +12,7 @@ use std::cmp::Reverse;
 use quorate_policy::{amount::Amount, chain::Chain};
 use quorate_proto::books::SignedAmount;
 
-use super::quorum::carried;
+use super::quorum::with_quorum;
 use crate::{
     chains::balances::Reading,
     programs::watcher::store::{
@@ -27,7 +31,7 @@ pub(super) enum Comparison {
     Unreadable,
     /// Too many endpoints have deleted the block's state, or answer from another block.
     Pruned,
-    /// No quorum agrees, or the holding moved while it was read.
+    /// There is no result yet: no quorum agrees, or the balance changed while it was read.
     Open,
 }
 
@@ -55,7 +59,7 @@ impl Comparison {
 /// The blocks whose readings count in a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ComparisonTarget {
-    /// The ledger's tip is asked for, and any block counts that a reading names.
+    /// The ledger's newest block is asked for, but an answer from another one counts too.
     Tip(u64),
     /// Only this block counts.
     Past(u64),
@@ -96,15 +100,16 @@ pub(super) fn compare(
 
     let mut comparisons = Vec::with_capacity(holdings.len());
     for (position, &holding) in holdings.iter().enumerate() {
-        // An endpoint that lags could show a difference that is booked already.
-        let oldest = match target {
+        // A reading counts only from the block at which the holding's last difference was booked.
+        // An endpoint that lags could otherwise have that difference booked again.
+        let oldest_counted = match target {
             ComparisonTarget::Tip(_) => holdings::corrected_through(tx, chain, holding)?,
             ComparisonTarget::Past(_) => 0,
         };
 
         let mut votes = Vec::new();
         for reading in &readings {
-            if reading.heights.low >= oldest
+            if reading.heights.low >= oldest_counted
                 && let Some(&balance) = reading.amounts.get(position)
                 && let Some(vote) = vote_of(tx, chain, holding, reading.heights, balance)?
             {
@@ -163,7 +168,8 @@ fn vote_of(
 
 /// Returns the comparison on which a quorum of the votes, which are newest first, agrees.
 fn count_votes(votes: &[DifferenceVote], quorum: usize) -> Comparison {
-    let Some(winner) = carried(votes, quorum, |left, right| left.difference == right.difference)
+    let Some(winner) =
+        with_quorum(votes, quorum, |left, right| left.difference == right.difference)
     else {
         return Comparison::Open;
     };

@@ -1,4 +1,7 @@
 //! Signs the journal's pages and sends them to the coordinator, again if that has lost them.
+//!
+//! The *journal* is the watcher's database. A *page* is a numbered batch of the books' rows, and
+//! names the hash of the page before it.
 
 use std::time::Duration;
 
@@ -59,12 +62,13 @@ impl Courier {
 
         let answer = append(&watcher.cluster, batch).await;
         if matches!(answer, Err(Error::Ask(Ask::Approvals { .. }))) {
-            // That is the code `NotYet`: a page was sealed while the clock was ahead.
+            // The client reports the coordinator's code `NotYet` as this error. It refuses a page
+            // that is dated in the future, because it was made while the clock was ahead.
             watcher.database.transact(move |tx| pages::redate(tx, first, now_ms())).await?;
         }
         let newest = answer?;
         if *newest.hash != last_hash {
-            // The coordinator has lost pages.
+            // The coordinator has lost earlier pages, so the next step counts them anew.
             return Ok(Wait::For(RETRY_PAUSE));
         }
 
@@ -117,6 +121,7 @@ async fn count_common_pages(watcher: &Watcher) -> Result<u64, StepError> {
     while low < high {
         let middle = u64::midpoint(low, high);
         let hash = own_hash_at(watcher, middle).await?;
+        // The coordinator lists the pages after a hash only if it has the page with that hash.
         match pages_after(&watcher.cluster, hash, 1).await {
             Ok(_) => low = middle.saturating_add(1),
             Err(Error::Fix(Fix::Unknown { .. })) => high = middle,

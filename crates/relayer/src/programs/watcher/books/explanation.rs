@@ -1,8 +1,12 @@
 //! Makes the rows that the books lack for one holding in one block, from each kind of evidence.
 //!
-//! A gain becomes a deposit only under the id that every other way of finding it gives: its
-//! movement's id, or for coins from contracts the one id of its address and block. A token's gain
-//! without an event may be a rebase, so it never becomes a deposit.
+//! A *holding* is one asset at one address, and an *entry* is a row that is ready to be booked. A
+//! *posting* is a balance change that a transaction or its receipt states. An *inner transfer* is a
+//! payment of the chain's coin by a contract, which only a *trace* of the transaction shows.
+//!
+//! No deposit may be credited twice, so it has the same id however it is found: its posting's, or
+//! for coins from contracts one id for the address and the block. A token's gain without a posting
+//! may be interest, so it never becomes a deposit.
 
 use std::collections::BTreeSet;
 
@@ -28,8 +32,8 @@ use crate::{
 /// The mark of a row whose amount follows from the balance, because no receipt or trace states it.
 pub(super) const FROM_BALANCE: &str = "from_balance";
 
-/// Returns whether a gain may be a loss coming back. A loss below a hundredth of it, such as a fee
-/// that a receipt omits, must not hold up all later deposits.
+/// Returns whether a gain may be an earlier unexplained loss coming back. A loss below a hundredth
+/// of the gain, such as a fee that a receipt omits, must not hold up all later deposits.
 pub(super) fn may_return_in(loss: SignedAmount, gain: SignedAmount) -> bool {
     let hundredth = gain.magnitude().scaled_floor(1, 100);
     loss.is_negative() && hundredth.is_none_or(|hundredth| hundredth <= loss.magnitude())
@@ -68,7 +72,8 @@ impl<'a> HoldingInBlock<'a> {
             return Ok(Vec::new());
         }
 
-        // A transfer's position among these is a part of its row's id.
+        // These change the address's balance: it is their sender or their recipient, but not both.
+        // A transfer's position among them is a part of its row's id.
         let address = self.holding.address;
         let own_transfers = transfers
             .iter()
@@ -101,8 +106,8 @@ impl<'a> HoldingInBlock<'a> {
         let address = self.holding.address;
         let is_gain = transfer.to == address && !transfer.amount.is_zero();
 
-        // Coins stay the wallet's own if its transaction chose the payee. A forwarder chooses its
-        // own.
+        // Coins that pass through a contract stay the wallet's own if the address sent the
+        // transaction itself, or another watched address sent it and named this one as the payee.
         let mut chosen_payees = self.reread.chosen_payees.iter();
         let is_chosen = transfer.origin == address
             || chosen_payees
@@ -126,7 +131,8 @@ impl<'a> HoldingInBlock<'a> {
         row.id = row_ids::inner_transfer(self.directory.chain, address, row.block, position);
         row.transaction_hash = Some(transfer.transaction.clone());
         row.counterparty = Some(counterparty.to_string());
-        // Only code at the address can send its coins, and the cluster signs none.
+        // Only code at the address can make an inner transfer from it. The cluster never installs
+        // any, so the loss raises an alert.
         if amount.is_negative() {
             row.marks.push(UNSIGNED.to_owned());
             return Some(Entry::in_own_block(row, Some(Announcement::Unverified)));
@@ -150,6 +156,7 @@ impl<'a> HoldingInBlock<'a> {
         transfers.retain(|transfer| !transfer.transaction.is_empty());
         row.transaction_hash = transfers.first().map(|transfer| transfer.transaction.clone());
 
+        // Mark the row if a contract or a transaction's sender is blocked, or imitates an address.
         let senders: Vec<String> = transfers
             .iter()
             .flat_map(|transfer| [transfer.from, transfer.origin])
@@ -161,8 +168,8 @@ impl<'a> HoldingInBlock<'a> {
         Ok(Some(Entry::in_own_block(row, Some(Announcement::Confirmed))))
     }
 
-    /// Returns a change of coins that the address's own transactions explain: exactly the coins
-    /// that it has unwrapped, or an error in a receipt of at most its fees.
+    /// Returns the entry for a change of coins that the address's own transactions explain: exactly
+    /// the coins that it got for wrapped tokens, or a misstated fee, up to the stated fees.
     pub(super) fn own_change(self, change: SignedAmount) -> Stored<Option<Entry>> {
         let unwrapping = self.postings().find(|posting| unwraps(posting, change));
         let kind = if unwrapping.is_some() {
@@ -211,18 +218,19 @@ impl<'a> HoldingInBlock<'a> {
     /// Returns whether the wallet's own transactions in the block may have caused a gain, or have
     /// falsified its amount.
     fn may_be_own_money(self, gain: SignedAmount, traced: SignedAmount) -> bool {
-        // A chain may refund a part of a fee, and a contract a part of a payment.
         let fees = self.fees();
-        if !gain.saturating_add(fees).is_positive() || !self.has_only_swept() {
-            return true;
-        }
+        let may_be_fee_refund = !gain.saturating_add(fees).is_positive();
+        let may_be_contract_refund = !self.has_only_swept();
 
-        // An understated fee must not be taken from the deposit.
-        if fees.is_negative() && gain.saturating_sub(traced).is_negative() {
-            return true;
-        }
+        // Less has arrived than the traces show. If a receipt understates the address's fee, that
+        // must not be taken from the deposit.
+        let may_lack_fee = fees.is_negative() && gain.saturating_sub(traced).is_negative();
 
-        self.reread.chosen_payees.iter().any(|payee| payee.address == self.holding.address)
+        // A watched address has named this one in a call, and so may have paid it.
+        let is_chosen_payee =
+            self.reread.chosen_payees.iter().any(|payee| payee.address == self.holding.address);
+
+        may_be_fee_refund || may_be_contract_refund || may_lack_fee || is_chosen_payee
     }
 
     /// Returns whether a gain may stem from balances that are not this block's.
@@ -231,27 +239,30 @@ impl<'a> HoldingInBlock<'a> {
         let chain = directory.chain;
         let height = reread.block.height;
 
-        // An endpoint that ignores the block shows every outflow coming back.
+        // An endpoint that ignores the block in a query gives the same balance before and after it.
+        // The gain then exactly cancels the block's postings.
         let own_postings = self.postings().filter(|posting| posting.holding() == Some(holding));
         let posted: SignedAmount = own_postings.map(|posting| posting.amount).sum();
         if gain.saturating_add(posted).is_zero() {
             return Ok(true);
         }
 
-        // Without its hash, the chain may have replaced the block and dropped a booked outflow.
+        // If the booked block's hash is no longer stored, the chain may have replaced it unnoticed.
+        // An outflow that was booked in it and then dropped looks like a gain.
         if ledger::hash_at(tx, chain, height)?.is_none()
             && holdings::has_outflow_in(tx, chain, holding, height)?
         {
             return Ok(true);
         }
 
-        // A node that lags has this block as its newest, and may show a gain of the next one.
+        // An endpoint whose newest block this is may already show a gain of the next one.
         holdings::has_amount_in(tx, chain, holding, height.saturating_add(1), gain)
     }
 
     /// Returns whether a gain of coins may be in the books already, as a deposit in a final block
     /// that was replaced.
     fn may_be_booked(self, gain: SignedAmount) -> Stored<bool> {
+        // A posting that is booked at another height has moved, so a booked block was replaced.
         for posting in self.postings() {
             let booked_in = entries::block_of(self.tx, &posting.id)?;
             if booked_in.is_some_and(|height| height != self.reread.block.height) {
@@ -306,6 +317,7 @@ impl<'a> HoldingInBlock<'a> {
         Some(row)
     }
 
+    /// Starts the one deposit row for all coins that contracts sent to the address in the block.
     fn start_contract_deposit(self, amount: SignedAmount) -> Option<Row> {
         let mut row = self.start_row(RowKind::Deposit, amount)?;
         row.id = row_ids::contract_deposit(self.directory.chain, self.holding.address, row.block);

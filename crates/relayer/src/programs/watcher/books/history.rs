@@ -1,5 +1,8 @@
-//! The past blocks of a chain, as the searches for the differences of one reading see them. Each
-//! query is made once, also if it fails, so the searches share their calls.
+//! Caches the endpoints' answers about past blocks. Each query is made once, also if it fails, so
+//! the searches of one batch share their calls.
+//!
+//! A *holding* is one asset at one address, and its *difference* is its balance on the chain minus
+//! the sum of its rows. A *search* looks for the blocks in which a difference arose.
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -72,7 +75,8 @@ impl<'a> ChainHistory<'a> {
         let comparisons = cached(&mut self.comparisons, height, query).await?;
 
         let position = self.holdings.iter().position(|searched| *searched == holding);
-        match position.and_then(|position| comparisons.get(position)) {
+        let own_comparison = position.and_then(|position| comparisons.get(position));
+        match own_comparison {
             None | Some(Comparison::Open) => {
                 let cause = format!("the endpoints disagree about a balance in block {height}");
                 Err(RpcError::Disagreement(cause).into())
@@ -81,7 +85,7 @@ impl<'a> ChainHistory<'a> {
         }
     }
 
-    /// Reads a block again. Fails if the endpoints no longer have the ledger's block.
+    /// Reads a block again. Fails if the endpoints now have another block than the booked one.
     pub(super) async fn block(&mut self, height: u64) -> Result<Arc<RereadBlock>, StepError> {
         let query = async { Ok(Arc::new(self.reader.reread(height, self.directory).await?)) };
         let reread = cached(&mut self.blocks, height, query).await?;
@@ -100,7 +104,8 @@ impl<'a> ChainHistory<'a> {
         cached(&mut self.hashes, height, query).await
     }
 
-    /// Returns the coins that contracts moved in a block, as far as a quorum has traces.
+    /// Returns the coins that contracts moved in a block. They show only in traces of its
+    /// transactions, so the result is empty unless a quorum has the same traces.
     pub(super) async fn inner_transfers(
         &mut self,
         block: &LedgerBlock,
@@ -115,7 +120,8 @@ impl<'a> ChainHistory<'a> {
     }
 }
 
-/// Returns the result for a height, and runs `query` only if there is none yet.
+/// Returns the result for a height, and runs `query` only if there is none yet. A failure of the
+/// endpoints is kept like an answer; one of the journal is not.
 async fn cached<T>(
     answers: &mut Answers<T>,
     height: u64,

@@ -1,7 +1,15 @@
 //! Gathers the evidence about a holding's change in one block, and decides whether it suffices.
 //!
-//! The block's postings come first, then its traces, then the address's own transactions, and last
-//! the balance alone. In doubt, a change stays unexplained, because a deposit is never reversed.
+//! A *holding* is one asset at one address, and its *difference* is its balance on the chain minus
+//! the sum of its rows. An *entry* is a row that is ready to be booked. A change of the difference
+//! is explained by the first of these that suffices:
+//!
+//! 1. *Postings*: the balance changes that the block's transactions and receipts state.
+//! 2. *Traces*: the transfers of the chain's coin that contracts made within those transactions.
+//! 3. The address's own transactions, which may have unwrapped coins or misstated a fee.
+//! 4. The balance alone, for a deposit of coins.
+//!
+//! In doubt, a change stays unexplained, because a deposit is never reversed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -28,7 +36,7 @@ use crate::{
     },
 };
 
-/// The most decimals by which a coin can exceed a token that mirrors it.
+/// The most decimals by which a coin can exceed a token that is the same coin under another name.
 const MAX_DECIMALS: u8 = 18;
 
 /// A change of a holding's difference from the books, in one block.
@@ -40,12 +48,12 @@ pub(super) struct BlockChange {
     pub(super) amount: SignedAmount,
 }
 
-/// The meaning of a query that the endpoints fail to answer.
+/// The attempt that a search is, which decides what happens if the endpoints fail to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SearchAttempt {
     /// The search fails, and is repeated later.
     Repeatable,
-    /// The query counts as one that cannot be answered.
+    /// The search continues without the answer.
     Last,
 }
 
@@ -66,7 +74,7 @@ pub(super) struct Investigation<'h, 'a> {
     pub(super) holding: Holding,
     pub(super) attempt: SearchAttempt,
     /// Whether it has found that the difference may stem from a replaced final block.
-    pub(super) has_found_breach: bool,
+    pub(super) suspects_replaced_block: bool,
 }
 
 impl<'h, 'a> Investigation<'h, 'a> {
@@ -75,10 +83,10 @@ impl<'h, 'a> Investigation<'h, 'a> {
         holding: Holding,
         attempt: SearchAttempt,
     ) -> Self {
-        Self { history, holding, attempt, has_found_breach: false }
+        Self { history, holding, attempt, suspects_replaced_block: false }
     }
 
-    /// Returns the difference after a block, or `None` if its state is gone.
+    /// Returns the difference after a block, or `None` if the endpoints have deleted its balances.
     pub(super) async fn difference_at(
         &mut self,
         height: u64,
@@ -87,7 +95,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
         Ok(self.attempt.answer(difference)?.flatten())
     }
 
-    /// Returns entries for all or a part of a change.
+    /// Returns entries for all or a part of a change, or none if the evidence is doubtful.
     pub(super) async fn explain(&mut self, change: BlockChange) -> Result<Vec<Entry>, StepError> {
         let reread = self.reread(change.height).await?;
         let mut entries = match &reread {
@@ -99,16 +107,22 @@ impl<'h, 'a> Investigation<'h, 'a> {
             return Ok(entries);
         }
 
-        // Only the rest can stem from a replaced block. The block of an earlier loss is not known
-        // yet, so any earlier breach counts then.
+        // The rest may stem from a replacement of the block before this one. If an earlier loss is
+        // still unexplained, its block is unknown, so any earlier replacement counts. This is asked
+        // even if the block is unreadable, because it also marks the search's result.
         let low = if change.before.is_negative() { 0 } else { change.height.saturating_sub(1) };
         let heights = HeightRange { low, high: change.height };
         let may_be_replaced = self.may_be_replaced(heights, rest).await?;
 
         let Some(reread) = reread else { return Ok(Vec::new()) };
-        if self.holding.asset != Asset::Native
-            || may_be_replaced
-            || !reread.is_complete
+        // Only coins move without a posting, and only in a fully readable block is it certain that
+        // they have none.
+        if self.holding.asset != Asset::Native || !reread.is_complete {
+            return Ok(Vec::new());
+        }
+        // The books may have these coins already: from a replaced block, as an earlier loss that is
+        // coming back, or as a token that is the coin under another name.
+        if may_be_replaced
             || may_return_in(change.before, rest)
             || self.has_mirrored_gain(&reread, change.height).await?
         {
@@ -116,7 +130,7 @@ impl<'h, 'a> Investigation<'h, 'a> {
         }
 
         let without_postings = self.explain_coins(&reread, rest).await?;
-        // The balance then shows less than the missed postings state, so it does not prove them.
+        // If a loss stays unexplained, less has arrived than the postings state, so none is booked.
         if without_postings.is_empty() && rest.is_negative() {
             return Ok(Vec::new());
         }
@@ -147,19 +161,21 @@ impl<'h, 'a> Investigation<'h, 'a> {
         if change.is_negative() || entries.iter().any(|entry| entry.row.kind != RowKind::Deposit) {
             return Ok(Vec::new());
         }
+        // One deposit for the whole change then takes the place of the traced one.
         let deposit =
             self.in_block(reread, move |block| block.untraced_deposit(change, traced)).await?;
         let Some(mut deposit) = deposit else { return Ok(Vec::new()) };
 
-        // The traces may show a part of the gain, and that part's senders.
+        // It keeps the warnings about the senders of the traced part.
         for traced_part in entries {
             deposit.row.marks.extend(traced_part.row.marks);
         }
         Ok(vec![deposit])
     }
 
-    /// Returns the entries that the traces of a block show, unless they may be the wallet's own
-    /// money. `read_at` is a block whose balances the endpoints have.
+    /// Returns the entries that the traces show of a block that names the address. There are none
+    /// if the coins may be the wallet's own, or be booked as a token. `read_at` is a block whose
+    /// balances the endpoints have.
     pub(super) async fn trace_mention(
         &mut self,
         height: u64,
@@ -172,10 +188,11 @@ impl<'h, 'a> Investigation<'h, 'a> {
         self.traced(&reread).await
     }
 
-    /// Returns whether a change within a range may stem from a replaced final block.
+    /// Returns whether a change within a range may stem from a final block that the chain has
+    /// replaced, and notes that in `suspects_replaced_block`.
     ///
-    /// Nodes answer for such a block from its orphaned state, so everything that it changed shows
-    /// in the next one. Its deposits can also return later, under other ids.
+    /// Endpoints still answer with such a block's old balances, so the replacement shows as a
+    /// change in the next one. Its deposits can also return under other ids, and be credited twice.
     pub(super) async fn may_be_replaced(
         &mut self,
         heights: HeightRange,
@@ -193,23 +210,24 @@ impl<'h, 'a> Investigation<'h, 'a> {
         let is_affected = match exposure {
             BreachExposure::Unaffected => false,
             BreachExposure::Affected => true,
+            // It depends on whether the chain still has the block of an earlier deposit.
             BreachExposure::IfReplaced(booked) => {
                 let current_hash = self.history.hash(booked.height).await;
-                // An unreadable block leaves no mark, so a search with other endpoints can credit
-                // the row.
+                // Without an answer, assume the worst but do not note it. A later search with other
+                // endpoints can then still credit the deposit.
                 let Some(current_hash) = self.attempt.answer(current_hash)? else {
                     return Ok(true);
                 };
                 *current_hash != booked.hash
             }
         };
-        self.has_found_breach |= is_affected;
+        self.suspects_replaced_block |= is_affected;
         Ok(is_affected)
     }
 
     /// Returns whether new readings before and after a block show this change of the difference
-    /// again. At an endpoint that only claims to know old state, a balance that moves meanwhile
-    /// looks like such a change.
+    /// again. An endpoint may answer every query with its newest balance, and a balance that moved
+    /// between two queries then looks like such a change, but only once.
     pub(super) async fn recurs(
         &self,
         height: u64,
@@ -253,14 +271,16 @@ impl<'h, 'a> Investigation<'h, 'a> {
         for token in gained_tokens {
             let scales = mirror_scales(self.history.directory, token.asset);
             let is_mirror = self.history.reader.mirrors_coins(token, &scales, read_at).await;
-            if self.attempt.answer(is_mirror.map_err(StepError::Rpc))?.unwrap_or(true) {
+            let is_mirror = self.attempt.answer(is_mirror.map_err(StepError::Rpc))?;
+            // Without an answer, it may be one.
+            if is_mirror.unwrap_or(true) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Returns `None` if the last attempt cannot read the ledger's block.
+    /// Reads a booked block again. Returns `None` if the last attempt must do without it.
     async fn reread(&mut self, height: u64) -> Result<Option<Arc<RereadBlock>>, StepError> {
         let reread = self.history.block(height).await;
         self.attempt.answer(reread)

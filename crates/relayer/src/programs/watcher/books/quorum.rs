@@ -14,7 +14,11 @@ pub(super) struct CallResults<T> {
 }
 
 /// Returns the first value that occurs `quorum` times.
-pub(super) fn carried<T>(values: &[T], quorum: usize, is_same: fn(&T, &T) -> bool) -> Option<&T> {
+pub(super) fn with_quorum<T>(
+    values: &[T],
+    quorum: usize,
+    is_same: fn(&T, &T) -> bool,
+) -> Option<&T> {
     values.iter().find(|candidate| {
         let votes = values.iter().filter(|value| is_same(value, candidate)).count();
         votes >= quorum
@@ -32,7 +36,7 @@ pub(super) async fn collect<T>(
     let mut answers = Vec::new();
     let mut errors = Vec::new();
 
-    while carried(&answers, quorum, is_same).is_none() {
+    while with_quorum(&answers, quorum, is_same).is_none() {
         match pending.next().await {
             Some(Ok(answer)) => answers.push(answer),
             Some(Err(error)) => errors.push(error),
@@ -48,7 +52,7 @@ pub(super) async fn agreed<T: Clone + PartialEq>(
     quorum: usize,
 ) -> Result<T, RpcError> {
     let CallResults { answers, errors } = collect(calls, quorum, T::eq).await;
-    match carried(&answers, quorum, T::eq) {
+    match with_quorum(&answers, quorum, T::eq) {
         Some(answer) => Ok(answer.clone()),
         None if answers.len() < quorum => Err(too_few(answers.len(), quorum, errors)),
         None => Err(RpcError::Disagreement("the endpoints disagree about a block".to_owned())),

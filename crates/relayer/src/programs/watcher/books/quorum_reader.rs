@@ -1,4 +1,8 @@
 //! Asks a chain's endpoints about balances and past blocks. Only a quorum's answer counts.
+//!
+//! A *holding* is one asset at one address. A *reading* is one endpoint's balances of several
+//! holdings, with the range of blocks from which it may have answered. The *ledger* is the branch
+//! of blocks that is booked, and its *tip* the newest.
 
 use std::time::Duration;
 
@@ -41,6 +45,7 @@ const LEDGER_POLL: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RereadBlock {
     pub(super) block: LedgerBlock,
+    /// The changes of watched balances that its transactions and receipts state.
     pub(super) postings: Vec<Posting>,
     pub(super) chosen_payees: Vec<ChosenPayee>,
     /// The withdrawals of validators, which no trace shows.
@@ -50,7 +55,8 @@ pub(super) struct RereadBlock {
     pub(super) is_complete: bool,
 }
 
-/// A watched address that the input of a watched sender's transaction names.
+/// A watched address that is named in the input of a transaction from a watched address. Coins that
+/// reach it in that transaction are the wallet's own, not a deposit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ChosenPayee {
     pub(super) address: Address,
@@ -132,15 +138,17 @@ impl QuorumReader {
         let CallResults { answers: mut readings, errors } =
             self.read_balances(holdings, &BlockRef { height, hash }).await;
 
-        // An endpoint that answers from another block counts as one that has deleted the state.
-        let answered = readings.len();
+        // An endpoint lacks a past block's state if it says so, or answers from another block.
+        let mut without_state =
+            errors.iter().filter(|error| error.class() == ErrorClass::Pruned).count();
         if matches!(target, ComparisonTarget::Past(_)) {
-            readings.retain(|reading| reading.heights == (height..=height));
+            let from_other_block =
+                readings.extract_if(.., |reading| reading.heights != (height..=height)).count();
+            without_state = without_state.saturating_add(from_other_block);
         }
-        let from_other_block = answered.saturating_sub(readings.len());
-        let pruned = errors.iter().filter(|error| error.class() == ErrorClass::Pruned).count();
-        let able = self.balances.len().saturating_sub(pruned).saturating_sub(from_other_block);
-        if self.has_history() && able < quorum {
+
+        // If too few endpoints are left for a quorum, asking again will not help.
+        if self.has_history() && self.balances.len().saturating_sub(without_state) < quorum {
             return Ok(vec![Comparison::Pruned; holdings.len()]);
         }
         if readings.len() < quorum {
@@ -167,7 +175,8 @@ impl QuorumReader {
         quorum::collect(calls, self.quorum, is_same_reading).await
     }
 
-    /// Waits until the ledger has the blocks of a quorum's readings.
+    /// Waits until the ledger has the blocks of a quorum's readings, which can be newer than the
+    /// tip that was asked for. Only then can they be compared with the books.
     async fn await_ledger(&self, database: &Database, readings: &[Reading]) -> Stored<()> {
         let chain = self.chain;
         let started = Instant::now();
@@ -185,8 +194,8 @@ impl QuorumReader {
         Ok(())
     }
 
-    /// Returns whether a token's balance at an address may be its coins, divided by one of the
-    /// `scales`. Any block will do, if it is the same for both.
+    /// Returns whether a token may be the chain's coin under another name: its balance at an
+    /// address is that of the coin, divided by one of the `scales`.
     pub(super) async fn mirrors_coins(
         &self,
         token: Holding,
@@ -206,6 +215,7 @@ impl QuorumReader {
         quorum::agreed(calls, self.quorum).await
     }
 
+    /// Returns the block that the chain now has at this height.
     pub(super) async fn reread(
         &self,
         height: u64,
@@ -234,7 +244,8 @@ impl QuorumReader {
         quorum::agreed(calls, self.quorum).await
     }
 
-    /// Returns `None` if a quorum has no traces.
+    /// Returns the coins that contracts moved in a block, as traces of its transactions show them,
+    /// or `None` if a quorum has no traces.
     pub(super) async fn inner_transfers(
         &self,
         block: &LedgerBlock,

@@ -1,5 +1,9 @@
-//! Compares one chain's balances with the books: at once for the addresses that a block touches or
-//! names, and in rotation for all.
+//! Chooses which of a chain's balances to compare with the books next.
+//!
+//! A *holding* is one asset at one address. It is *due* once a block has touched or named its
+//! address, and is then compared first. The *rotation* compares all holdings in turn. A difference
+//! without a known cause becomes an `unexplained` row, for whose cause the watcher searches again
+//! later. The *ledger* is the branch of blocks that is booked, and its *tip* the newest.
 
 use std::{sync::Arc, time::Duration};
 
@@ -41,7 +45,7 @@ pub(crate) struct Reconciler {
     batches: BatchReconciler,
     rotation: Rotation,
     poll_interval: Duration,
-    /// The time of the last batch of due holdings, unless that was full.
+    /// The time of the last batch of due holdings. `None` lets the next one follow at once.
     checked_at: Option<Instant>,
     /// The pause after a failure, which doubles with each one.
     pause: Duration,
@@ -64,9 +68,11 @@ pub(crate) fn for_chains(chains: &Chains) -> Vec<Reconciler> {
 }
 
 impl Reconciler {
+    /// Reconciles a batch of due holdings and one of the rotation, and retries an unexplained row.
     async fn work(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let chain = self.batches.reader.chain;
         let settings = &watcher.settings.books;
+        // Without a budget, reconciliation is off, and the due holdings would pile up.
         if settings.calls_per_day == 0 {
             watcher.metrics.note_rotation_off(chain);
             watcher.database.transact(move |tx| checks::clear(tx, chain)).await?;
@@ -83,7 +89,8 @@ impl Reconciler {
 
         let has_more_due = self.check_due(watcher, &directory, extent).await?;
 
-        // The scans for old coins have shown Bitcoin's addresses to the endpoints already.
+        // The rotation shows every address to the endpoints, so a journal from before it existed
+        // must opt in. On Bitcoin, the scans for old coins have shown them already.
         let is_on_by_default = rotates_by_default || chain.family() == Family::Bitcoin;
         let next_rotation = if settings.rotation.unwrap_or(is_on_by_default) {
             self.rotation.step(&mut self.batches, watcher, &directory, extent).await?
@@ -95,9 +102,12 @@ impl Reconciler {
         if has_more_due {
             return Ok(Wait::None);
         }
+        // A new search needs the balances after past blocks.
         if self.batches.reader.has_history() {
             self.retry_unexplained(watcher, &directory).await?;
         }
+
+        // Holdings can become due with every block, so only a shorter pause is waited out.
         match next_rotation {
             Some(pause) if pause < self.poll_interval => Ok(Wait::For(pause)),
             _ => Ok(Wait::ForChange),
@@ -117,6 +127,7 @@ impl Reconciler {
         }
 
         let reader = &self.batches.reader;
+        // Endpoints that cannot be asked about a given block report only final balances.
         let height = if reader.has_history() { extent.tip } else { extent.final_height };
         let limit = reader.batch_size();
         let own_directory = Arc::clone(directory);
@@ -155,10 +166,11 @@ impl Reconciler {
     }
 }
 
-/// Returns the ledger's extent if it has a block, and is near the head of a quorum of endpoints.
+/// Returns the ledger's range of blocks, unless it is empty or still catching up with the chain.
 fn current_extent(tx: &Tx<'_>, directory: &Directory) -> Stored<Option<LedgerExtent>> {
     let Some(extent) = ledger::extent(tx, directory.chain)? else { return Ok(None) };
 
+    // The heads are sorted from the highest, so a quorum of endpoints has reached this one.
     let heads = followers::heads(tx, directory.chain)?;
     let agreed_head = heads.get(directory.quorum.saturating_sub(1)).map_or(0, |head| head.height);
     if extent.tip <= extent.opened || agreed_head.saturating_sub(extent.tip) > MAX_LAG {
@@ -167,7 +179,8 @@ fn current_extent(tx: &Tx<'_>, directory: &Directory) -> Stored<Option<LedgerExt
     Ok(Some(extent))
 }
 
-/// Returns the watched holdings that are due, and finishes the checks of ignored wallets.
+/// Returns the watched holdings that are due. Those of ignored wallets cease to be due, or they
+/// would fill every batch.
 fn due_and_watched(
     tx: &Tx<'_>,
     directory: &Directory,

@@ -1,4 +1,7 @@
 //! Fetches the pages that the journal has lost from the coordinator, and verifies them.
+//!
+//! The *journal* is the watcher's database. A *page* is a signed, numbered batch of the books'
+//! rows, and names the hash of the page before it.
 
 use quorate_client::Error;
 use quorate_proto::{
@@ -21,6 +24,8 @@ const LOG_TARGET: &str = "quorate_relayer::watcher::courier";
 
 /// The failed calls after which a watcher that has pages starts without the coordinator's.
 const MAX_START_FAILURES: u32 = 10;
+/// The limit that asks for as many pages as fit into an answer.
+const NO_LIMIT: u32 = 0;
 
 /// Takes back the pages that the coordinator has beyond the journal's.
 ///
@@ -39,7 +44,7 @@ pub(crate) async fn recover(
 
     loop {
         let newest_hash = newest.as_ref().map(|sealed| sealed.hash);
-        let batch = match pages_after(cluster, newest_hash, 0).await {
+        let batch = match pages_after(cluster, newest_hash, NO_LIMIT).await {
             Ok(answer) => answer.pages,
             Err(error @ Error::Retry(_)) if !has_own_pages || failures < MAX_START_FAILURES => {
                 if failures == 0 {
@@ -54,6 +59,7 @@ pub(crate) async fn recover(
         };
 
         let Some(first) = batch.first() else { return Ok(()) };
+        // The coordinator keeps the books of one watcher only. Any other starts its own.
         if is_of_other_watcher(cluster, first) {
             return Ok(());
         }

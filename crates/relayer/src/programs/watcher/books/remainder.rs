@@ -1,4 +1,8 @@
 //! Books the part of a difference that has no cause, so that the rows add up to the balance.
+//!
+//! A *holding* is one asset at one address, and its *difference* is its balance on the chain minus
+//! the sum of its rows. An *opening balance* is what it had before the watcher began to book it.
+//! An *entry* is a row with its *anchor*: the block that must be final before the row is.
 
 use quorate_policy::chain::{Asset, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
@@ -30,13 +34,13 @@ pub(super) struct Difference {
 /// The part of a holding's difference that a search has not explained.
 pub(super) struct Remainder {
     pub(super) holding: Holding,
-    /// The part that arose in an unknown block, up to its height.
+    /// The part that arose in an unknown block, at or before its `height`.
     pub(super) undated: Difference,
     /// The changes whose blocks are known, newest first.
     pub(super) dated: Vec<Difference>,
-    /// The last block that the search accounts for.
+    /// The last block that the search accounts for, and so the anchor of the remainder's entries.
     pub(super) anchor: u64,
-    /// Whether it may stem from a replaced final block.
+    /// Whether it may stem from a final block that the chain has since replaced.
     pub(super) may_be_replaced: bool,
 }
 
@@ -52,8 +56,8 @@ impl Remainder {
         }
     }
 
-    /// Takes the undated part out as an opening balance, if the holding can have had it before it
-    /// came into the books.
+    /// Takes the undated part out as an opening balance, if it can be one. Its row is dated to
+    /// `coverage.since`, the last block before the holding came into the books.
     pub(super) fn take_opening(
         &mut self,
         tx: &Tx<'_>,
@@ -81,23 +85,26 @@ impl Remainder {
         Ok(Some(Entry { row, anchor: self.anchor, announcement: None }))
     }
 
+    /// Returns whether the undated part can be an opening balance. It must not hide a deposit.
     fn has_opening(
         &self,
         tx: &Tx<'_>,
         directory: &Directory,
         coverage: HoldingCoverage,
     ) -> Stored<bool> {
+        // Only the holding's first comparison with the chain can find one.
         if coverage.is_read || !self.undated.amount.is_positive() {
             return Ok(false);
         }
 
-        // A customer may have paid the address while the books ran without it.
+        // If the address came in after the books opened, a customer may have paid it in between.
         let opened = ledger::extent(tx, directory.chain)?.map_or(0, |extent| extent.opened);
         if coverage.since > opened && directory.is_deposit_address(self.holding.address) {
             return Ok(false);
         }
 
-        // A contract has probably paid an address that a transaction has named.
+        // A mention is a block with a transaction that names the address without a visible payment.
+        // A contract has then probably paid it.
         let unsearched = HeightRange { low: coverage.since, high: self.undated.height };
         Ok(checks::mentions(tx, directory.chain, self.holding, unsearched)?.is_empty())
     }
@@ -115,8 +122,10 @@ impl Remainder {
             return Ok(None);
         }
 
-        let height = self.dated.first().unwrap_or(&self.undated).height;
-        let mut row = self.start_row(tx, directory, Difference { height, amount })?;
+        let newest = self.dated.first().unwrap_or(&self.undated);
+        let mut row =
+            self.start_row(tx, directory, Difference { height: newest.height, amount })?;
+        // The number of the books' last row keeps two remainders with one anchor apart.
         let last_number = entries::last_number(tx)?;
         row.id = row_ids::difference(directory.chain, kind, self.holding, self.anchor, last_number);
         row.kind = kind;
@@ -129,7 +138,8 @@ impl Remainder {
         Ok(Some(Entry { row, anchor: self.anchor, announcement }))
     }
 
-    /// Starts a row in a block that was not read again, and so takes its time from the ledger.
+    /// Starts a row without id or kind. Its time is that of the booked block, or of the opening of
+    /// the books if it lies before them.
     fn start_row(&self, tx: &Tx<'_>, directory: &Directory, difference: Difference) -> Stored<Row> {
         let chain = directory.chain;
         let Difference { height, amount } = difference;

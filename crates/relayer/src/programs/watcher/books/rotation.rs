@@ -1,5 +1,10 @@
-//! Reads all addresses of a chain in turn, within the daily budget of calls. One pass is for the
-//! coin, and one for the tokens.
+//! The rotation: compares the balances of all addresses of a chain with the books in turn, within
+//! the daily budget of calls.
+//!
+//! A *pass* goes once through the addresses, in steps of about one call. Two passes take turns: one
+//! for the chain's coin, and one for its tokens. A pass's `cursor` is the last address that it has
+//! read, or `None` once it is complete; it then proves the books right up to its `start` block.
+//! A *holding* is one asset at one address. `extent` is the range of blocks that is booked.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,9 +30,9 @@ use crate::{
 };
 
 const DAY: Duration = Duration::from_secs(86_400);
-/// One of this many steps is for tokens.
+/// The steps are numbered in cycles of this length.
 const TURNS: u8 = 5;
-/// The number of that step.
+/// The one step in each cycle that is for tokens.
 const TOKEN_TURN: u8 = 1;
 
 /// The pause that the calls of a step require.
@@ -105,9 +110,7 @@ async fn advance_pass(
         let Some(start) = next_start(watcher, directory, extent, &pass).await? else {
             return Ok(0);
         };
-        pass.start = start;
-        pass.started_ms = now_ms();
-        pass.scan = directory.last_scan;
+        pass = RotationPass { start, started_ms: now_ms(), scan: directory.last_scan, ..pass };
     }
 
     let batch_size = batches.reader.batch_size();
@@ -116,17 +119,18 @@ async fn advance_pass(
     };
     let calls = if holdings.is_empty() { 0 } else { batches.reader.calls(holdings.len()) };
 
-    let mut covered = HeightRange::at(pass.start);
+    let mut read_heights = HeightRange::at(pass.start);
     for batch in holdings.chunks(batch_size) {
         // After a reorg the position is not saved, so the same addresses are read again.
         let Some(heights) = batches.reconcile(watcher, directory, batch.to_vec()).await? else {
             return Ok(calls);
         };
-        covered = covered.union(heights);
+        read_heights = read_heights.union(heights);
     }
 
-    pass.start = covered.low;
-    watcher.database.transact(move |tx| passes::save(tx, chain, &pass, covered.high)).await?;
+    // An endpoint may have answered from before the start, and the pass proves no more than that.
+    pass.start = read_heights.low;
+    watcher.database.transact(move |tx| passes::save(tx, chain, &pass, read_heights.high)).await?;
     Ok(calls)
 }
 
@@ -137,10 +141,12 @@ async fn next_start(
     extent: LedgerExtent,
     last: &RotationPass,
 ) -> Stored<Option<u64>> {
+    // `last_scan` rises whenever addresses are added that may have funds already.
     let has_new_addresses = last.scan < directory.last_scan;
 
     let start = match directory.chain.family() {
         Family::Ethereum => extent.tip,
+        // A pass scans all unspent outputs of the chain, which is too costly for every block.
         Family::Bitcoin => {
             let age = age_of(watcher, directory, extent, last).await?;
             if age < watcher.settings.books.scan_interval && !has_new_addresses {
@@ -148,17 +154,19 @@ async fn next_start(
             }
             extent.tip
         }
-        // The other chains report only final balances.
+        // The other chains report only final balances, so the books need a final block.
         _ if extent.final_height > extent.opened => extent.final_height,
         _ => return Ok(None),
     };
 
-    let could_find_more = start > last.start || last.started_ms == 0 || has_new_addresses;
+    // A pass has no start time if it never ran, or if a reorg has replaced a block that it read.
+    let is_last_void = last.started_ms == 0;
+    let could_find_more = start > last.start || is_last_void || has_new_addresses;
     Ok(if could_find_more { Some(start) } else { None })
 }
 
 /// Returns the time since a pass began, by the watcher's clock or by block time if that is longer.
-/// A statement's period ends by block time, which the watcher's may trail.
+/// Account statements wait for a pass after a given block time, which the clock may trail.
 async fn age_of(
     watcher: &Watcher,
     directory: &Directory,
@@ -187,13 +195,17 @@ async fn take_holdings(
         PassAssets::Coin => vec![Asset::Native],
         PassAssets::Tokens => directory.tokens.iter().copied().collect(),
     };
-    // Without assets, it takes no address and is complete at once.
-    let limit = batch_size.checked_div(assets.len()).map_or(0, |count| count.max(1));
+    let limit = match batch_size.checked_div(assets.len()) {
+        Some(addresses_per_batch) => addresses_per_batch.max(1),
+        // Without assets, it takes no address and is complete at once.
+        None => 0,
+    };
 
     let chain = directory.chain;
     let cursor = pass.cursor.take().unwrap_or_default();
     let query = move |tx: &Tx<'_>| passes::addresses_after(tx, chain, &cursor, limit);
     let addresses = watcher.database.transact(query).await?;
+    // Fewer addresses than asked for are the last ones. The pass then keeps no cursor.
     if addresses.len() == limit {
         pass.cursor = addresses.last().map(|last| last.address.to_string());
     }
@@ -203,7 +215,7 @@ async fn take_holdings(
         if watcher.settings.ignored_wallets.contains(wallet_id(&next.account)) {
             continue;
         }
-        // The followers do not watch an address until the directory has it.
+        // A new address is stored before the directory has it, and has no rows until then.
         if !directory.has(next.address) {
             return Ok(None);
         }

@@ -1,5 +1,7 @@
-//! Puts final rows into pages. It makes no call, so pages follow each other while the coordinator
-//! is away.
+//! Puts the final rows of the books into pages, the units that the watcher signs and readers fetch.
+//!
+//! A page without rows shows readers that nothing is being withheld. This task makes no call, so
+//! pages follow each other while the coordinator is away.
 
 use std::time::Duration;
 
@@ -23,8 +25,9 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval of pages without rows. It leaves time to deliver one every minute.
 const IDLE_INTERVAL: Duration = Duration::from_secs(50);
-/// The same for a while after a start or a row, when readers wait for reconciliation.
+/// The interval while readers are likely to wait for a page that states the books' progress.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// The time for which that interval applies after a start or a row.
 const ACTIVE_PERIOD: Duration = Duration::from_secs(60);
 
 /// The task that makes pages.
@@ -70,7 +73,7 @@ impl Task for Sealer {
         let watcher_id = watcher.cluster.id.clone();
 
         let seal = move |tx: &Tx<'_>| {
-            // A block also becomes final when its outflows are decided.
+            // A block waits for the verdicts on its outflows, so it can become final at any time.
             for directory in &directories {
                 agreement::advance(tx, directory, now_ms())?;
             }

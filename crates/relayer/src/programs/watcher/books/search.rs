@@ -1,7 +1,14 @@
 //! Turns a difference between a balance and the books into rows that add up to it.
 //!
-//! The search goes back from the reading until the difference is zero, and explains each block in
-//! which it changes. Whatever remains is an opening balance or `unexplained`.
+//! A *holding* is one asset at one address, and its *difference* after a block is its balance on
+//! the chain minus the sum of its rows. The search goes back block by block until the difference is
+//! zero, and explains each block in which it changes.
+//!
+//! The *remainder* is what has no explanation yet. Its `undated` part is the difference at the
+//! block that the search has reached, and its `dated` parts are changes whose blocks it has passed.
+//! At the end, it becomes an opening balance or an `unexplained` row.
+//!
+//! An *entry* is a row with its *anchor*: the block that must be final before the row is.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -42,8 +49,8 @@ pub(super) struct DifferenceRows {
     pub(super) through: u64,
 }
 
-/// Returns the rows for a difference that was read at the newest block. The difference of a
-/// rebasing token is not searched.
+/// Returns the rows for a difference that was read at the newest block. A rebasing token changes
+/// balances without transfers, so its difference is not searched and becomes an adjustment.
 pub(super) async fn rows_for(
     history: &mut ChainHistory<'_>,
     holding: Holding,
@@ -56,18 +63,19 @@ pub(super) async fn rows_for(
     let chain = directory.chain;
 
     let read_past = move |tx: &Tx<'_>| {
-        let corrected = holdings::corrected_through(tx, chain, holding)?;
-        Ok((coverage::of(tx, chain, holding)?, corrected))
+        let last_difference = holdings::corrected_through(tx, chain, holding)?;
+        let mut coverage = coverage::of(tx, chain, holding)?;
+        // A holding with a booked difference was compared before, so it gets no opening balance.
+        coverage.is_read |= last_difference > 0;
+        // The search ends where the holding came into the books, or at its last booked difference.
+        Ok((coverage, coverage.since.max(last_difference)))
     };
-    let (mut coverage, corrected) = database.transact(read_past).await?;
-    // Only a comparison can have led to a correction.
-    coverage.is_read |= corrected > 0;
+    let (coverage, floor) = database.transact(read_past).await?;
 
     let SearchResult { mut entries, mut remainder } = if is_rebasing {
         SearchResult { entries: Vec::new(), remainder: Remainder::whole(holding, difference) }
     } else {
         let investigation = Investigation::new(history, holding, attempt);
-        let floor = coverage.since.max(corrected);
         Search::new(investigation, SearchOrigin::NewestBlock, difference, floor).run().await?
     };
 
@@ -97,17 +105,20 @@ pub(super) async fn replacement_for(
     let directory = Arc::clone(history.directory);
     let chain = directory.chain;
 
-    // A deposit in such a row may be one that the books have under another id.
+    // After the chain has replaced a final block, a deposit from that block can return under
+    // another id. Explaining the row could then credit it twice.
     if row.has_mark(REPLACED_BLOCK) {
         return Ok(Vec::new());
     }
 
-    // The row is the whole difference only if the books, with it, are right after its block.
+    // The search starts from the row's amount. That is the whole difference at the row's block only
+    // if the books, which include the row, show no further one there.
     let mut investigation = Investigation::new(history, holding, SearchAttempt::Repeatable);
     if investigation.difference_at(row.block).await? != Some(SignedAmount::ZERO) {
         return Ok(Vec::new());
     }
 
+    // It ends where the holding came into the books, or at the difference booked before this one.
     let read_floor = move |tx: &Tx<'_>| {
         let since = coverage::of(tx, chain, holding)?.since;
         Ok(since.max(holdings::corrected_before(tx, chain, holding, anchor)?))
@@ -121,6 +132,7 @@ pub(super) async fn replacement_for(
         return Ok(Vec::new());
     }
 
+    // Whatever is still unexplained takes the old row's place.
     remainder.anchor = anchor;
     let book_rest = move |tx: &Tx<'_>| remainder.into_entry(tx, &directory, RowKind::Unexplained);
     let rest = database.transact(book_rest).await?;
@@ -134,7 +146,8 @@ pub(super) async fn replacement_for(
 enum SearchOrigin {
     /// A reading at the newest block.
     NewestBlock,
-    /// A row that is to be replaced. Until then, it hides its amount in readings after its block.
+    /// A row that is to be replaced. It is still booked, so differences from its block on lack its
+    /// amount.
     UnexplainedRow,
 }
 
@@ -145,12 +158,13 @@ struct SearchResult {
 }
 
 /// One search for the causes of one holding's difference. The entries and the remainder always add
-/// up to that difference, apart from a change in the newest block that waits for a successor.
+/// up to that difference, apart from a change in the newest block that is left to a later search.
 struct Search<'h, 'a> {
     investigation: Investigation<'h, 'a>,
     origin: SearchOrigin,
+    /// The difference with which it has started.
     start: Difference,
-    /// The last block whose changes are not searched.
+    /// The block at which it ends. Only later blocks are searched.
     floor: u64,
     entries: Vec<Entry>,
     remainder: Remainder,
@@ -175,27 +189,25 @@ impl<'h, 'a> Search<'h, 'a> {
         }
         self.trace_mentions().await?;
 
-        // Endpoints without the state before their newest block can only show the difference again.
+        // Endpoints that should have old balances have not let the search go back a single block.
+        // That may pass, so only the last attempt books the difference as unexplained.
         let undated = self.remainder.undated;
-        if has_history
-            && self.is_newest_block(undated.height)
-            && undated.height > self.floor
-            && !undated.amount.is_zero()
-            && self.investigation.attempt != SearchAttempt::Last
-        {
+        let has_work_left = undated.height > self.floor && !undated.amount.is_zero();
+        let is_stuck = has_history && has_work_left && self.is_newest_block(undated.height);
+        if is_stuck && self.investigation.attempt != SearchAttempt::Last {
             let cause = "the endpoints have no state before their newest block";
             return Err(RpcError::Unavailable(cause.to_owned()).into());
         }
 
         self.entries.sort_by_key(|entry| entry.row.block);
-        if self.investigation.has_found_breach {
+        if self.investigation.suspects_replaced_block {
             self.remainder.may_be_replaced = true;
             self.withhold_contract_deposits();
         }
         Ok(SearchResult { entries: self.entries, remainder: self.remainder })
     }
 
-    /// Explains the blocks in which old state shows a change of the difference, newest first.
+    /// Explains the blocks in which old balances show a change of the difference, newest first.
     async fn explain_changed_blocks(&mut self) -> Result<(), StepError> {
         for _ in 0..MAX_BLOCKS {
             if self.remainder.undated.amount.is_zero()
@@ -213,13 +225,13 @@ impl<'h, 'a> Search<'h, 'a> {
         Ok(())
     }
 
-    /// Finds the last block in which the undated difference changed, and lowers its height as far
-    /// as it stays the same. Returns `None` at the floor, or at the oldest block whose state is
-    /// left.
+    /// Moves the undated difference back to the block in which it last changed, and returns that
+    /// change. Returns `None` if it reaches the floor first, or the oldest block whose balances the
+    /// endpoints have.
     async fn find_last_change(&mut self) -> Result<Option<BlockChange>, StepError> {
         let undated = &mut self.remainder.undated;
 
-        // Go back by steps that double, to a block with another difference or without state.
+        // Go back by steps that double, until `low` has another difference or no known one.
         let mut stride = 1_u64;
         let mut low;
         let mut at_low;
@@ -236,7 +248,7 @@ impl<'h, 'a> Search<'h, 'a> {
             stride = stride.saturating_mul(2);
         }
 
-        // Bisect until the two blocks are neighbours.
+        // The change lies after `low`, and at or before `undated.height`. Bisect that range.
         while undated.height.abs_diff(low) > 1 {
             let middle = undated.height.midpoint(low);
             let at_middle = self.investigation.difference_at(middle).await?;
@@ -253,14 +265,15 @@ impl<'h, 'a> Search<'h, 'a> {
         Ok(Some(BlockChange { height: undated.height, before, amount }))
     }
 
-    /// Returns the entries for a change. A deposit that rests on balances alone counts only if new
-    /// readings show it again.
+    /// Returns the entries for a change. A deposit that no transaction shows rests on two balances
+    /// alone, so it counts only if they show the same change when they are read again.
     async fn proven_entries(&mut self, change: BlockChange) -> Result<Vec<Entry>, StepError> {
         let mut entries = self.investigation.explain(change).await?;
         if !entries.iter().any(is_untraced_deposit) {
             return Ok(entries);
         }
 
+        // In the block of the row that is being replaced, that row covers a part of the change.
         let is_block_of_row =
             self.origin == SearchOrigin::UnexplainedRow && change.height == self.start.height;
         let booked = if is_block_of_row { self.start.amount } else { SignedAmount::ZERO };
@@ -275,8 +288,8 @@ impl<'h, 'a> Search<'h, 'a> {
     fn account_for(&mut self, change: BlockChange, entries: Vec<Entry>) {
         let unexplained = change.amount.saturating_sub(total(&entries));
 
-        // A node can answer for its newest block with a part of the next one applied. Such a
-        // balance alone is no proof, so the block waits for a successor.
+        // An endpoint can answer for its newest block with a part of the next one applied. Such a
+        // balance alone is no proof, so the search accounts only for the blocks before this one.
         let rests_on_balance = !unexplained.is_zero() || entries.iter().any(is_from_balance);
         if rests_on_balance && self.is_newest_block(change.height) {
             self.remainder.anchor = self.remainder.anchor.saturating_sub(1);
@@ -289,11 +302,12 @@ impl<'h, 'a> Search<'h, 'a> {
         self.entries.extend(entries);
     }
 
-    /// Explains the undated difference by the traces of the blocks that name the address, which
-    /// endpoints may have without their state.
+    /// Explains the undated difference without old balances, by the *mentions*: the blocks in which
+    /// a transaction names the address. Their traces show the coins that contracts have moved.
     async fn trace_mentions(&mut self) -> Result<(), StepError> {
         let undated = &mut self.remainder.undated;
         let heights = HeightRange { low: self.floor, high: undated.height };
+        // A deposit from a replaced final block is booked already, and must not be found again.
         if undated.amount.is_zero()
             || self.investigation.may_be_replaced(heights, undated.amount).await?
         {
@@ -321,8 +335,9 @@ impl<'h, 'a> Search<'h, 'a> {
         Ok(())
     }
 
-    /// Moves the deposits from contracts to the remainder, because they may be replaced deposits
-    /// that return. The search goes backwards, so it finds them before the loss.
+    /// Moves the deposits from contracts to the remainder, because each may be a deposit from a
+    /// replaced final block that has returned under another id. The search goes backwards, so it
+    /// has accepted them before it finds the replacement.
     fn withhold_contract_deposits(&mut self) {
         let chain = self.investigation.history.reader.chain;
         let address = self.investigation.holding.address;
@@ -337,11 +352,13 @@ impl<'h, 'a> Search<'h, 'a> {
         dated.sort_by_key(|change| Reverse(change.height));
     }
 
+    /// Returns whether this was the chain's newest block when the difference was read.
     fn is_newest_block(&self, height: u64) -> bool {
         self.origin == SearchOrigin::NewestBlock && height == self.start.height
     }
 }
 
+/// Returns whether an entry is a deposit of which only the block is known.
 fn is_untraced_deposit(entry: &Entry) -> bool {
     entry.announcement == Some(Announcement::Found)
 }
