@@ -9,7 +9,7 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::{
         books::{BalanceQuery, StatementCursor},
-        transfers::TransferStore,
+        transfers::{PageBounds, TransferPage, TransferStore},
     },
 };
 use quorate_policy::{chain::Asset, id::WalletId, internal::deposit::WalletSelector};
@@ -36,6 +36,15 @@ fn malformed(message: impl Into<String>, hint: &str) -> Failure {
 
 fn invalid_cursor() -> Failure {
     malformed("invalid cursor", "send the cursor of the previous answer unchanged, or start again")
+}
+
+fn unknown_wallet() -> Failure {
+    Failure::new(FailureCode::Unknown, "the policy has no such wallet").hint("list the wallets")
+}
+
+fn no_books() -> Failure {
+    Failure::new(FailureCode::Unknown, "the coordinator has no books")
+        .hint("run a watcher; see docs/guides/books.md")
 }
 
 /// Applies a bound to a limit. Zero means the most.
@@ -133,14 +142,22 @@ impl Calls {
             let AddressBalancesQuery { wallet, asset, page } = query;
             let asset = (!asset.is_empty()).then_some(asset);
             asset.as_deref().map(check_asset).transpose()?;
-            let chain = self.chain_of(read_selector(&wallet)?).ok_or_else(|| {
-                Failure::new(FailureCode::Unknown, "the policy has no such wallet")
-                    .hint("list the wallets")
-            })?;
+            let chain = self.chain_of(read_selector(&wallet)?).ok_or_else(unknown_wallet)?;
             let query = BalanceQuery { wallet, chain, asset, page };
             let balances = self.books().address_balances(query, MAX_ROWS).await;
             balances.map_err(from_store)?.ok_or_else(invalid_cursor)
         })
+    }
+
+    /// Returns one page of a wallet's final transfers that the books do not cover yet.
+    pub(super) async fn unbooked_transfers(
+        &self,
+        wallet: &str,
+        bounds: PageBounds,
+    ) -> Result<TransferPage, Failure> {
+        let chain = self.chain_of(wallet).ok_or_else(unknown_wallet)?;
+        let page = self.books().unbooked(wallet.to_owned(), chain, bounds).await;
+        page.map_err(from_store)?.ok_or_else(no_books)
     }
 
     /// Returns the summary of a period and its first rows. A limit of 0 means the most.
@@ -153,10 +170,7 @@ impl Calls {
         Box::pin(async move {
             let chain = self.chain_of(check_statement(&query)?);
             let statement = self.books().statement(query, chain, bounded(limit, MAX_ROWS)).await;
-            statement.map_err(from_store)?.ok_or_else(|| {
-                Failure::new(FailureCode::Unknown, "the coordinator has no books")
-                    .hint("run a watcher; see docs/guides/books.md")
-            })
+            statement.map_err(from_store)?.ok_or_else(no_books)
         })
     }
 

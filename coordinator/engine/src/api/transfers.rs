@@ -380,11 +380,18 @@ impl Calls {
         query: v1::ListTransfersQuery,
     ) -> BoxFuture<'_, Result<(Vec<ShownTransfer>, Bytes), Failure>> {
         Box::pin(async move {
-            let filter = read_filter(&query)?;
             let limit = if query.limit == 0 { DEFAULT_PAGE } else { query.limit.min(MAX_PAGE) };
             let bounds = PageBounds { after: read_cursor(&query.page)?, limit, bytes: LIST_BYTES };
 
-            let page = self.api.engine.queries.list_transfers(filter, bounds).await?;
+            let page = if query.state == "unbooked" {
+                if !query.transaction_hash.is_empty() {
+                    let message = "the state `unbooked` cannot be combined with a transaction hash";
+                    return Err(malformed(message, "give only the wallet"));
+                }
+                self.unbooked_transfers(&query.wallet, bounds).await?
+            } else {
+                self.api.engine.queries.list_transfers(read_filter(&query)?, bounds).await?
+            };
             let transfers = page.transfers.iter().map(|transfer| self.show_to_client(transfer));
             Ok((transfers.collect(), write_cursor(page.next)))
         })

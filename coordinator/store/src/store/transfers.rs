@@ -201,6 +201,18 @@ impl TransferStore {
         self.runner().read(move |db| lists::list(db, &filter, bounds, now_ms))
     }
 
+    /// Returns one page of a wallet's final transfers that the books do not cover yet, newest first.
+    /// Returns `None` if there are no books of the chain.
+    #[must_use]
+    pub fn unbooked(
+        &self,
+        wallet: String,
+        chain: String,
+        bounds: PageBounds,
+    ) -> Answer<'_, Option<TransferPage>> {
+        self.runner().read(move |db| lists::unbooked(db, &wallet, &chain, bounds))
+    }
+
     /// Returns one page of these wallets' transfers, with the intents of their attempts: those that
     /// changed after the counter `since`, or for zero all open ones.
     #[must_use]

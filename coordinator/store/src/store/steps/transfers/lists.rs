@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use prost::{Message as _, bytes::Bytes};
+
 use super::{
     Database, Intents, RequestId, Row, StoreError, UNREADABLE, ask, change_counter, find, load,
     params, requests,
@@ -11,17 +13,20 @@ use crate::{
     state::State,
     store::{
         sql::AsParam as _,
-        steps::{hashes, pages::bound},
+        steps::{books::head, hashes, pages::bound},
         transfers::{
             Change, ChangeList, OpenCount, PageBounds, QueueHead, TransferFilter, TransferPage,
         },
     },
-    transfer_machine::{TransferRecord, TransferState},
+    transfer_machine::{TransferProgress, TransferRecord, TransferState},
 };
 
 /// Selects the transfers that relayers still get at the time `?`. It matches `transfer_open`.
 const OPEN: &str =
     "state NOT IN ('final', 'void', 'failed') AND (closes_ms IS NULL OR closes_ms > ?)";
+
+/// The most by which a block's time is ahead of the coordinator's clock. Bitcoin allows two hours.
+const MAX_BLOCK_TIME_LEAD_MS: u64 = 2 * 3_600_000;
 
 pub(in crate::store) fn by_id(
     db: &dyn Database,
@@ -117,6 +122,41 @@ const fn index_for(filter: &TransferFilter) -> &'static str {
         (None, Some(_)) => "INDEXED BY transfer_page_state",
         (Some(_), Some(_)) => "INDEXED BY transfer_page_both",
     }
+}
+
+/// Lists a wallet's final transfers that are in later blocks than the last one of the books.
+///
+/// Each of them became final after that block was made, however long ago it was submitted. The
+/// search therefore reads only the transfers that have changed since then.
+pub(in crate::store) fn unbooked(
+    db: &dyn Database,
+    wallet: &str,
+    chain: &str,
+    bounds: PageBounds,
+) -> Result<Option<TransferPage>, StoreError> {
+    let Some(books) = head::read(db)? else { return Ok(None) };
+    let Some(booked) = books.chain(chain) else { return Ok(None) };
+
+    // The change counter is a time in milliseconds. A test chain's clock can be far ahead of it.
+    let booked_ms = booked.block_ms.min(change_counter(db)?);
+    let since = bound(booked_ms.saturating_sub(MAX_BLOCK_TIME_LEAD_MS));
+    let before = bound(bounds.after.unwrap_or(u64::MAX));
+    let sql = "SELECT id, number, wallet, progress FROM transfer INDEXED BY transfer_changed \
+         WHERE changed >= ? AND wallet = ? AND state = 'final' AND number < ? ORDER BY number DESC";
+
+    let limit = usize::try_from(bounds.limit).unwrap_or(usize::MAX);
+    let mut rows = Vec::new();
+    for mut row in db.rows(sql, params![since, wallet, before])? {
+        let progress = TransferProgress::decode(row.take::<Bytes>(3)?).map_err(|_| UNREADABLE)?;
+        if progress.report.is_some_and(|report| report.block > booked.block) {
+            rows.push(row);
+        }
+        // One more row shows that there is a next page.
+        if rows.len() > limit {
+            break;
+        }
+    }
+    page(db, rows, None, bounds).map(Some)
 }
 
 pub(in crate::store) fn poll(

@@ -62,12 +62,12 @@ impl Pass {
         let id = wallet.id.as_str();
         let totals = wallet_totals(&self.client, id).await?;
         let chain = wallet.chain.to_string();
-        let Some(books) = totals.iter().find(|total| total.chain == chain) else {
+        if !totals.iter().any(|total| total.chain == chain) {
             summary.add_wallet_without_rows(id);
             return Ok(());
-        };
+        }
 
-        let spending = UnbookedSpending::read(&self.client, id, &self.initiator.id, books).await?;
+        let spending = UnbookedSpending::read(&self.client, id, &self.initiator.id).await?;
         let is_bitcoin = matches!(wallet.chain, Chain::Bitcoin(_));
         let mut free_slots = if is_bitcoin {
             MAX_CONSOLIDATED_COINS

@@ -1,7 +1,8 @@
 //! Reads the transfers of a wallet that its books do not show yet.
 //!
-//! The books overstate the balance of an address that has such a transfer. A *child* is the index
-//! of a deposit address.
+//! An address is swept only if the books show all that it has spent. Otherwise they overstate its
+//! balance, and a sweep could take a newer deposit, which the watcher has yet to check against the
+//! block lists. A *child* is the index of a deposit address.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +10,15 @@ use quorate_client::{
     Client, TransferStatus, internal::consolidation_threshold, transfer::TransferQuery,
 };
 use quorate_policy::{chain::Asset, internal::deposit::WalletSelector};
-use quorate_proto::internal::books::WalletTotal;
 
 use super::keys::is_open;
-use crate::{fail::Fail, verbs::transfer::read_pages};
+use crate::{
+    fail::{Exit, Fail},
+    verbs::transfer::read_pages,
+};
 
-/// The most open transfers of one wallet that a pass reads, and the most final ones.
+/// The most open transfers of a wallet that is swept, and the most unbooked final ones.
 const MAX_LISTED: u32 = 20_000;
-const PAGE_SIZE: u32 = 500;
 
 /// The problems that a transfer has with its own token, and that keep it from being signed.
 const TOKEN_PROBLEMS: [&str; 3] = ["would_revert", "no_funds", "fee_above_cap"];
@@ -37,29 +39,28 @@ pub(super) struct UnbookedSpending {
     pub(super) stuck: BTreeSet<DepositHolding>,
     /// Whether the sweeper has an open consolidation, which can spend from any deposit address.
     pub(super) has_consolidation: bool,
-    /// The assets that final transfers have spent. What those addresses hold by now may be a
-    /// deposit that is not screened.
+    /// The assets that final transfers have spent after the last block of the books.
     pub(super) spent: BTreeSet<DepositHolding>,
 }
 
 impl UnbookedSpending {
     /// Reads the spending of a wallet. `initiator` is the sweeper.
-    pub(super) async fn read(
-        client: &Client,
-        wallet: &str,
-        initiator: &str,
-        books: &WalletTotal,
-    ) -> Result<Self, Fail> {
+    pub(super) async fn read(client: &Client, wallet: &str, initiator: &str) -> Result<Self, Fail> {
         // The open transfers come first, so that none is missed by becoming final in between.
         let mut spending = Self::default();
-        let (transfers, _) = read_pages(client, query("open", wallet, MAX_LISTED)).await?;
-        for status in &transfers {
+        for status in &list_all(client, wallet, "open").await? {
             if is_open(status) {
                 spending.add_open(status, initiator);
             }
         }
 
-        spending.spent = read_spent(client, books).await?;
+        for status in &list_all(client, wallet, "unbooked").await? {
+            if let Some(child) = sending_child(status)
+                && let Ok(asset) = Asset::parse(&status.asset)
+            {
+                spending.spent.insert(DepositHolding { child, asset });
+            }
+        }
         Ok(spending)
     }
 
@@ -87,41 +88,22 @@ impl UnbookedSpending {
     }
 }
 
-/// Returns the assets that final transfers have spent after the last block of the books.
-async fn read_spent(
-    client: &Client,
-    books: &WalletTotal,
-) -> Result<BTreeSet<DepositHolding>, Fail> {
-    let mut query = query("final", &books.wallet, PAGE_SIZE);
-    let mut spent = BTreeSet::new();
-    for _ in 0..MAX_LISTED / PAGE_SIZE {
-        let page = client.list_transfers(&query).await?;
-        let mut unbooked = page.transfers;
-        unbooked.retain(|status| status.chain == books.chain && status.block > Some(books.block));
-
-        for status in &unbooked {
-            if let Some(child) = sending_child(status)
-                && let Ok(asset) = Asset::parse(&status.asset)
-            {
-                spent.insert(DepositHolding { child, asset });
-            }
-        }
-
-        // The list is newest first, so the search ends at the first page that is fully booked.
-        if unbooked.is_empty() || page.next.is_empty() {
-            break;
-        }
-        query.page = page.next;
-    }
-    Ok(spent)
-}
-
-fn query(state: &str, wallet: &str, limit: u32) -> TransferQuery {
+/// Lists all transfers of a wallet in a state. It fails rather than return a part of them.
+async fn list_all(client: &Client, wallet: &str, state: &str) -> Result<Vec<TransferStatus>, Fail> {
     let mut query = TransferQuery::default();
     query.state = state.to_owned();
     query.wallet = wallet.to_owned();
-    query.limit = limit;
-    query
+    query.limit = MAX_LISTED;
+
+    let (transfers, next_page) = read_pages(client, query).await?;
+    if !next_page.is_empty() {
+        let message = format!(
+            "the wallet has more than {MAX_LISTED} {state} transfers; \
+             check that the relayer and the watcher are running, and sweep again later"
+        );
+        return Err(Fail::new(Exit::Unavailable, message));
+    }
+    Ok(transfers)
 }
 
 /// Returns the deposit address that sends a transfer; `None` for the main address.
