@@ -74,11 +74,11 @@ impl SweeperConfig {
     }
 
     fn load(path: &Path) -> Result<Self, Fail> {
-        let config = ConfigFile::trusted(path).and_then(|file| file.strict(Self::examine_text));
+        let config = ConfigFile::trusted(path).and_then(|file| file.strict(Self::parse));
         config.map_err(|fail| Fail::from_shared(fail).hint("correct the file"))
     }
 
-    fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
+    fn parse(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
         let mut reader = Reader::new(text);
         let base = path.parent().unwrap_or_else(|| Path::new("."));
         let config = Self::read(&mut reader, base);
@@ -118,7 +118,7 @@ impl SweeperConfig {
         Some(Self { flags, every: every?, metrics, files })
     }
 
-    /// Returns the flags that a single pass does without.
+    /// Returns the flags that only the running service has, and `check` omits.
     fn service_flags(&self) -> Vec<OsString> {
         let mut flags = vec![flag("every", &self.every)];
         if let Some(address) = self.metrics {

@@ -1,7 +1,9 @@
 //! `quorate transfer sweep`: moves deposits to their wallet's main address.
 //!
-//! The books and the quotes are unverified. They choose only which addresses are swept, and how
-//! much: the recipient is derived here, and no fee cap exceeds the wallet's default.
+//! A *pass* sweeps every wallet once. It takes the balances from the coordinator's copy of the
+//! books, and the fees from the relayer's *quotes*. Both are unverified, so they choose only which
+//! addresses are swept, and how much: the recipient is derived here, and no fee cap exceeds the
+//! wallet's default.
 
 mod keys;
 mod pass;
@@ -54,7 +56,8 @@ pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<R
     let Some(every) = args.every else { return sweeper.run_pass().await };
     let interval = Duration::from_millis(every.as_ms());
 
-    // A pass can stop anywhere, because the next one finds its transfers by their keys.
+    // A pass can stop anywhere, because the next one finds its transfers by their idempotency
+    // keys.
     let signals = StopSignals::for_service().map_err(Fail::from_shared)?;
     let signal = tokio::select! {
         signal = signals.wait() => signal,
@@ -76,8 +79,8 @@ impl Sweeper<'_> {
 
     /// Sweeps all wallets once, under the policy that is active now.
     async fn run_pass(&self) -> Result<Reply, Fail> {
-        // No decision depends on a transfer being unpaid, so the nodes' proofs of that are not
-        // needed.
+        // A client with node pins fetches the nodes' proof for each void or failed transfer. The
+        // sweeper refunds nobody, so it saves those calls.
         let client = without_node_pins(&self.context.connect("client").await?);
         let policy = active_policy(&client).await?;
         let wallets = select_wallets(&policy, &self.args.wallet, &self.thresholds)?;

@@ -1,8 +1,9 @@
 //! Chooses the idempotency key of a sweep.
 //!
-//! Unchanged books lead to at most one paid sweep a day, in any number of passes and processes. The
-//! key follows from the address, the asset, its latest row and the day, and only a sweep that has
-//! stopped without paying gets a successor.
+//! Unchanged books lead to at most one paid sweep a day, in any number of passes and processes. A
+//! key is `BASE/TRY`. The base follows from the address, the asset, its latest entry in the books
+//! (a *row*) and the day. The next try is used only after the previous one has stopped without
+//! paying.
 
 use quorate_client::{Client, Error, Fix, TransferState, TransferStatus};
 
@@ -10,7 +11,7 @@ use super::summary::SkipReason;
 use crate::payouts::derived_key;
 
 const DAY_MS: u64 = 86_400_000;
-/// The most sweeps under one key. Their pauses add up to most of a day.
+/// The most tries with one base. Their pauses add up to most of a day.
 const MAX_TRIES: u32 = 11;
 const MINUTE_MS: u64 = 60_000;
 
@@ -21,13 +22,13 @@ pub(super) enum NextKey {
     Skip(SkipReason),
 }
 
-/// Returns the start of the keys of today's sweeps of an asset from these rows.
+/// Returns today's base for an asset. `rows` has the id of each swept address's latest row.
 pub(super) fn base_key(account: &str, asset: &str, rows: &str, now_ms: u64) -> String {
     let day = now_ms / DAY_MS;
     derived_key("sweep", &[account, asset, rows, &day.to_string()])
 }
 
-/// Returns the first unused key with this start, or the reason against another sweep.
+/// Returns the first unused key with this base, or the reason against another sweep.
 pub(super) async fn next_key(
     client: &Client,
     initiator: &str,
@@ -62,13 +63,13 @@ const fn pause_ms(number: u32) -> u64 {
     minutes.saturating_mul(MINUTE_MS)
 }
 
-/// Returns whether a transfer is on its way. An unknown one may stay so for a week, and a second
-/// sweep beside it would only move the same funds to the same address.
+/// Returns whether a transfer is on its way. One in the state `unknown` does not count: that state
+/// can last a week, and a second sweep would only move the same funds to the same address.
 pub(super) const fn is_open(status: &TransferStatus) -> bool {
     !status.state.has_ended() && !matches!(status.state, TransferState::Unknown)
 }
 
-/// Returns whether another try would probably waste its fee too.
+/// Returns whether a sweep was mined and moved nothing. Another would probably waste its fee too.
 fn has_failed_on_chain(status: &TransferStatus) -> bool {
     matches!(status.problem.as_deref(), Some("reverted" | "no_token_transfer"))
 }

@@ -1,8 +1,12 @@
 //! One pass over the books: finds the deposit addresses that are due for a sweep.
 //!
-//! A *target* is one asset of one wallet, and a *child* is the index of a deposit address. A *token
-//! holder* is an address with a token that awaits its sweep. Its coins pay the gas for that, so
-//! sweeping them first would only cause a top-up.
+//! A *target* is one asset of one wallet, with the balance above which it is swept. A *child* is
+//! the index of a deposit address. A wallet has a limited number of *slots*, one for each address
+//! with an open transfer.
+//!
+//! Tokens are swept before the chain's coin. A *token holder* is an address with a token that
+//! awaits its sweep. Its coins pay the gas for that, so they stay. They do not wait for a *stuck*
+//! token, whose sweep cannot be sent.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -18,13 +22,13 @@ use quorate_policy::{
 use super::{
     Initiator,
     spending::{DepositHolding, UnbookedSpending},
-    submit::CONCURRENCY,
+    submit::BATCH_SIZE,
     summary::{SkipReason, Summary},
     targets::{SweepTarget, SweptWallet},
 };
 use crate::{fail::Fail, lifetime::Lifetime, verbs::transfer::balances::wallet_totals};
 
-/// The most addresses of one wallet that have an open transfer after a pass.
+/// The slots of a wallet. On Bitcoin, the size of one transaction is the limit instead.
 const MAX_OPEN: usize = 500;
 
 /// The connection and the settings of a pass.
@@ -39,7 +43,7 @@ pub(super) struct Pass {
 /// The state of a pass in one wallet.
 struct WalletProgress {
     spending: UnbookedSpending,
-    /// The holders of the tokens that the pass has dealt with.
+    /// The token holders of the targets so far.
     token_holders: BTreeSet<u32>,
 }
 
@@ -85,8 +89,8 @@ impl Pass {
                 continue;
             }
 
-            // One quote shows that the relayer answers, and rules out amounts that are far too low.
-            // A token without a quote may be broken, so no coins wait for it.
+            // The relayer's fee quote for the main address rules out amounts that are far too low.
+            // A token without a quote may be broken, so its holders are not noted.
             let quote = match self.quote(id, target.asset).await {
                 Ok(quote) => quote,
                 Err(fail) => {
@@ -100,6 +104,7 @@ impl Pass {
             } else {
                 let tally = self.sweep_each(target, addresses, quote, summary).await;
                 free_slots = free_slots.saturating_sub(tally.sent);
+                // Coins do not wait for a token whose sweep has failed.
                 progress.token_holders.extend(token_holders.difference(&tally.failed));
             }
         }
@@ -116,9 +121,12 @@ impl Pass {
     ) -> Result<AddressSelection, Fail> {
         let wallet = target.wallet_id();
         let asset = target.asset;
+        // Stuck sweeps use up the slots of their own token only.
         let stuck_count = progress.spending.stuck_count(asset);
         let limit = slots.saturating_sub(stuck_count);
 
+        // The listing calls `is_due` for every balance but keeps only the highest, so the closure
+        // also notes what the pass needs to know about the others.
         let mut due = BTreeSet::new();
         let mut token_holders = BTreeSet::new();
         let is_due = |address: &FundedAddress| {
@@ -142,7 +150,7 @@ impl Pass {
         let selected: BTreeSet<u32> = addresses.iter().map(|address| address.child).collect();
         for child in due.difference(&selected) {
             summary.skip(SkipReason::Deferred, wallet, *child);
-            // No coins wait for the backlog of a token that is stuck.
+            // A token that is stuck elsewhere may never get a slot, so these coins do not wait.
             if stuck_count > 0 {
                 token_holders.remove(child);
             }
@@ -174,12 +182,13 @@ impl WalletProgress {
     }
 }
 
-/// Returns the part of a wallet's free slots that its target at `index` may fill. One asset's
-/// backlog must not hold up the others, so each later target keeps a few, and this one gets at
-/// least an equal share.
+/// Returns the number of free slots that the target at `index` may fill.
+///
+/// One asset's backlog must not hold up the others. One batch of slots is therefore reserved for
+/// each later target, but this target gets at least an equal share.
 fn slots_of_target(free_slots: usize, index: usize, target_count: usize) -> usize {
     let later_targets = target_count.saturating_sub(index).saturating_sub(1);
-    let reserved = later_targets.saturating_mul(CONCURRENCY);
+    let reserved = later_targets.saturating_mul(BATCH_SIZE);
     let equal_share = free_slots.div_ceil(target_count);
     free_slots.saturating_sub(reserved).max(equal_share)
 }

@@ -35,16 +35,17 @@ pub(super) struct DepositHolding {
 pub(super) struct UnbookedSpending {
     /// The deposit addresses with an open transfer that is not stuck.
     pub(super) senders: BTreeSet<u32>,
-    /// The tokens whose open transfers cannot be sent.
+    /// The tokens whose open transfers are [stuck](is_stuck).
     pub(super) stuck: BTreeSet<DepositHolding>,
-    /// Whether the sweeper has an open consolidation, which can spend from any deposit address.
+    /// Whether the sweeper has an open consolidation: a Bitcoin transfer that can spend the coins
+    /// of any deposit address.
     pub(super) has_consolidation: bool,
     /// The assets that final transfers have spent after the last block of the books.
     pub(super) spent: BTreeSet<DepositHolding>,
 }
 
 impl UnbookedSpending {
-    /// Reads the spending of a wallet. `initiator` is the sweeper.
+    /// Reads the spending of a wallet. `initiator` is the sweeper's id in the policy.
     pub(super) async fn read(client: &Client, wallet: &str, initiator: &str) -> Result<Self, Fail> {
         // The open transfers come first, so that none is missed by becoming final in between.
         let mut spending = Self::default();

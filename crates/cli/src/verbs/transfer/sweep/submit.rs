@@ -1,7 +1,11 @@
 //! Prices and submits the sweeps of the addresses that a pass has selected.
 //!
 //! Each address gets a transfer of its own, except on Bitcoin. There, one *consolidation* gathers
-//! the coins of all of them.
+//! the coins of all of them. It is a small payment from the wallet to itself, to which the relayer
+//! adds those coins as inputs; they return as change.
+//!
+//! A *target* is one asset of one wallet, and a *child* is the index of a deposit address. A
+//! *quote* is the relayer's report of an address's balance and of the current fee.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,12 +29,12 @@ use super::{
 use crate::{clock::now_ms, fail::Fail};
 
 /// The number of sweeps that are prepared at once.
-pub(super) const CONCURRENCY: usize = 16;
+pub(super) const BATCH_SIZE: usize = 16;
 /// The longest wait for a quote.
 const QUOTE_WAIT: Duration = Duration::from_secs(20);
-/// The default lifetimes. They are short because a fee cap follows the fees of its time; one on
-/// Bitcoin must still outlast the gaps between blocks.
+/// The default lifetime of a sweep. It is short because a quoted fee cap soon becomes outdated.
 const LIFETIME: Duration = Duration::from_secs(60 * 60);
+/// That of a consolidation, which must outlast the gaps between Bitcoin's blocks.
 const CONSOLIDATION_LIFETIME: Duration = Duration::from_secs(6 * 60 * 60);
 /// The payment of a consolidation, in satoshi. It is ten times the usual dust limit, which a
 /// node's operator can raise.
@@ -46,10 +50,34 @@ pub(super) struct SweepTally {
     pub(super) failed: BTreeSet<u32>,
 }
 
+impl SweepTally {
+    fn count(&mut self, child: u32, outcome: &SweepOutcome) {
+        let has_failed_earlier =
+            matches!(outcome, SweepOutcome::Skipped(SkipReason::FailedEarlier));
+        if outcome.is_new_failure() || has_failed_earlier {
+            self.failed.insert(child);
+        } else if matches!(outcome, SweepOutcome::Submitted(_)) {
+            self.sent = self.sent.saturating_add(1);
+        }
+    }
+}
+
 /// The result of a try to sweep one address.
 enum SweepOutcome {
     Submitted(Box<Sweep>),
     Skipped(SkipReason),
+    Failed(Fail),
+}
+
+impl SweepOutcome {
+    /// Returns whether the sweep was denied or has failed in this pass.
+    fn is_new_failure(&self) -> bool {
+        match self {
+            Self::Submitted(sweep) => sweep.is_denied(),
+            Self::Skipped(_) => false,
+            Self::Failed(_) => true,
+        }
+    }
 }
 
 /// The amount and the fee cap of a sweep.
@@ -60,8 +88,8 @@ struct SweepTerms {
 }
 
 impl SweepTerms {
-    /// Returns the terms for sweeping a balance, unless the amount of a coin is below its fee cap.
-    /// The remainder of a sweep is below that cap too, so it is not swept again.
+    /// Returns the terms for sweeping a balance; `None` if fewer coins would arrive than the fee
+    /// may cost. That also keeps the unused fee of one sweep from causing another.
     fn of(target: &SweepTarget, balance: Amount, quote: Quote) -> Option<Self> {
         let quote = Quote { balance, ..quote };
         let fee_cap = quote.sweep_fee_cap(&target.wallet, target.asset);
@@ -98,66 +126,45 @@ impl Pass {
         }
 
         let mut tally = SweepTally::default();
-        let mut batches = worthwhile.chunks(CONCURRENCY);
-        for batch in batches.by_ref() {
-            let failures = self.sweep_batch(target, batch, &mut tally, summary).await;
-            // The others would meet the same missing rule or outage.
-            if failures == CONCURRENCY {
-                break;
+        let mut has_given_up = false;
+        for batch in worthwhile.chunks(BATCH_SIZE) {
+            if has_given_up {
+                summary.skip_all(SkipReason::Deferred, wallet, batch);
+                continue;
             }
-        }
 
-        for batch in batches {
-            summary.skip_all(SkipReason::Deferred, wallet, batch);
+            let outcomes = self.sweep_batch(target, batch).await;
+            // If a whole batch fails, the rest would meet the same missing rule or outage.
+            has_given_up = outcomes.values().all(SweepOutcome::is_new_failure);
+            for (child, outcome) in outcomes {
+                tally.count(child, &outcome);
+                match outcome {
+                    SweepOutcome::Submitted(sweep) => summary.add(*sweep),
+                    SweepOutcome::Skipped(reason) => summary.skip(reason, wallet, child),
+                    SweepOutcome::Failed(fail) => summary.add_failure(&target.account(child), fail),
+                }
+            }
         }
         tally
     }
 
-    /// Sweeps a few addresses at once. Returns the number of sweeps that are denied or fail.
+    /// Sweeps a few addresses concurrently, and returns the outcome for each child.
     async fn sweep_batch(
         self: &Arc<Self>,
         target: &SweepTarget,
         batch: &[FundedAddress],
-        tally: &mut SweepTally,
-        summary: &mut Summary,
-    ) -> usize {
+    ) -> BTreeMap<u32, SweepOutcome> {
         let mut tasks = JoinSet::new();
         for address in batch {
             let pass = Arc::clone(self);
             let target = target.clone();
             let address = address.clone();
-            tasks
-                .spawn(async move { (address.child, pass.sweep_address(&target, &address).await) });
+            tasks.spawn(async move {
+                let result = pass.sweep_address(&target, &address).await;
+                (address.child, result.unwrap_or_else(SweepOutcome::Failed))
+            });
         }
-        // The summary lists them by index, whichever ends first.
-        let outcomes = BTreeMap::from_iter(tasks.join_all().await);
-
-        let mut failed = BTreeSet::new();
-        for (child, outcome) in outcomes {
-            match outcome {
-                Ok(SweepOutcome::Submitted(sweep)) => {
-                    if sweep.is_denied() {
-                        failed.insert(child);
-                    } else {
-                        tally.sent = tally.sent.saturating_add(1);
-                    }
-                    summary.add(*sweep);
-                }
-                Ok(SweepOutcome::Skipped(reason)) => {
-                    if reason == SkipReason::FailedEarlier {
-                        tally.failed.insert(child);
-                    }
-                    summary.skip(reason, target.wallet_id(), child);
-                }
-                Err(fail) => {
-                    failed.insert(child);
-                    summary.add_failure(&target.account(child), fail);
-                }
-            }
-        }
-
-        tally.failed.extend(&failed);
-        failed.len()
+        BTreeMap::from_iter(tasks.join_all().await)
     }
 
     async fn sweep_address(
@@ -173,7 +180,8 @@ impl Pass {
             NextKey::Skip(reason) => return Ok(SweepOutcome::Skipped(reason)),
         };
 
-        // The books lack the latest spending, and the chain has deposits that are not screened yet.
+        // The lower balance counts. The books may lack the latest spending, and the chain may have
+        // deposits that the watcher has yet to check against the block lists.
         let quote = self.quote(&account, target.asset).await?;
         let balance = quote.balance.min(address.amount);
         if balance <= target.threshold {
@@ -184,7 +192,8 @@ impl Pass {
         };
 
         let transfer = self.transfer(target, &account, terms, key, LIFETIME).await?;
-        let sweep = self.submit(target, &transfer, terms.amount, 1).await?;
+        let address_count = 1;
+        let sweep = self.submit(target, &transfer, terms.amount, address_count).await?;
         Ok(SweepOutcome::Submitted(Box::new(sweep)))
     }
 
@@ -197,6 +206,7 @@ impl Pass {
         summary: &mut Summary,
     ) -> Result<(), Fail> {
         let wallet = target.wallet_id();
+        // An address is worth adding if it holds more than a sweep of it alone may cost.
         let fee_cap_of_one = quote.fee_cap(&target.wallet, 1);
         let mut worthwhile = Vec::new();
         let mut total = Amount::ZERO;
@@ -218,7 +228,8 @@ impl Pass {
             return Ok(());
         }
 
-        // The key covers the addresses that are too small as well, so a change of fees keeps it.
+        // The idempotency key depends on all addresses, not only the worthwhile ones. Otherwise a
+        // change of fees would lead to a new key, and so to a second consolidation.
         let key = match self.next_consolidation_key(target, addresses).await? {
             NextKey::Unused(key) => key,
             NextKey::Skip(reason) => {
@@ -243,6 +254,7 @@ impl Pass {
         let now_ms = now_ms()?;
         let rows: Vec<&str> = addresses.iter().map(|address| address.latest_row.as_str()).collect();
         let name = base_key(target.wallet_id(), &target.asset.to_string(), &rows.join(","), now_ms);
+        // The relayer reads the threshold from the key, to choose the coins.
         let base = consolidation_key(target.threshold, &name);
         Ok(next_key(&self.client, &self.initiator.id, &base, now_ms).await?)
     }
@@ -271,7 +283,7 @@ impl Pass {
         target: &SweepTarget,
         transfer: &Transfer,
         amount: Amount,
-        addresses: usize,
+        address_count: usize,
     ) -> Result<Sweep, Fail> {
         let status = if self.is_dry_run {
             None
@@ -284,7 +296,7 @@ impl Pass {
             asset: target.asset,
             amount,
             amount_text: written_amount(&self.policy, target.wallet.chain, target.asset, amount),
-            addresses,
+            address_count,
             status,
         })
     }

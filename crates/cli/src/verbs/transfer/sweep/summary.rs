@@ -1,4 +1,7 @@
-//! The result of a pass, as text and JSON.
+//! The result of one pass of the sweeper, as text and JSON.
+//!
+//! An *account* is a wallet's id, or `ID/7` for its deposit address (*child*) 7. A *consolidation*
+//! is one Bitcoin transfer that sweeps many addresses.
 
 use std::collections::BTreeMap;
 
@@ -61,13 +64,13 @@ impl SkipReason {
 
 /// A sweep that a pass has submitted, or in a dry run would submit.
 pub(super) struct Sweep {
-    /// The selector of the deposit address, or for a consolidation the wallet's id.
+    /// The sending account. That of a consolidation is the wallet's id.
     pub(super) wallet: String,
     pub(super) asset: Asset,
     /// For a consolidation, the balance of its addresses according to the books.
     pub(super) amount: Amount,
     pub(super) amount_text: String,
-    pub(super) addresses: usize,
+    pub(super) address_count: usize,
     /// `None` in a dry run.
     pub(super) status: Option<TransferStatus>,
 }
@@ -92,8 +95,8 @@ impl Sweep {
 
         let is_consolidation = !self.wallet.contains('/');
         if is_consolidation {
-            let noun = if self.addresses == 1 { "address" } else { "addresses" };
-            line += &format!(" from {} deposit {noun}", self.addresses);
+            let noun = if self.address_count == 1 { "address" } else { "addresses" };
+            line += &format!(" from {} deposit {noun}", self.address_count);
         }
 
         if let Some(status) = &self.status {
@@ -112,7 +115,7 @@ impl Sweep {
             "asset": self.asset.to_string(),
             "amount": self.amount.to_string(),
             "amount_text": self.amount_text,
-            "addresses": self.addresses,
+            "addresses": self.address_count,
             "outcome": self.outcome(),
             "transfer_id": status.map(|status| status.id.to_string()),
             "detail": status.map(|status| &status.detail),
@@ -130,9 +133,10 @@ struct SweepFailure {
 #[derive(Default)]
 pub(super) struct Summary {
     sweeps: Vec<Sweep>,
-    /// The selectors of the skipped addresses, once for each asset.
+    /// The skipped accounts, once for each asset.
     skipped: BTreeMap<SkipReason, Vec<String>>,
     failures: Vec<SweepFailure>,
+    /// The wallets of which the books have no entry.
     wallets_without_rows: Vec<String>,
 }
 
@@ -157,6 +161,7 @@ impl Summary {
     }
 
     pub(super) fn add_failure(&mut self, account: &str, fail: Fail) {
+        // An error must not get the exit code of a denial, because it does not prove one.
         self.failures.push(SweepFailure { account: account.to_owned(), fail: unproven(fail) });
     }
 

@@ -46,7 +46,7 @@ impl SweepTarget {
     }
 }
 
-/// Parses the values of `--over`. Each needs a unit of its own.
+/// Parses the values of `--over`. Each must have a unit, and no two the same.
 pub(super) fn read_thresholds(texts: &[String]) -> Result<Vec<SweepThreshold>, Fail> {
     let mut thresholds: Vec<SweepThreshold> = Vec::new();
     for text in texts {
@@ -135,6 +135,7 @@ fn target_of(
     threshold: &SweepThreshold,
 ) -> Result<Option<SweepTarget>, Fail> {
     let symbol = threshold.symbol.as_str();
+    // A symbol that names no token can still be that of the chain's coin.
     let asset = Units::of_chain(policy, wallet.chain).asset_named(symbol).unwrap_or(Asset::Native);
 
     // Only the network's own symbol counts, so that a threshold in ETH never applies to the coin of
