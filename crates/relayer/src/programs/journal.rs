@@ -195,8 +195,17 @@ impl Journal {
         .await
     }
 
+    /// Returns the oldest of an account's cleanups that are due.
+    pub(crate) async fn due_cleanups(
+        &self,
+        account: &str,
+        now_ms: u64,
+    ) -> Result<Vec<Vec<u8>>, JournalError> {
+        self.update_cleanups(account, Vec::new(), Vec::new(), now_ms).await
+    }
+
     /// Adds and removes an account's cleanups, and returns the oldest that are due.
-    pub(crate) async fn cleanups(
+    pub(crate) async fn update_cleanups(
         &self,
         account: &str,
         added: Vec<(u64, Vec<u8>)>,

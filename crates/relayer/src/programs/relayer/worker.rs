@@ -1,17 +1,16 @@
-//! The task that sends and tracks the transfers of one account.
+//! The task that sends and tracks the transfers of one *account*, which is one sending address.
 //!
-//! Each step follows the mined transfers on the chain's tracker, and reports. Only a
-//! [scheduled](self::schedule) [poll](self::poll) makes calls of its own: it inspects all rounds,
-//! closes the settled ones and has the driver plan new attempts. Slow calls run as
-//! [tasks](self::tasks) beside it.
+//! The worker runs in *steps*. A step checks the mined transfers against the chain's *tracker*,
+//! which follows the blocks for all accounts, and reports to the coordinator. If the
+//! [schedule](self::schedule) says so, it also [polls](self::poll): it reads the state of every
+//! transfer from the chain, and the chain's *driver* plans the next transactions. Slow calls run as
+//! [tasks](self::tasks) beside the steps.
 //!
-//! An *account* is one sending address, and a *job* is the active round of one of its transfers.
-//! The *driver* has the chain-specific logic, and the *tracker* follows the chain's blocks for all
-//! accounts. A *cancellation* is an attempt that pays no transfer and only uses up a nonce or coin.
-//!
-//! A *round* is a transfer's attempts that share one nonce or coin. The worker *closes* it by
-//! journalling its outcome. A *top-up* is a transfer of gas from the main address to a deposit
-//! address.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. The
+//! worker *closes* a round by writing its outcome to the *journal*, the relayer's database. A
+//! *cancellation* is an attempt that pays no transfer and only uses up a nonce or coin. A *top-up*
+//! is a transfer of gas from the main address to a deposit address.
 
 mod admission;
 mod balances;
@@ -76,8 +75,9 @@ const BALANCE_STEPS: u32 = 15;
 /// The sender of one account's transfers.
 struct Worker {
     relayer: Arc<Relayer>,
-    /// The selector of the sending address.
+    /// The account: a wallet's id, or `ID/7` for its deposit address 7.
     name: String,
+    /// The account's key, settings, endpoints and driver.
     open: OpenAccount,
     state: AccountState,
     throttle: Throttle,
@@ -92,7 +92,8 @@ struct Worker {
     skipped_broadcasts: Vec<Digest>,
     /// The jobs that the last poll found blocked.
     blocked: Vec<Blocked>,
-    /// Due work that has outlasted its job, such as reclaiming rent, in the driver's own encoding.
+    /// The due *cleanups*, in the driver's own encoding: work that remains after a transfer has
+    /// ended, such as reclaiming rent.
     due_cleanups: Vec<Vec<u8>>,
     /// The number of failed reads of the chain since the last successful poll.
     failures: u32,
@@ -116,6 +117,8 @@ impl Timer {
 }
 
 /// Runs an account's worker. A deposit address's worker ends when it has no work.
+///
+/// `inbox_filled` is notified when the coordinator has sent an update for the account.
 pub(crate) async fn run(
     relayer: Arc<Relayer>,
     name: String,
@@ -190,9 +193,10 @@ impl Worker {
 
     /// Closes the rounds that have ended, polls the chain if that is due, and reports.
     async fn step(&mut self, now: Instant) -> Result<(), JournalError> {
+        // A round that the nodes will never sign ends without a look at the chain.
         self.close(self.state.unsigned_rounds()).await?;
 
-        // After a failure only polls read the chain, because their intervals double.
+        // After a failure only polls read the chain, so that the retries back off.
         if self.failures == 0 {
             match self.inspect(is_included).await {
                 Ok(settled) => self.close(settled).await?,
@@ -214,10 +218,11 @@ impl Worker {
         Ok(())
     }
 
-    /// Replaces a step while another instance is active. The first step after it polls at once.
+    /// Replaces a step while another instance of this relayer does the work. The first step after
+    /// a takeover polls at once.
     fn stand_by(&mut self) {
         self.relayer.cluster.metrics.set_load(&self.name, None);
-        self.release_permit(&[]);
+        self.release_permit();
         self.schedule.restart();
     }
 
@@ -234,6 +239,7 @@ impl Worker {
                 () = inbox_filled.notified() => {}
                 Some(Ok(first)) = self.tasks.join_next() => self.finish_tasks(Some(first)).await?,
             }
+            // There is news. The remaining short wait lets one step handle a burst of it.
             pause = pause.min(MIN_STEP_INTERVAL);
         }
         Ok(())

@@ -1,11 +1,12 @@
 //! Limits the deposit addresses of a chain that have unmined work, so that sweeps leave the RPC
 //! endpoints and the signer nodes free for withdrawals.
 //!
-//! A deposit address starts a round only with a permit. It tracks its attempts without one, so an
-//! address that is stuck returns its permit to the queue.
+//! A deposit address starts a round only with a permit. It can track a started round without one,
+//! so an address that is stuck passes its permit on.
 //!
-//! A *round* is a transfer's attempts that share one nonce or coin, and a *job* is a transfer's
-//! active round.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
+//! *top-up* is a transfer of gas to a deposit address.
 
 use std::{
     sync::Arc,
@@ -71,17 +72,24 @@ impl Worker {
         matches!(self.admission, Admission::Queued) && job.attempts.is_empty()
     }
 
-    /// Returns the permit unless these jobs still need it.
-    pub(super) fn release_permit(&mut self, jobs: &[JobStatus]) {
+    /// Passes the permit on, if the address has it. A place in the queue is kept.
+    pub(super) fn release_permit(&mut self) {
+        if matches!(self.admission, Admission::Granted { .. }) {
+            self.admission = Admission::None;
+        }
+    }
+
+    /// Passes the permit on if the address has no unmined work, or is stuck.
+    pub(super) fn release_unused_permit(&mut self, jobs: &[JobStatus]) {
         if let Admission::Granted { since, .. } = self.admission
             && !keeps_permit(jobs, self.expects_top_up(), since.elapsed())
         {
-            self.admission = Admission::None;
+            self.release_permit();
         }
     }
 }
 
-/// Returns whether an address has unmined work and is not stuck.
+/// Returns whether an address has unmined work and is not stuck. `held` is its permit's age.
 pub(super) fn keeps_permit(jobs: &[JobStatus], expects_top_up: bool, held: Duration) -> bool {
     let mut can_proceed = false;
     for JobStatus { job, problem } in jobs {

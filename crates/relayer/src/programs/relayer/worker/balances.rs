@@ -10,7 +10,7 @@ use super::{LOG_TARGET, Worker};
 use crate::chains::{driver::Quote, rpc::RpcError};
 
 impl Worker {
-    /// Makes the quotes that callers want.
+    /// Makes the quotes that clients have requested from the coordinator.
     pub(super) async fn report_quotes(&mut self) {
         for asset in self.relayer.wanted_quotes(&self.name) {
             match self.open.driver.quote(&asset).await {
@@ -29,7 +29,9 @@ impl Worker {
 
                     // During an outage the other quotes would probably fail too, and delay the
                     // account's transfers. The next step tries again.
-                    if !matches!(error, RpcError::Invalid(_) | RpcError::Rejected { .. }) {
+                    let is_outage =
+                        !matches!(error, RpcError::Invalid(_) | RpcError::Rejected { .. });
+                    if is_outage {
                         return;
                     }
                     self.relayer.finish_quote(&self.name, asset);
@@ -46,6 +48,7 @@ impl Worker {
             fee: quote.fee.to_string(),
             reserve: quote.reserve.to_string(),
             block: quote.block,
+            // The coordinator sets the time.
             reported_ms: 0,
         });
     }

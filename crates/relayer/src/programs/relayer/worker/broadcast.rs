@@ -1,7 +1,9 @@
-//! Sends signed attempts to all endpoints, and repeats that at doubling intervals.
+//! Sends signed attempts to all RPC endpoints, and repeats that at doubling intervals.
 //!
-//! A *job* is the current attempts of one transfer. A *stopped* transfer, such as a cancelled one,
-//! accepts no more attempts. A *cancellation* is an attempt that only uses up a nonce or coin.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
+//! *cancellation* is an attempt that pays no transfer and only uses up a nonce or coin. A *stopped*
+//! transfer, such as a cancelled one, should no longer be paid.
 
 use std::{
     sync::Arc,
@@ -40,7 +42,8 @@ pub(super) enum BroadcastOutcome {
 }
 
 impl BroadcastOutcome {
-    /// Combines the answers. `earlier` is the attempt's last rejection.
+    /// Combines the answers, of which `quorum` must agree. `earlier` is the attempt's last
+    /// rejection.
     pub(super) fn of(
         answers: Vec<Result<(), RpcError>>,
         quorum: usize,
@@ -63,7 +66,7 @@ impl BroadcastOutcome {
             return Self::Accepted;
         }
 
-        // `too_few` combines the errors into one.
+        // The combined error is a rejection only if a quorum has rejected the transaction.
         match too_few(accepted, quorum, errors) {
             error @ RpcError::Rejected { .. } => Self::Rejected(error),
             _ if accepted > 0 => Self::Accepted,
@@ -79,6 +82,7 @@ impl Worker {
 
     /// Broadcasts the newest signed attempt of each unmined job, and the cancellations, if due.
     pub(super) fn rebroadcast_pending(&mut self, jobs: &[Job]) {
+        // Forget the attempts that are no longer tracked.
         self.broadcasts.retain(|id, _| self.state.record(*id).is_some());
 
         let mut attempts = Vec::new();
@@ -107,6 +111,7 @@ impl Worker {
         if !is_due || self.is_withheld(attempt) {
             return;
         }
+        // Mark the broadcast as running.
         self.broadcasts.entry(id).or_default().ended = None;
 
         let bytes = signed.bytes.clone();
@@ -120,8 +125,10 @@ impl Worker {
         });
     }
 
-    /// Returns whether an attempt pays only stopped transfers, and will expire or can be cancelled.
-    /// Otherwise only the attempt itself frees its nonce or coin.
+    /// Returns whether to keep an attempt off the chain because it pays only stopped transfers.
+    ///
+    /// Its nonce or coin must still become free, so it is withheld only if it will expire or can be
+    /// cancelled.
     fn is_withheld(&self, attempt: &AttemptRecord) -> bool {
         if !self.state.is_unwanted(attempt) {
             return false;
@@ -151,9 +158,11 @@ impl Worker {
 
     /// Notes the end of an attempt's broadcast, and doubles the pause before the next one.
     fn schedule_rebroadcast(&mut self, id: Digest, outcome: &BroadcastOutcome) {
+        // A broadcast that no endpoint has accepted is repeated sooner.
         let steps = if *outcome == BroadcastOutcome::Accepted { SLOW_STEPS } else { 1 };
         let shortest = self.steps(steps);
-        // Rebroadcasts follow polls. Half of their longest pause lets every such poll have one.
+        // Only a poll of the chain starts a rebroadcast. With at most half of the longest pause
+        // between polls, one is due at each of those polls.
         let longest = self.open.account.longest_pause().checked_div(2).unwrap_or_default();
 
         let last = self.broadcasts.entry(id).or_default();

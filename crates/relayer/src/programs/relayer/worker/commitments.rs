@@ -1,7 +1,11 @@
 //! Asks the nodes to commit never to sign a round.
 //!
-//! A *round* is a transfer's attempts that share a *conflict key*, such as a nonce. The nodes'
-//! *non-signing commitments* end the round, and free its conflict key for another transfer.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. A *job* is a transfer's
+//! active round.
+//!
+//! If the nodes have refused all attempts of a round, it still holds its conflict key. Their
+//! *non-signing commitments* end the round, and free that key for another transfer.
 
 use std::sync::Arc;
 
@@ -26,14 +30,15 @@ impl Worker {
                 continue;
             }
             let Some(round) = self.state.round_mut(job.id, job.round) else { continue };
-            let CommitmentRequest::From(from_ms) = round.commitments else { continue };
-            if now_ms() < from_ms {
+            let CommitmentRequest::DueAt(due_ms) = round.commitments else { continue };
+            if now_ms() < due_ms {
                 continue;
             }
 
             round.commitments = CommitmentRequest::Requested;
             let relayer = Arc::clone(&self.relayer);
             let id = RoundId { transfer: job.id, number: job.round };
+            // The request carries a report on the round. No problem code fits a refusal.
             let blocked = report::blocked(job, None, "the attempt was refused");
             self.tasks.spawn(async move {
                 let has_ended = relayer.cluster.request_commitments(blocked).await;
@@ -48,25 +53,27 @@ impl Worker {
         let Some(round) = self.state.round_mut(id.transfer, id.number) else { return };
 
         match has_ended {
-            // The coordinator is closing the transfer, and has ignored the request. That may take
-            // observers, who need the conflict key to be used up. Without cancellations only the
-            // next transfer can do that, so the next arm frees the key for it.
+            // The coordinator has ignored the request, because it is ending the whole transfer. It
+            // may need proof that the conflict key is used up, so the round keeps the key for a
+            // cancellation: a transaction that uses it and pays nothing.
             Ok(false) if may_cancel => round.commitments = CommitmentRequest::Refused,
-            // The next poll brings the evidence. A transfer has few rounds, so each waits longer.
+            // The round has ended; or the request was ignored, and without cancellations only the
+            // next transfer can use up the key. Either way the key is freed.
             Ok(_) => {
+                // A transfer has few rounds, so each one waits longer before it starts.
                 let ended_rounds = u32::from(id.number).saturating_add(1);
                 round.commitments = CommitmentRequest::Granted;
                 round.resume_ms = now_ms().saturating_add(pause_ms(ended_rounds));
             }
-            // The nodes may have signed. They are reachable, so the next attempt shows whether they
-            // will ever sign.
+            // The nodes do not commit, because they may have signed. They are reachable, so another
+            // attempt is made at once, to learn whether they sign this round.
             Err(Error::Fix(Fix::Conflict { .. })) => {
                 round.commitments = CommitmentRequest::Refused;
                 round.resume_ms = 0;
             }
             Err(_) => {
                 let retry_ms = now_ms().saturating_add(COMMITMENT_PAUSE_MS);
-                round.commitments = CommitmentRequest::From(retry_ms);
+                round.commitments = CommitmentRequest::DueAt(retry_ms);
             }
         }
 

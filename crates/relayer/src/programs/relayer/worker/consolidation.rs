@@ -1,7 +1,8 @@
 //! Reads the deposit addresses whose coins a consolidation may spend.
 //!
-//! A *consolidation* is a transfer that gathers the coins of many deposit addresses, its *sources*,
-//! in one transaction.
+//! A *consolidation* is a Bitcoin transfer that gathers the coins of many deposit addresses, its
+//! *sources*, in one transaction. They are chosen anew for each *round*, which is one try to pay
+//! the transfer from a fixed first coin. A *job* is a transfer's active round.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -20,9 +21,9 @@ use crate::{
     programs::relayer::Relayer,
 };
 
-/// The time after which the addresses of a consolidation that has not started are read again. New
-/// ones cost a scan.
-const LIFETIME: Duration = Duration::from_secs(10 * 60);
+/// The time after which the sources of a consolidation that has not started are read again. It is
+/// long because the coins of each new source must be found by a scan of the chain's UTXO set.
+const REFRESH_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// The same time if the last reading failed or found none.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 
@@ -49,7 +50,7 @@ impl Consolidation {
     fn start_reading(&mut self) -> bool {
         let has_sources =
             self.sources.as_ref().is_some_and(|sources| !sources.addresses.is_empty());
-        let pause = if has_sources { LIFETIME } else { RETRY_PAUSE };
+        let pause = if has_sources { REFRESH_PAUSE } else { RETRY_PAUSE };
         if self.is_reading || !self.timer.fire(pause) {
             return false;
         }
@@ -67,8 +68,10 @@ async fn blocked_addresses(client: &Client) -> Result<BTreeSet<Address>, Error> 
 }
 
 /// Returns the unmarked addresses with the highest balances above the threshold. An address is
-/// *marked* if it got block-listed funds, or has unexplained ones. The index of the books is
-/// unverified, but the addresses are derived here, and the coins stay in the wallet.
+/// *marked* if it got block-listed funds, or has unexplained ones.
+///
+/// The balances are the coordinator's and unverified. False ones cannot lose funds, because the
+/// addresses are derived here, and the coins stay in the wallet.
 async fn read_sources(
     relayer: &Relayer,
     wallet: &str,
@@ -90,14 +93,14 @@ async fn read_sources(
 
     let mut addresses = Vec::new();
     for source in funded {
-        let child = match client.wallet(&selector(&source)).await {
-            Ok(child) => child,
+        let derived = match client.wallet(&selector(&source)).await {
+            Ok(derived) => derived,
             // The books keep addresses that the wallet's range no longer has.
             Err(Error::Fix(_)) => continue,
             Err(error) => return Err(error),
         };
-        if Address::parse(&child.address).is_ok_and(|address| !blocked.contains(&address)) {
-            addresses.push((child, source.block));
+        if Address::parse(&derived.address).is_ok_and(|address| !blocked.contains(&address)) {
+            addresses.push((derived, source.block));
         }
     }
     Ok(DepositSources { transfer, addresses })
@@ -107,6 +110,7 @@ impl Worker {
     /// Starts to read the sources of the next consolidation, if they are missing or old.
     pub(super) fn request_sources(&mut self, jobs: &[Job]) {
         for job in jobs {
+            // A round gets its conflict key, here the first coin, with its first transaction.
             let starts_round = job.may_attempt && job.conflict_key.is_none();
             if starts_round && let Some(threshold) = self.open.account.consolidation_threshold(job)
             {
@@ -114,6 +118,7 @@ impl Worker {
                 return;
             }
         }
+        // No consolidation is about to start.
         self.consolidation.set_round(None);
     }
 

@@ -1,10 +1,11 @@
 //! Requests gas for a deposit address, and tells it when the gas arrives.
 //!
 //! A *top-up* is a transfer of gas from the wallet's main address. The deposit address's worker
-//! requests it, and the main address's worker sends it.
+//! requests it from the *gas station*, which submits it as an initiator. The main address's worker
+//! then sends it like any other transfer.
 //!
-//! A *job* is the open work of one transfer. The chain's *driver* plans its attempts, and finds the
-//! jobs that lack gas.
+//! A *job* is the active round of a transfer: its transactions (*attempts*) that share a nonce or
+//! coin. The chain's *driver* plans the attempts, and finds the jobs that lack gas.
 
 use std::{sync::Arc, time::Duration};
 
@@ -71,7 +72,8 @@ impl Funding {
         }
     }
 
-    /// Returns the oldest job without gas if a request for its top-up is due, and notes the request.
+    /// Returns the oldest job without gas if a request for its top-up is due, and notes the
+    /// request.
     fn start_request(&mut self, min_pause: Duration) -> Option<Digest> {
         let oldest = *self.unfunded.first()?;
         self.forget_other_failure();
@@ -101,7 +103,7 @@ impl Funding {
         }
     }
 
-    /// Returns whether a poll can wait for news of a top-up.
+    /// Returns whether the address waits for a top-up that is requested or on its way.
     pub(super) const fn is_waiting(&self) -> bool {
         self.is_needed() && (self.is_requesting || self.is_under_way)
     }
@@ -126,7 +128,7 @@ impl Worker {
         self.funding.is_needed() && self.funding.failure.is_none()
     }
 
-    /// Starts a top-up for the oldest job without gas.
+    /// Starts a top-up for the oldest job without gas. `amount` is `None` if no gas is lacking.
     pub(super) fn fund(&mut self, amount: Option<Amount>, unfunded: Vec<Digest>) {
         let may_top_up = !self.is_main_address() && self.relayer.gas_station.is_some();
         let amount = match amount {
@@ -151,8 +153,9 @@ impl Worker {
         });
     }
 
-    /// Cancels the relayer's own top-ups whose quoted cap the fees have outgrown. A signed one
-    /// holds up the main address's withdrawals, and the next one gets a new quote.
+    /// Cancels the relayer's own top-ups whose fee cap is below the current fee. A signed one would
+    /// hold up the main address's withdrawals. The deposit address then requests another, with a
+    /// higher cap.
     pub(super) fn cancel_outpriced_top_ups(&mut self, jobs: &[JobStatus]) {
         let policy = self.relayer.cluster.policy();
         let mut outpriced = Vec::new();

@@ -1,7 +1,13 @@
 //! Polls the chain when that is due, and executes the driver's plan.
 //!
-//! A *job* is the active round of one transfer. The *driver* has the chain-specific logic, and its
-//! *plan* lists the attempts to sign next. A *cleanup* is work that outlasts its job.
+//! A *poll* reads the state of an account's transfers from the chain. The chain's *driver* then
+//! makes a *plan*, whose *drafts* are the attempts to sign next.
+//!
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
+//! *cancellation* is an attempt that pays no transfer and only uses up a nonce or coin. A *cleanup*
+//! is work that remains after a transfer, such as reclaiming rent. A *top-up* is a transfer of gas
+//! to a deposit address.
 
 use std::{
     sync::atomic::Ordering,
@@ -22,8 +28,9 @@ use crate::{
     time::now_ms,
 };
 
-/// The number of waiting attempts from which deposit addresses add none, so that none expires in
-/// the queue. A main address has `max_in_flight` instead.
+/// The size of a full *backlog*, which is the attempts of all accounts that wait for a signature.
+/// Deposit addresses then add none, so that none expires while it waits. A main address is limited
+/// by its setting `max_in_flight` instead.
 const MAX_BACKLOG: usize = 128;
 
 impl Worker {
@@ -57,22 +64,25 @@ impl Worker {
         jobs
     }
 
-    /// Returns the shortest pause between polls. It is long while only the tracker, a signature or
-    /// a top-up can bring news, because each of them causes a poll.
+    /// Returns the shortest pause between polls. It is long while every job only waits for an event
+    /// that causes a poll by itself.
     fn min_pause(&self, jobs: &[Job]) -> Duration {
         let has_other_work = !self.state.cancellations.is_empty() || !self.due_cleanups.is_empty();
-        let are_all_waiting = !jobs.is_empty() && jobs.iter().all(|job| self.awaits_news(job));
+        let are_all_waiting = !jobs.is_empty() && jobs.iter().all(|job| self.awaits_event(job));
         if self.failures > 0 || has_other_work || !are_all_waiting {
-            Duration::ZERO
-        } else if !self.is_main_address() && jobs.iter().all(is_included) {
-            Duration::MAX
-        } else {
-            MAX_POLL_PAUSE
+            return Duration::ZERO;
         }
+
+        // Mined transfers are followed without polls, and there can be thousands of deposit
+        // addresses. Those therefore stop polling altogether.
+        if !self.is_main_address() && jobs.iter().all(is_included) {
+            return Duration::MAX;
+        }
+        MAX_POLL_PAUSE
     }
 
     /// Returns whether a job waits for a top-up, for its first attempt to be sent, or for finality.
-    fn awaits_news(&self, job: &Job) -> bool {
+    fn awaits_event(&self, job: &Job) -> bool {
         match job.attempts.as_slice() {
             [] => self.funding.is_waiting(),
             [first] if job.is_signing() || self.is_broadcasting(first) => true,
@@ -81,13 +91,15 @@ impl Worker {
     }
 
     /// Returns whether this is a deposit address that has nothing to track, and may not start a
-    /// round yet.
+    /// round yet: it is queued for a [permit](super::admission), or the backlog is full.
     fn must_wait_for_turn(&self, jobs: &[Job]) -> bool {
         if jobs.is_empty() || !self.state.cancellations.is_empty() {
             return false;
         }
-        jobs.iter()
-            .all(|job| self.is_queued(job) || (self.is_backlog_full() && job.attempts.is_empty()))
+        jobs.iter().all(|job| {
+            let waits_for_backlog = job.attempts.is_empty() && self.is_backlog_full();
+            self.is_queued(job) || waits_for_backlog
+        })
     }
 
     fn is_backlog_full(&self) -> bool {
@@ -104,6 +116,7 @@ impl Worker {
             Err(error) => Err(error),
         };
 
+        // A plan can set a deadline for the next poll.
         let mut max_pause = None;
         match planned {
             Ok(plan) => {
@@ -116,7 +129,7 @@ impl Worker {
         }
         self.schedule.note_poll(started, max_pause);
 
-        // This needs no agreement among the endpoints, so it also follows a failed poll.
+        // A broadcast needs only one working endpoint, so it also follows a failed poll.
         self.rebroadcast_pending(&self.state.jobs(now_ms()));
         Ok(())
     }
@@ -135,7 +148,7 @@ impl Worker {
         self.request_permit(&jobs);
         jobs.retain(|job| !self.is_queued(job));
 
-        // Top-ups go last. The sort is stable, so each group stays oldest first.
+        // Withdrawals go before top-ups. The sort is stable, so each group stays oldest first.
         jobs.sort_by_cached_key(|job| funded_account(job).is_some());
         self.request_sources(&jobs);
 
@@ -152,7 +165,7 @@ impl Worker {
         self.open.driver.plan(&work).await
     }
 
-    /// Journals a plan's changes, submits its attempts and requests its top-up.
+    /// Stores a plan's changes, submits its attempts and requests its top-up.
     async fn execute(&mut self, plan: Plan) -> Result<(), JournalError> {
         let Plan {
             mut drafts,
@@ -170,11 +183,12 @@ impl Worker {
         if has_cleanup_changes || self.cleanup_timer.fire(self.steps(BALANCE_STEPS)) {
             let journal = &self.relayer.journal;
             self.due_cleanups =
-                journal.cleanups(&self.name, cleanups, finished_cleanups, now_ms()).await?;
+                journal.update_cleanups(&self.name, cleanups, finished_cleanups, now_ms()).await?;
         }
         self.close_cancellations(finished_cancellations).await?;
 
-        // The backlog may have filled during the poll. One more attempt is cheaper than a new plan.
+        // The backlog may have filled during the poll. An address with a permit still submits one
+        // attempt, which is cheaper than polling again.
         if self.is_backlog_full() {
             match self.admission {
                 Admission::Granted { .. } => drafts.truncate(1),
@@ -200,6 +214,7 @@ impl Worker {
     }
 }
 
+/// Returns whether this round or an earlier one has an attempt that the chain may confirm.
 fn has_attempts(job: &Job) -> bool {
     !job.attempts.is_empty() || !job.earlier_attempts.is_empty()
 }

@@ -1,8 +1,13 @@
 //! Turns the state of a round into a report for the coordinator.
 //!
-//! A *round* is a transfer's attempts that share a *conflict key*, such as a nonce, and a *job* is
-//! a transfer's active round. Its progress is `Pending` while that key is unused, and `Used` if the
-//! key is used, no payment is known, and that is not final.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. A *job* is a transfer's
+//! active round. Its progress is `Pending` while that key is unused, and `Used` if the key is used,
+//! no payment is known, and that is not final.
+//!
+//! The *journal*, which is the relayer's database, stores the last report of each round. Two facts
+//! have no field in a report, so they are stored in its `detail` and removed before it is sent: the
+//! amount received, and the conflict key of an unpaid round.
 
 use quorate_policy::amount::Amount;
 use quorate_proto::{
@@ -52,8 +57,7 @@ pub(super) fn blocked(job: &Job, problem: Option<Problem>, detail: &str) -> v1::
     }
 }
 
-/// Returns the last report of a round that the chain has settled. An unpaid one keeps its conflict
-/// key in `detail`, so that the journal stores both.
+/// Returns the last report of a round that the chain has settled, as paid or as unpaid.
 pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
     match &job.progress {
         Progress::Final(inclusion) => Some(in_block(job, ReportOutcome::Final, inclusion)),
@@ -66,8 +70,7 @@ pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
     }
 }
 
-/// Adds the amount received to a final report. It is kept in `detail`, which such a report does not
-/// use, so that the journal stores both and an older build can still read it.
+/// Adds the amount that the recipient got to a final report.
 pub(super) fn with_received(report: v1::ChainReport, received: Option<Amount>) -> v1::ChainReport {
     match received {
         Some(amount) => v1::ChainReport { detail: amount.to_string(), ..report },
@@ -107,7 +110,8 @@ pub(crate) fn take_unpaid(report: &mut v1::ChainReport) -> Option<UnpaidRound> {
     Some(UnpaidRound { transfer_id: report.transfer_id.clone(), conflict_key })
 }
 
-/// Returns the obstacle of an open round. `known` is the one that the last poll found.
+/// Returns the problem that keeps an open round from being mined. `known` is the one that the last
+/// poll of the chain found.
 pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) -> Option<Blocked> {
     if is_included(job) {
         return None;
@@ -184,7 +188,8 @@ fn sent(job: &Job, delivery: &Delivery) -> Option<v1::ChainReport> {
     Some(v1::ChainReport { transaction_hash, ..report(job, ReportOutcome::Sent) })
 }
 
-/// Returns whether the coordinator shows an old state of a round that is sent and unmined.
+/// Returns whether the coordinator's state is wrong for a round that is sent and unmined: it has
+/// yet to learn of the broadcast, or of a reorg.
 const fn is_outdated(state: Option<TransferState>, problem: Problem) -> bool {
     let is_chain_unreadable =
         matches!(problem, Problem::RpcUnavailable | Problem::RpcDisagree | Problem::RateLimited);

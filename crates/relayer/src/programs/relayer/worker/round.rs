@@ -1,7 +1,11 @@
 //! One round of a transfer, and its pauses after refusals.
 //!
-//! A *round* is a transfer's attempts that share a *conflict key*, such as a nonce, so the chain
-//! confirms at most one. A *refusal* is the cluster's answer to an attempt that it does not sign.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. A *refusal* is the
+//! cluster's answer to an attempt that it does not sign. The *journal* is the relayer's database.
+//!
+//! If all its attempts are refused, the relayer asks the nodes for *non-signing commitments*, which
+//! end the round and free its conflict key. A transfer has only a few rounds.
 
 use quorate_proto::v1;
 
@@ -44,22 +48,21 @@ pub(super) struct Round {
     /// The time before which no attempt is made.
     pub(super) resume_ms: u64,
     pub(super) commitments: CommitmentRequest,
-    /// Whether an attempt was refused after the commitments were, so that no outage explains the
-    /// refusals.
+    /// Whether the nodes have refused to commit, and then refused another attempt. They are
+    /// reachable, so they will neither sign this round nor end it.
     pub(super) is_refused_again: bool,
     pub(super) delivery: Delivery,
 }
 
-/// The state of the request for the nodes' non-signing commitments. They end a round in which
-/// nothing was signed; the API calls such a round waived.
+/// The state of the request for the nodes' non-signing commitments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CommitmentRequest {
-    /// It may be requested from this time.
-    From(u64),
+    /// They may be requested from this time, in Unix milliseconds.
+    DueAt(u64),
     Requested,
     /// The coordinator says that the round or its transfer has ended.
     Granted,
-    /// The nodes may have signed.
+    /// The nodes have not committed, and may have signed.
     Refused,
 }
 
@@ -80,7 +83,7 @@ impl Round {
             progress: Progress::Pending,
             refusals: 0,
             resume_ms: 0,
-            commitments: CommitmentRequest::From(0),
+            commitments: CommitmentRequest::DueAt(0),
             is_refused_again: false,
             delivery: Delivery::NotSent,
         }
@@ -101,22 +104,24 @@ impl Round {
         self.resume_ms = 0;
     }
 
-    /// Pauses the round after a refusal, and sets the time from which the nodes are asked to end it.
+    /// Pauses the round after a refusal, and sets the time from which the nodes are asked to end
+    /// it.
     pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
         self.refusals = self.refusals.saturating_add(1);
         self.is_refused_again = self.commitments == CommitmentRequest::Refused;
 
-        // An attempt that was repeated for its whole lifetime has waited long enough. A longer
-        // pause would outlast the outage.
-        let exponent = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
-        self.resume_ms = now_ms.saturating_add(pause_ms(exponent));
+        // `Unavailable` comes only after minutes of retries, so its pause does not grow. A longer
+        // one would outlast the outage.
+        let refusals = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
+        self.resume_ms = now_ms.saturating_add(pause_ms(refusals));
 
-        let CommitmentRequest::From(from_ms) = &mut self.commitments else { return };
+        let CommitmentRequest::DueAt(due_ms) = &mut self.commitments else { return };
         match kind {
-            RefusalKind::Conflict | RefusalKind::Denied => *from_ms = now_ms,
-            // A transfer has few rounds, so the first failure starts a period of repeats.
+            // Repeating the attempt would not help.
+            RefusalKind::Conflict | RefusalKind::Denied => *due_ms = now_ms,
+            // The failure may be temporary, so the round is kept for a while after the first one.
             RefusalKind::Failed | RefusalKind::Unavailable if self.refusals == 1 => {
-                *from_ms = now_ms.saturating_add(REPEAT_MS);
+                *due_ms = now_ms.saturating_add(REPEAT_MS);
             }
             RefusalKind::Failed | RefusalKind::Unavailable => {}
         }

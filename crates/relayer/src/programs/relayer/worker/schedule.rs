@@ -1,7 +1,12 @@
-//! Decides when an account polls the chain: at once after a change, then at doubling intervals.
+//! Decides when a sending address polls the chain: at once after a change, then at doubling
+//! intervals.
 //!
-//! An *account* is one sending address. Each of its transfers has one *job*, the active *round*:
-//! the attempts that share one nonce or coin.
+//! A change is detected by comparing hashes of the address's work.
+//!
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
+//! *cancellation* is an attempt that pays no transfer and only uses up a nonce or coin. An attempt
+//! is *accepted* once an RPC endpoint has taken its broadcast.
 
 use std::{
     hash::{DefaultHasher, Hash as _, Hasher as _},
@@ -17,13 +22,14 @@ use crate::chains::driver::{AttemptRecord, AttemptState, Job};
 pub(super) struct PollSchedule {
     shortest: Duration,
     longest: Duration,
-    /// The pause after the next poll.
-    pause: Duration,
+    /// The pause that will follow the next poll.
+    next_pause: Duration,
     /// `None` if a poll is due.
     last: Option<LastPoll>,
     /// Hashes of the rounds' and of the attempts' states. A collision only delays a poll.
     rounds_hash: u64,
     attempts_hash: u64,
+    /// The chain's height when it was last noted.
     height: u64,
 }
 
@@ -39,7 +45,7 @@ impl PollSchedule {
         Self {
             shortest,
             longest,
-            pause: shortest,
+            next_pause: shortest,
             last: None,
             rounds_hash: 0,
             attempts_hash: 0,
@@ -72,7 +78,7 @@ impl PollSchedule {
     /// Makes a poll due, and starts again from the shortest interval.
     pub(super) const fn restart(&mut self) {
         self.last = None;
-        self.pause = self.shortest;
+        self.next_pause = self.shortest;
     }
 
     pub(super) const fn poll_now(&mut self) {
@@ -87,9 +93,9 @@ impl PollSchedule {
 
     /// Notes a poll. The next one follows within `max_pause`, if there is one.
     pub(super) fn note_poll(&mut self, started: Instant, max_pause: Option<Duration>) {
-        let pause = self.pause.min(max_pause.unwrap_or(Duration::MAX));
+        let pause = self.next_pause.min(max_pause.unwrap_or(Duration::MAX));
         self.last = Some(LastPoll { started, pause });
-        self.pause = self.pause.saturating_mul(2).min(self.longest);
+        self.next_pause = self.next_pause.saturating_mul(2).min(self.longest);
     }
 }
 
@@ -113,13 +119,17 @@ fn is_any_accepted(attempts: &[Arc<AttemptRecord>]) -> bool {
 fn hash_attempts(jobs: &[Job], cancellations: &[Arc<AttemptRecord>]) -> u64 {
     let mut hasher = DefaultHasher::new();
     for job in jobs {
-        (job.may_attempt || job.is_signing(), job.is_unsignable).hash(&mut hasher);
+        // Submitting an attempt turns one of these into the other, which is no reason to poll.
+        let is_active = job.may_attempt || job.is_signing();
+        (is_active, job.is_unsignable).hash(&mut hasher);
     }
 
     for attempt in jobs.iter().flat_map(|job| &job.attempts).chain(cancellations) {
-        // A signature counts once its broadcast is answered, so that both cause one poll.
+        // A signed attempt counts only once its broadcast is answered. Otherwise the signature and
+        // the answer would each cause a poll.
         let is_refused = matches!(attempt.state, AttemptState::Refused { .. });
-        if is_refused || attempt.is_accepted || attempt.rejection.is_some() {
+        let is_answered = attempt.is_accepted || attempt.rejection.is_some();
+        if is_refused || is_answered {
             (attempt.id, is_refused, attempt.is_accepted).hash(&mut hasher);
         }
     }

@@ -1,10 +1,12 @@
-//! Journals attempts and has the cluster sign them.
+//! Stores attempts and has the cluster sign them.
 //!
-//! An attempt is in the journal before it is submitted, and its signed transaction before it is
-//! broadcast. A restart therefore finds everything that can pay.
+//! An attempt is in the *journal*, the relayer's database, before it is submitted. Its signed
+//! transaction is there before it is broadcast. A restart therefore finds everything that can pay.
 //!
-//! A *draft* is an attempt that the chain's driver has planned. A *cancellation* is an attempt that
-//! pays no transfer and only uses up a nonce or coin.
+//! An *attempt* is the relayer's request to sign one transaction, and a *draft* is one that is only
+//! planned. It has a *claim* for each transfer that it pays. A *round* is a transfer's attempts
+//! that share a *conflict key*, such as a nonce. A *cancellation* is an attempt without claims,
+//! which only uses up a conflict key.
 
 use std::{
     collections::BTreeSet,
@@ -37,7 +39,7 @@ use crate::{
 const ATTEMPT_LIFETIME_MS: u64 = 300_000;
 
 impl Worker {
-    /// Signs the drafts as requests, journals them, and only then submits them. Returns the jobs
+    /// Signs the drafts as requests, stores them, and only then submits them. Returns the transfers
     /// whose attempts the journal refuses.
     pub(super) async fn submit(
         &mut self,
@@ -50,6 +52,7 @@ impl Worker {
         let attempts = self.sign_requests(drafts).await;
         let mut refused: BTreeSet<Digest> = attempts.iter().flat_map(paid_transfers).collect();
 
+        // The journal returns only the attempts that it accepts.
         let recorded = self.relayer.journal.record(&self.name, attempts).await?;
         for attempt in recorded {
             for transfer in paid_transfers(&attempt) {
@@ -58,13 +61,15 @@ impl Worker {
             self.start_signing(attempt);
         }
 
+        // It refuses a conflict key that it knows to be used, which only stale endpoints suggest.
         let detail = "the RPC endpoints are behind: they show a used nonce or coin as free";
         let block =
             |id| Blocked { id, problem: Problem::RpcUnavailable, detail: detail.to_owned() };
         Ok(refused.into_iter().map(block).collect())
     }
 
-    /// Signs drafts as requests, except those that would start more rounds than the throttle allows.
+    /// Signs drafts as requests, except those that would start more rounds than the throttle
+    /// allows.
     async fn sign_requests(&mut self, drafts: Vec<Draft>) -> Vec<SignedAttempt> {
         let mut free_slots = self.throttle.free_slots(self.state.signing_count(), now_ms());
         let mut attempts = Vec::new();
@@ -101,7 +106,8 @@ impl Worker {
         for claim in &claims {
             expires_ms = expires_ms.min(claim.transfer.intent().expires_ms);
         }
-        // A transfer's selector can name a receiving child too, which the account's name lacks.
+        // The request names the wallet as its transfer does. That can include a receiving deposit
+        // address, as in `deposits/to/7`, which the sender's name lacks.
         let selector = match claims.first() {
             Some(claim) => claim.transfer.intent().wallet.clone(),
             None => self.name.clone(),
@@ -140,7 +146,8 @@ impl Worker {
         }
 
         self.state.add_attempt(attempt, AttemptState::Signing);
-        // The attempt is known already if it was refused, and is now said to be signed.
+        // `add_attempt` leaves a known attempt unchanged. A refused one gets here if the
+        // coordinator lists it as signed after all, and is submitted again to fetch the signature.
         self.state.set_state(id, AttemptState::Signing);
 
         let relayer = Arc::clone(&self.relayer);
@@ -158,7 +165,7 @@ impl Worker {
         Some(AttemptState::Signed(SignedTransaction { bytes, hash }))
     }
 
-    /// Stores and broadcasts a signed transaction that is in the journal.
+    /// Notes and broadcasts a signed transaction that is in the journal.
     pub(super) fn on_signed(&mut self, id: Digest, bytes: Vec<u8>) {
         let Some(state) = self.signed_state(bytes) else {
             let message = "the signed transaction has no hash".to_owned();
@@ -207,9 +214,9 @@ impl Worker {
             return;
         }
         if self.state.cancellations.contains(&id) {
-            // If a limit denies a cancellation, a stopped transfer's own attempt may be sent to
-            // free its nonce or coin. No other denial permits that: a freeze or a deny rule halts
-            // the wallet.
+            // If a limit denies a cancellation, the only way left to free the nonce or coin is to
+            // broadcast the attempt that it was to replace. After a freeze or a deny rule, that
+            // attempt stays withheld, because those are meant to halt the wallet.
             self.state.set_cancellation_denied(refusal.is_limit);
         } else {
             self.throttle.on_denied(now_ms());

@@ -1,12 +1,18 @@
-//! The transfers and attempts of one account. This module has no I/O or clock.
+//! The transfers and attempts of one sending address. This module has no I/O or clock.
 //!
-//! The state joins two sources. The relayer's *journal* has the conflict key and the outcome of
-//! each round, and the coordinator says which round is current and whether an attempt is allowed.
-//! From both follows one *job* for each transfer, for which the chain's driver plans *drafts* of
-//! attempts. An attempt has a *claim* for each transfer that it pays.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. An attempt has a
+//! *claim* for each transfer that it pays; one without claims is a *cancellation*, which only uses
+//! up a conflict key.
 //!
-//! A *round* is a transfer's attempts that share a *conflict key*, such as a nonce, so the chain
-//! confirms at most one.
+//! The state joins two sources. The *journal*, which is the relayer's database, has the conflict
+//! key and the outcome of each round. The coordinator says which round is current and whether an
+//! attempt is allowed. From both follows each transfer's active round, its *job*, for which the
+//! chain's driver plans *drafts* of attempts.
+//!
+//! A round ends in one of three ways: it pays, a final block shows it unpaid, or the nodes give
+//! *non-signing commitments* never to sign it. A *stopped* transfer, such as a cancelled one,
+//! should no longer be paid.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -49,10 +55,14 @@ struct OpenAttempt {
 }
 
 impl AccountState {
-    /// Takes over the coordinator's view of a transfer. It adopts no attempt.
+    /// Takes over the coordinator's view of a transfer, without the attempts that it lists.
     pub(super) fn update(&mut self, update: &TransferUpdate) {
         let transfer = self.transfers.entry(update.transfer.digest()).or_insert_with(|| {
-            OpenTransfer::new(update.transfer.clone(), Arc::clone(&update.payment), Vec::new())
+            OpenTransfer::new(
+                update.transfer.clone(),
+                Arc::clone(&update.payment),
+                update.ended.clone(),
+            )
         });
         transfer.update(update);
     }
@@ -96,8 +106,9 @@ impl AccountState {
         round.attempts.push(attempt);
     }
 
-    /// Returns whether to fetch an attempt that the coordinator lists for a transfer: it is new and
-    /// belongs to an open round, or it is said to be signed after all.
+    /// Returns whether to track an attempt that the coordinator lists for the transfer `id`. That
+    /// is so for one that another relayer instance has made in an open round, and for a refused one
+    /// that turns out to be signed.
     pub(super) fn should_adopt(&self, listed: &ListedAttempt, id: Digest) -> bool {
         let is_signed = listed.hash.is_some();
         if let Some(known) = self.record(listed.attempt.intent.digest()) {
@@ -192,15 +203,16 @@ impl AccountState {
         transfer.job(id, number, attempts, now_ms)
     }
 
-    /// Stores the result of an inspection, and returns the round's last report if it is settled.
+    /// Stores what the chain shows of a job. Returns the round's last report if a final block shows
+    /// it paid or unpaid.
     pub(super) fn set_progress(
         &mut self,
         mut job: Job,
         progress: Progress,
     ) -> Option<v1::ChainReport> {
         job.progress = match progress {
-            // An unpaid round stays open if the nodes can still end it as unsigned. Non-signing
-            // commitments prove more than the chain can, and need no approver for the next round.
+            // An unpaid round stays open if non-signing commitments can still end it. After those,
+            // the next round starts by itself; after an unpaid round, it may need approvers.
             Progress::Unpaid(..) if self.can_end_unsigned(&job) => Progress::Used,
             other => other,
         };
@@ -211,12 +223,14 @@ impl AccountState {
             return report::settled(&job);
         }
 
-        // A round without attempts has no outcome. A payment corrects that of the round before it.
-        transfer.unstarted =
+        // This round has no attempt yet, so the chain's answer is about those of earlier rounds.
+        transfer.progress_before_attempt =
             if job.progress == Progress::Pending { Progress::Pending } else { Progress::Used };
         if !matches!(job.progress, Progress::Final(_)) {
             return None;
         }
+
+        // One of them has paid after all, which replaces the outcome of the latest earlier round.
         job.round = *transfer.rounds.keys().next_back()?;
         report::settled(&job)
     }
@@ -249,7 +263,7 @@ impl AccountState {
     }
 
     /// Notes whether a limit has denied the latest cancellation. A denial counts only for the
-    /// transfers that are already stopped: a later one gets a try of its own.
+    /// transfers that are already stopped, so that a cancellation is tried for each later one.
     pub(super) fn set_cancellation_denied(&mut self, is_denied: bool) {
         for transfer in self.transfers.values_mut() {
             transfer.is_cancellation_denied = is_denied && transfer.is_stopped;
@@ -275,8 +289,8 @@ impl AccountState {
             && self.are_all_refused(round)
     }
 
-    /// Returns the open rounds without a signed attempt that the coordinator says can never have
-    /// one.
+    /// Returns the outcomes with which to close the rounds that will never be signed: all their
+    /// attempts were refused, and the coordinator says that they have ended.
     pub(super) fn unsigned_rounds(&self) -> Vec<v1::ChainReport> {
         let mut unsigned = Vec::new();
         for (id, transfer) in &self.transfers {
@@ -320,7 +334,7 @@ impl AccountState {
         })
     }
 
-    /// Forgets the transfers that have no work. The next update brings them back.
+    /// Forgets the transfers that have no work. An update from the coordinator brings them back.
     pub(super) fn forget_idle(&mut self, now_ms: u64) {
         self.transfers.retain(|_, transfer| transfer.has_work(now_ms));
     }

@@ -1,6 +1,9 @@
-//! Tells the coordinator and the metrics the state of an account's transfers.
+//! Tells the coordinator and the metrics the state of one sending address's transfers.
 //!
-//! An *account* is one sending address, and a *job* is the open work of one of its transfers.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. An
+//! *obstacle* is the problem that keeps a job from being mined. A *top-up* is a transfer of gas to
+//! a deposit address.
 
 use std::collections::HashMap;
 
@@ -35,7 +38,8 @@ impl Worker {
         if tracker.status().is_stalled { Some(height) } else { None }
     }
 
-    /// Returns whether a job should have seen a block by now. Some chains make none while idle.
+    /// Returns whether a job was broadcast so long ago that a block should have followed. Only that
+    /// shows a stall, because some chains make no blocks while idle.
     fn awaits_block(&self, job: &Job) -> bool {
         let stall_after_ms = to_ms(self.open.factory.head.stall_after);
         let before_ms = now_ms().saturating_sub(stall_after_ms);
@@ -79,6 +83,7 @@ impl Worker {
                 .or_else(|| self.wait_reason(&job, stalled_at));
             let problem = obstacle.as_ref().map(|obstacle| obstacle.problem);
 
+            // A lack of gas is shown as the state of its top-up.
             let shown = obstacle.map(|obstacle| self.funding.describe(obstacle));
             if let Some(shown) = &shown {
                 let count = load.blocked.entry(shown.problem).or_default();
@@ -94,7 +99,7 @@ impl Worker {
         }
 
         self.cancel_outpriced_top_ups(&statuses);
-        self.release_permit(&statuses);
+        self.release_unused_permit(&statuses);
         self.relayer.cluster.metrics.set_load(&self.name, Some(load));
     }
 
@@ -111,20 +116,23 @@ impl Worker {
 
     /// Returns whether to send the report of an open round. `last` is the coordinator's.
     fn should_send(&self, report: &v1::ChainReport, last: Option<&v1::ChainReport>) -> bool {
-        // No report is sent during the first few failed reads of the chain. After a restart,
-        // nothing is known about a round until a poll succeeds.
+        // The first few failed reads of the chain are not reported, and neither is anything else
+        // meanwhile: after a restart, the round's progress is unknown until a read succeeds.
         if (1..TOLERATED_FAILURES).contains(&self.failures) {
             return false;
         }
 
-        // Only the wording says why a top-up has failed.
+        // A change of wording is usually no news, but only the wording says why a top-up has
+        // failed.
         let is_reworded = last.is_some_and(|last| last.detail != report.detail);
         report::is_news(report, last) || (is_reworded && self.funding.is_needed())
     }
 
+    /// Queues a report, and logs it if the transfer is blocked.
     fn report_open_round(&mut self, job: &Job, report: v1::ChainReport) {
         let is_blocked = !report.problem.is_empty() && report.problem != Problem::Queued.as_str();
         if is_blocked {
+            // If this is a top-up, the deposit address that waits for it must learn of the problem.
             if let Some(account) = funded_account(job) {
                 self.relayer.send_top_up_news(&account);
             }

@@ -13,17 +13,32 @@ pub(super) const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
 
 /// The result of a task that ran beside the worker's steps.
 pub(super) enum TaskResult {
-    Signing { attempt: Digest, result: Result<Vec<u8>, AttemptRefusal> },
-    Broadcast { attempt: Digest, outcome: BroadcastOutcome },
-    Commitments { round: RoundId, has_ended: Result<bool, Error> },
+    /// The cluster has signed a transaction, or has refused to.
+    Signing {
+        attempt: Digest,
+        result: Result<Vec<u8>, AttemptRefusal>,
+    },
+    Broadcast {
+        attempt: Digest,
+        outcome: BroadcastOutcome,
+    },
+    /// The nodes were asked to commit never to sign a transfer with its current nonce or coin.
+    Commitments {
+        round: RoundId,
+        has_ended: Result<bool, Error>,
+    },
+    /// Gas was requested for a deposit address.
     TopUp(Result<TopUp, Error>),
     TopUpCancelled,
+    /// The deposit addresses that a Bitcoin sweep may spend from.
     Sources(Result<DepositSources, Error>),
+    /// It is a deposit address's turn to send.
     Permit(Option<OwnedSemaphorePermit>),
 }
 
 impl Worker {
-    /// Applies the results of all finished tasks. Signed transactions share one journal write.
+    /// Applies the results of all finished tasks. `first` is one that the caller has already
+    /// joined.
     pub(super) async fn finish_tasks(
         &mut self,
         first: Option<TaskResult>,
@@ -60,7 +75,8 @@ impl Worker {
             return Ok(());
         }
 
-        // The journal comes first, so that no restart forgets a transaction that was broadcast.
+        // Transactions are stored before their broadcast, so that no restart forgets one. They
+        // share one write.
         self.relayer.journal.store_signed(signed.clone()).await?;
         for (attempt, bytes) in signed {
             self.on_signed(attempt, bytes);

@@ -179,7 +179,7 @@ fn a_failed_signature_is_repeated_before_its_round_is_waived() {
         let round = state.round_mut(transfer().digest(), 0).expect("a round");
         round.on_refusal(kind, NOW_MS);
         assert_eq!(
-            matches!(round.commitments, CommitmentRequest::From(ms) if ms <= round.resume_ms),
+            matches!(round.commitments, CommitmentRequest::DueAt(ms) if ms <= round.resume_ms),
             is_due
         );
     }

@@ -1,7 +1,9 @@
-//! Follows an account's rounds on the chain, and closes those that are settled.
+//! Follows the rounds of one sending address on the chain, and closes those that are settled.
 //!
-//! A *round* is a transfer's attempts that share one nonce or coin, and a *job* is a transfer's
-//! active round. A round is *settled* once a final block shows that it is paid or unpaid.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! nonce or coin, so that the chain confirms at most one. A *job* is a transfer's active round. A
+//! round is *settled* once a final block shows that it is paid or unpaid. The *journal* is the
+//! relayer's database.
 
 use std::mem::discriminant;
 
@@ -23,7 +25,8 @@ use crate::{
 };
 
 impl Worker {
-    /// Updates the progress of the selected jobs, and returns the settled ones.
+    /// Reads the progress of the selected jobs from the chain, and returns the last reports of the
+    /// settled ones.
     pub(super) async fn inspect(
         &mut self,
         select: fn(&Job) -> bool,
@@ -38,7 +41,7 @@ impl Worker {
                 self.on_reorg(&job);
             }
 
-            // A deposit address waits for news of its top-up instead of polling.
+            // If the job sends gas to a deposit address, that address waits for news of it.
             let has_changed = discriminant(&job.progress) != discriminant(&progress);
             if has_changed && let Some(account) = funded_account(&job) {
                 self.relayer.send_top_up_news(&account);
@@ -60,7 +63,7 @@ impl Worker {
         );
         self.relayer.cluster.metrics.count(Event::Reorg);
 
-        // An attempt without a last broadcast is sent by the next poll.
+        // Forgetting an attempt's last broadcast makes the next one due at once.
         for attempt in &job.attempts {
             self.broadcasts.remove(&attempt.id);
         }
@@ -130,6 +133,7 @@ impl Worker {
     /// Counts a failed read of the chain. A few in a row block all transfers.
     pub(super) fn on_failure(&mut self, error: &RpcError) {
         self.failures = self.failures.saturating_add(1);
+        // The retries back off from the shortest interval.
         if self.failures == 1 {
             self.schedule.restart();
         }

@@ -1,9 +1,13 @@
 //! One open transfer, and the round that may get an attempt.
 //!
-//! A transfer has at most one *job*: its active round. The journal has the conflict key and the
-//! outcome of each round. The coordinator says which round is current, and whether an attempt is
-//! allowed. A *retry* is the approvers' permission to begin the next round without proof that the
-//! last one is unpaid.
+//! An *attempt* is one transaction for a transfer. A *round* is a transfer's attempts that share a
+//! *conflict key*, such as a nonce, so that the chain confirms at most one. A transfer's *job* is
+//! its active round. An attempt has a *claim* for each transfer that it pays.
+//!
+//! The *journal*, which is the relayer's database, has the conflict key and the outcome of each
+//! round. The coordinator says which round is *current*, and whether an attempt is allowed. It ends
+//! a round in one of three ways: the nodes commit never to sign it (`Waived`), independent
+//! observers see it unpaid, or the approvers allow a *retry* without either proof.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -40,17 +44,19 @@ pub(super) struct OpenTransfer {
     pub(super) is_stopped: bool,
     /// Whether the nodes may have signed an attempt whose signature a restored coordinator lacks.
     has_lost_signature: bool,
-    /// Whether a restored coordinator holds the transfer until its initiator submits it again.
+    /// Whether a coordinator that was restored from a backup holds the transfer until its initiator
+    /// submits it again.
     awaits_repetition: bool,
-    /// Whether a limit has denied the account's latest cancellation since it was stopped.
+    /// Whether it is stopped, and a limit has denied the transaction that would use up its conflict
+    /// key without paying.
     pub(super) is_cancellation_denied: bool,
     /// The state that the coordinator shows.
     pub(super) state: Option<TransferState>,
     /// The evidence that ended each earlier round, according to the coordinator.
-    ended: Vec<RoundEnd>,
+    round_ends: Vec<RoundEnd>,
     retried: Vec<RetriedAttempt>,
     /// The progress of the current round until its first attempt.
-    pub(super) unstarted: Progress,
+    pub(super) progress_before_attempt: Progress,
     pub(super) rounds: BTreeMap<u8, Round>,
     /// The report that the coordinator has, or will get.
     pub(super) reported: Option<v1::ChainReport>,
@@ -67,7 +73,7 @@ impl OpenTransfer {
     pub(super) fn new(
         signed: SignedIntent,
         payment: Arc<TransferIntent>,
-        ended: Vec<RoundEnd>,
+        round_ends: Vec<RoundEnd>,
     ) -> Self {
         Self {
             signed: Arc::new(signed),
@@ -80,9 +86,9 @@ impl OpenTransfer {
             awaits_repetition: false,
             is_cancellation_denied: false,
             state: None,
-            ended,
+            round_ends,
             retried: Vec::new(),
-            unstarted: Progress::Pending,
+            progress_before_attempt: Progress::Pending,
             rounds: BTreeMap::new(),
             reported: None,
         }
@@ -97,7 +103,7 @@ impl OpenTransfer {
         self.has_lost_signature = update.has_lost_signature;
         self.awaits_repetition = update.awaits_repetition;
         self.state = update.state;
-        self.ended.clone_from(&update.ended);
+        self.round_ends.clone_from(&update.ended);
         self.reported.clone_from(&update.report);
 
         self.retried.clear();
@@ -106,6 +112,7 @@ impl OpenTransfer {
             if let Some(claim) = claims.iter().find(|claim| claim.transfer == update.transfer)
                 && self.is_ended_by_retry(claim.round())
             {
+                // The driver needs only the transaction, so the record has no signature.
                 let record = Arc::new(record_of(attempt, AttemptState::Signing));
                 self.retried.push(RetriedAttempt { round: claim.round(), record });
             }
@@ -114,11 +121,11 @@ impl OpenTransfer {
 
     /// Returns the number of the round that follows those that the coordinator says have ended.
     pub(super) fn current_round(&self) -> u8 {
-        u8::try_from(self.ended.len()).unwrap_or(u8::MAX)
+        u8::try_from(self.round_ends.len()).unwrap_or(u8::MAX)
     }
 
     fn end_of(&self, number: u8) -> Option<&RoundEnd> {
-        self.ended.get(usize::from(number))
+        self.round_ends.get(usize::from(number))
     }
 
     fn is_ended_by_retry(&self, number: u8) -> bool {
@@ -127,7 +134,8 @@ impl OpenTransfer {
 
     /// Returns whether the coordinator says that a round can never have a signed attempt.
     pub(super) fn is_ended_unsigned(&self, number: u8, round: &Round) -> bool {
-        // A poll can miss the end of a transfer, so the answer to the request counts too.
+        // The coordinator's updates can skip the end of a transfer, so its answer to the request
+        // for commitments counts too.
         self.is_closed
             || round.commitments == CommitmentRequest::Granted
             || matches!(self.end_of(number), Some(RoundEnd::Waived(_)))
@@ -164,11 +172,14 @@ impl OpenTransfer {
         if may_start { Some(current) } else { None }
     }
 
-    /// Returns whether a retry has ended a round that was closed as unsigned. Such a round is
-    /// unsigned only according to the coordinator. Nodes check that against non-signing commitments
-    /// or observations, but a retry would pass them unchecked.
+    /// Returns whether a retry has ended a round that the journal has as unsigned.
+    ///
+    /// The relayer has only the coordinator's claim that such a round is unsigned. Normally the
+    /// nodes check the proof of that before they sign the next round, but a retry needs no proof.
+    /// A lying coordinator could then have both rounds pay.
     fn has_unchecked_round(&self) -> bool {
         self.rounds.iter().any(|(number, round)| {
+            // The journal stores an unsigned round with an empty outcome.
             let is_unsigned =
                 round.outcome.as_ref().is_some_and(|report| report.outcome.is_empty());
             is_unsigned && self.is_ended_by_retry(*number)
@@ -191,6 +202,27 @@ impl OpenTransfer {
         has_open_round || (is_wanted && !self.is_expired(now_ms))
     }
 
+    /// Returns whether a round will never get another attempt.
+    fn is_abandoned(&self, number: u8, now_ms: u64) -> bool {
+        self.is_expired(now_ms)
+            || self.is_closed
+            || self.is_stopped
+            || number < self.current_round()
+    }
+
+    /// Returns whether a round with these attempts may get another one now.
+    fn may_attempt(&self, number: u8, attempts: &[Arc<AttemptRecord>], now_ms: u64) -> bool {
+        let is_current = number == self.current_round();
+        if !self.is_allowed || !is_current || self.is_abandoned(number, now_ms) {
+            return false;
+        }
+
+        let is_signing = attempts.iter().any(|attempt| attempt.state == AttemptState::Signing);
+        let is_ending = self.rounds.get(&number).is_some_and(Round::is_ending);
+        let must_wait = is_signing || is_ending || self.is_paused(now_ms);
+        !must_wait && attempts.len() < MAX_ATTEMPTS
+    }
+
     /// Returns the job of the active round, if it has an attempt to track or may get one.
     pub(super) fn job(
         &self,
@@ -201,33 +233,31 @@ impl OpenTransfer {
     ) -> Option<Job> {
         let round = self.rounds.get(&number);
 
-        // If another instance got its conflict key signed first, that key is tracked but never
-        // signed here.
+        // Another instance of the relayer may have had an attempt with another conflict key signed
+        // first. The job then tracks that key, and makes no attempt of its own.
         let own_key = round.map(|round| round.conflict_key);
         let first_signed = attempts.iter().find(|attempt| attempt.signed().is_some());
         let signed_key = first_signed.and_then(|attempt| conflict_key_of(attempt, id));
         let conflict_key = signed_key.or(own_key);
         attempts.retain(|attempt| conflict_key_of(attempt, id) == conflict_key);
 
-        let is_abandoned = self.is_expired(now_ms)
-            || self.is_closed
-            || self.is_stopped
-            || number < self.current_round();
-        let is_wanted = self.is_allowed && !is_abandoned && number == self.current_round();
-        let is_signing = attempts.iter().any(|attempt| attempt.state == AttemptState::Signing);
-        let must_wait = is_signing || round.is_some_and(Round::is_ending) || self.is_paused(now_ms);
-        let may_attempt =
-            is_wanted && !must_wait && conflict_key == own_key && attempts.len() < MAX_ATTEMPTS;
+        let may_attempt = conflict_key == own_key && self.may_attempt(number, &attempts, now_ms);
         if !may_attempt && attempts.is_empty() {
             return None;
         }
 
+        // The nodes neither sign an unsignable round nor commit never to sign it.
         let has_signature = attempts.iter().any(|attempt| attempt.signed().is_some());
         let is_unsignable = !has_signature && round.is_some_and(|round| round.is_refused_again);
+
+        // A round on hold keeps its conflict key until a restored coordinator has regained the
+        // initiator's request or the approvals.
+        let is_abandoned = self.is_abandoned(number, now_ms);
         let awaits_lost_approvals = self.has_lost_signature && !self.is_allowed;
         let is_on_hold = !is_abandoned && (self.awaits_repetition || awaits_lost_approvals);
+
         let earlier = self.retried.iter().filter(|attempt| attempt.round < number);
-        let progress = round.map_or(&self.unstarted, |round| &round.progress);
+        let progress = round.map_or(&self.progress_before_attempt, |round| &round.progress);
         let intent = self.signed.intent();
 
         Some(Job {
@@ -252,8 +282,10 @@ impl OpenTransfer {
         })
     }
 
-    /// Returns whether a job's round may be given up. The last round is kept until its transfer
-    /// expires. That can leave the transfer `unknown`, so nothing else would free its conflict key.
+    /// Returns whether the nodes may be asked to end a job's round.
+    ///
+    /// Ending a transfer's last round ends its chance to be paid, so that round is kept until it is
+    /// abandoned. It must be ended then, because nothing else may free its conflict key.
     pub(super) fn may_give_up(&self, job: &Job) -> bool {
         let has_next_round = job.round.saturating_add(1) < MAX_ROUNDS;
         job.round == self.current_round() && (has_next_round || job.is_abandoned)
@@ -262,10 +294,10 @@ impl OpenTransfer {
     /// Returns the claim of an attempt in the current round.
     pub(super) fn claim(&self, conflict_key: Digest) -> Claim {
         let transfer = SignedIntent::clone(&self.signed);
-        Claim { transfer, conflict_key, ended: self.ended.clone() }
+        Claim { transfer, conflict_key, ended: self.round_ends.clone() }
     }
 
-    /// Returns whether to adopt an unknown attempt with this claim.
+    /// Returns whether to track an attempt with this claim that another relayer instance has made.
     ///
     /// A round keeps its conflict key, whichever relayer key made its attempts. An attempt with
     /// another conflict key than the journal's counts only once its signature has been verified.

@@ -1,4 +1,8 @@
 //! Fills a worker's state from the journal and from the coordinator's updates.
+//!
+//! The *journal* is the relayer's database. An *attempt* is a request to sign one transaction for a
+//! transfer, and a *round* is a transfer's attempts that share a nonce or coin. To *adopt* an
+//! attempt is to track one that another instance of the relayer has made.
 
 use quorate_policy::intent::SignedIntent;
 
@@ -19,12 +23,13 @@ impl Worker {
         for (attempt, signed_tx) in attempts {
             match signed_tx.and_then(|bytes| self.signed_state(bytes)) {
                 Some(state) => self.state.add_attempt(attempt, state),
+                // It may have been signed before the restart. Submitting it again shows that.
                 None => self.start_signing(attempt),
             }
         }
 
-        self.due_cleanups =
-            self.relayer.journal.cleanups(&self.name, Vec::new(), Vec::new(), now_ms()).await?;
+        // A cleanup is work that remains after a transfer has ended, such as reclaiming rent.
+        self.due_cleanups = self.relayer.journal.due_cleanups(&self.name, now_ms()).await?;
 
         let transfers = self.state.transfers.keys().copied().collect();
         self.restore_rounds(transfers).await
@@ -39,6 +44,8 @@ impl Worker {
 
     /// Applies the waiting updates, and takes over the attempts of other instances.
     pub(super) async fn apply_updates(&mut self) -> Result<(), JournalError> {
+        // The transfer that brings this address gas has progressed or is blocked, so the reasons
+        // for waiting are outdated.
         let has_top_up_news = self.relayer.take_top_up_news(&self.name);
         if has_top_up_news && self.funding.is_needed() {
             self.funding.is_under_way = false;
@@ -64,7 +71,8 @@ impl Worker {
         self.adopt_attempts(updates).await
     }
 
-    /// Journals the listed attempts that this instance lacks, and then fetches their signatures.
+    /// Stores the coordinator's attempts that this instance lacks, and then fetches their
+    /// signatures.
     async fn adopt_attempts(&mut self, updates: Vec<TransferUpdate>) -> Result<(), JournalError> {
         let mut adopted = Vec::new();
         for update in updates {
@@ -85,7 +93,7 @@ impl Worker {
             self.start_signing(attempt);
         }
 
-        // A batch can bring in other transfers, whose rounds the journal already has.
+        // One attempt can pay several transfers, and the journal may have rounds of the others.
         self.restore_rounds(transfers).await
     }
 
