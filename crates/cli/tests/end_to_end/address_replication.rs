@@ -17,7 +17,10 @@ use quorate_policy::{
 };
 use quorate_proto::{limits::record_pages, v1};
 
-use crate::end_to_end::world::{WAIT_TIMEOUT, restore_all_nodes, start_cluster};
+use crate::end_to_end::{
+    verbs::run_ok,
+    world::{WAIT_TIMEOUT, restore_all_nodes, start_cluster},
+};
 
 /// The number of additions. Each has one entry and is so large that an import takes two messages.
 const ENTRIES: u8 = 2;
@@ -123,7 +126,7 @@ async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
     // The export has reached the nodes through the coordinator, and their operators vouch for it.
     for node in cluster.indexes() {
         let recover = format!("node recover --policy {policy} --config node-{node}/node.toml");
-        crate::end_to_end::offline::run(cluster.layout().root(), &recover, 0);
+        run_ok(cluster.layout().root(), &recover);
     }
     wait_for_book(&cluster, &digest).await;
 }

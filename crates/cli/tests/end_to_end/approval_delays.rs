@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::end_to_end::{
     readings::faulty::install_first,
-    verbs::{ok, quorate},
+    verbs::run_ok,
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -66,8 +66,7 @@ impl DelayFixture {
     }
 
     fn run(&self, line: &str) -> Value {
-        let args: Vec<&str> = line.split_whitespace().chain(["--json"]).collect();
-        ok(&quorate(self.cluster.layout().root(), &args))
+        run_ok(self.cluster.layout().root(), line)
     }
 
     fn approve(&self, request: &Prepared, person: &str, more: &str) {

@@ -8,7 +8,7 @@ use quorate_policy::{document::PolicyHash, governance::Matter, statement::Signed
 use quorate_testkit::edit::EditText as _;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{ok, quorate, run_ok},
     world::{TestCluster, start_cluster},
 };
 
@@ -98,10 +98,7 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     assert!(refused.to_string().contains("bob has opened 32"), "{refused}");
     open("alice").await.expect("another person's operation");
 
-    let run = |line: &str| {
-        let line = format!("{line} --cluster approvers/bob/cluster.toml --json");
-        ok(&quorate(root, &Vec::from_iter(line.split(' '))))
-    };
+    let run = |line: &str| run_ok(root, &format!("{line} --cluster approvers/bob/cluster.toml"));
     let signer = "--person bob --credential key --signing-key people/bob.key --yes";
     assert_eq!(run(&format!("key refresh {} {signer}", key.name))["state"], "done");
 
@@ -113,8 +110,7 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     // Suspensions cannot block a key operation: a suspended key counts where a quorum needs it.
     for holder in ["bob", "carol"] {
         let signer = "--person alice --credential key --signing-key people/alice.key";
-        let line = format!("suspend {holder} key {signer} --json");
-        ok(&quorate(root, &Vec::from_iter(line.split(' '))));
+        run_ok(root, &format!("suspend {holder} key {signer}"));
     }
     let key = bob.keys().await.expect("the keys").remove(0);
     let matter = Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));

@@ -12,7 +12,7 @@ use quorate_policy::cluster::ClusterFile;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate, run};
 
 /// 2026-12-01T00:00:00Z.
 const FIRST_DAY: u64 = 1_796_083_200_000;
@@ -70,8 +70,7 @@ impl AuditFixture {
 
     #[track_caller]
     fn text(&self, code: i32, line: &str) -> String {
-        let words: Vec<_> = ["audit"].into_iter().chain(line.split(' ')).collect();
-        let output = quorate(self.dir.path(), &words);
+        let output = run(self.dir.path(), &format!("audit {line}"));
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
@@ -325,7 +324,7 @@ async fn a_bundle_lists_the_parts_of_an_archived_log_that_it_was_not_given() {
     fill(&log, 0..260).await;
     place.cosign(&log, &place.log("node", 2));
     place.json(0, &format!("{ARCHIVE} --keep 0"));
-    let run = |line: &str| ok(&quorate(place.dir.path(), &Vec::from_iter(line.split(' '))));
+    let run = |line: &str| ok(&run(place.dir.path(), line));
     run("incident start case --by alice --reason unknown-payment --json");
     // The period covers only the last entries of the archive, because proofs are slow.
     let gaps = |logs: &str| {

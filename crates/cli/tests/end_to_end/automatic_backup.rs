@@ -4,7 +4,6 @@ use std::{
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
 };
 
 use cli::{
@@ -12,20 +11,19 @@ use cli::{
     sample::SampleWallet,
 };
 use quorate_client::ceremony::Change;
-use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use crate::end_to_end::{
-    offline::{by, run},
-    verbs::quorate,
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, stopped_cluster},
+    offline::by,
+    verbs::{json_of, run, run_ok},
+    world::{PAYEE, TestCluster, WALLET, poll, stopped_cluster},
 };
 
 /// A stopped cluster whose nodes back up to `backups` in its root. That folder does not exist yet.
 fn configured_cluster() -> (LocalCluster, TempDir, PathBuf) {
     let (cluster, dir) = stopped_cluster();
-    let keygen = run(cluster.layout().root(), "backup keygen --out recovery.key", 0);
+    let keygen = run_ok(cluster.layout().root(), "backup keygen --out recovery.key");
     let recipient = keygen["recovery_key"].as_str().expect("a key");
     let table = format!("[backup]\nfolder = \"../backups\"\nrecipients = \"{recipient}\"\n");
     cluster.configure_nodes(&table).expect("the configuration");
@@ -43,15 +41,12 @@ fn files(folder: &Path, prefix: &str) -> Vec<PathBuf> {
 }
 
 async fn until_metric_is(node: SocketAddr, name: &str, value: f64) {
-    let deadline = Deadline::start();
-    loop {
+    let sample = async || {
         let text = scrape(node).await.unwrap_or_default();
         let sample = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        if sample.and_then(|sample| sample.parse::<f64>().ok()) == Some(value) {
-            return;
-        }
-        deadline.pause(&format!("{name} is {sample:?}, not {value}")).await;
-    }
+        (name, sample.and_then(|sample| sample.parse::<f64>().ok()))
+    };
+    poll(sample, |(_, sample)| *sample == Some(value)).await;
 }
 
 async fn refresh(cluster: &LocalCluster) {
@@ -74,22 +69,6 @@ async fn start_with_wallet(mut cluster: LocalCluster, dir: TempDir) -> (TestClus
     let policy = cluster.install(&sample).await.expect("the policy");
 
     (TestCluster::around(cluster, dir, key).await, policy.to_string())
-}
-
-/// Repeats a payment under new idempotency keys until one is signed.
-async fn pay_eventually(world: &mut TestCluster) {
-    let begun = Instant::now();
-    for attempt in 0_u32.. {
-        let prepared = world.order(&format!("payment-{attempt}"), 7).await;
-        if world.client.submit(&prepared).await.is_ok()
-            && let Ok(released) = world.client.wait(prepared.id(), WAIT_TIMEOUT).await
-        {
-            world.assert_signed(&released);
-            return;
-        }
-        assert!(begun.elapsed() < 2 * WAIT_TIMEOUT, "no payment was signed");
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,7 +95,7 @@ async fn two_nodes_lost_after_a_refresh_sign_again_from_their_automatic_backups(
     for node in [2, 3] {
         let config = format!("--config node-{node}/node.toml");
         let line = format!("backup restore backups --recovery-key recovery.key {config}");
-        let restored = run(&root, &line, 0);
+        let restored = run_ok(&root, &line);
         assert_eq!(restored["backups"][0]["epoch"], 1);
         assert!(restored["records"].is_string(), "{restored}");
         world.cluster.start_node(node).expect("it starts");
@@ -124,12 +103,11 @@ async fn two_nodes_lost_after_a_refresh_sign_again_from_their_automatic_backups(
     world.cluster.connected(3).await.expect("both nodes reconnect");
     for node in [2, 3] {
         let line = format!("node recover backups --policy {policy} --config node-{node}/node.toml");
-        let words: Vec<&str> = line.split(' ').collect();
-        eventually("the node recovers", || quorate(&root, &words).status.success()).await;
+        eventually("the node recovers", || run(&root, &line).status.success()).await;
     }
 
     // Any two signers include a restored node.
-    pay_eventually(&mut world).await;
+    world.pay_eventually().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,7 +118,7 @@ async fn a_stop_replaces_the_records_file() {
     eventually("the first records file", || files(&folder, "node1-").len() == 1).await;
     let before = files(&folder, "node1-");
 
-    run(world.cluster.layout().root(), &format!("freeze {}", by("alice")), 0);
+    run_ok(world.cluster.layout().root(), &format!("freeze {}", by("alice")));
 
     let is_replaced = || {
         let after = files(&folder, "node1-");
@@ -154,12 +132,12 @@ async fn a_failing_folder_blocks_no_refresh_and_is_retried() {
     let (cluster, dir, folder) = configured_cluster();
     let root = cluster.layout().root().to_owned();
     let node = cluster.serve_metrics().expect("ports").nodes[0];
-    let checked = run(&root, "check-config node-1/node.toml", 11);
+    let checked = json_of(&root, "check-config node-1/node.toml", 11);
     assert!(checked.to_string().contains("backup.folder"), "{checked}");
 
     let (mut world, _policy) = start_with_wallet(cluster, dir).await;
     refresh(&world.cluster).await;
-    pay_eventually(&mut world).await;
+    world.pay_eventually().await;
     until_metric_is(node, "quorate_backup_pending", 1.0).await;
     until_metric_is(node, "quorate_shares_without_backup", 1.0).await;
     assert!(!folder.exists(), "the folder of a missing volume is not created");
@@ -171,7 +149,7 @@ async fn a_failing_folder_blocks_no_refresh_and_is_retried() {
     until_metric_is(node, "quorate_shares_without_backup", 0.0).await;
     world.cluster.start_node(2).expect("it starts");
     eventually("the backups of all nodes", || files(&folder, "hot-e1.1-").len() == 3).await;
-    let verified = run(&root, "backup verify backups", 0);
+    let verified = run_ok(&root, "backup verify backups");
     assert_eq!(verified["backups"].as_array().map(Vec::len), Some(3));
 }
 

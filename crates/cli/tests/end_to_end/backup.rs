@@ -7,32 +7,27 @@ use std::{
 
 use serde_json::Value;
 
-use cli::sample;
-use quorate_client::{Order, ceremony::Change};
+use quorate_client::ceremony::Change;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::{TestCluster, WAIT_TIMEOUT, WALLET, start_cluster},
+    verbs::{run_json, run_ok},
+    world::{TestCluster, WALLET, start_cluster},
 };
 
-/// Runs a subcommand and returns its JSON.
-fn run(dir: &Path, args: &[&str]) -> Value {
-    let mut args = args.to_vec();
-    args.push("--json");
-    ok(&quorate(dir, &args))
-}
-
 /// Runs a subcommand that must fail. Returns its error code and message.
-fn refused(dir: &Path, args: &[&str]) -> (String, String) {
-    let mut args = args.to_vec();
-    args.push("--json");
-    let output = quorate(dir, &args);
-    assert!(!output.status.success(), "{args:?} must fail");
+fn refused(dir: &Path, line: &str) -> (String, String) {
+    let output = run_json(dir, line);
+    assert!(!output.status.success(), "{line} must fail");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let told: Value = serde_json::from_str(&text).expect("one JSON object");
     let field = |name: &str| told["error"][name].as_str().expect("text").to_owned();
     assert!(!field("hint").is_empty(), "the error has no hint: {text}");
     (field("code"), field("message"))
+}
+
+/// The command line that restores node 1 from a backup file.
+fn restore_line(file: &Path, flags: &str) -> String {
+    format!("backup restore {} --config node-1/node.toml {flags}", file.display())
 }
 
 fn text(path: &Path) -> String {
@@ -67,50 +62,20 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
     }
 
     // Recovery keys of an operator, an auditor and an unrelated party.
-    let keygen = |name: &str, rest: &[&str]| {
-        let mut args = vec!["backup", "keygen", "--out", name];
-        args.extend(rest);
-        let told = run(&dir, &args);
+    let keygen = |flags: &str| {
+        let told = run_ok(&dir, &format!("backup keygen {flags}"));
         told["recovery_key"].as_str().expect("hex").to_owned()
     };
-    let mine = keygen("mine.key", &["--passphrase", "pass"]);
-    let second = keygen("second.key", &[]);
-    keygen("strange.key", &[]);
-    run(
-        &dir,
-        &[
-            "backup",
-            "split",
-            "--recovery-key",
-            "second.key",
-            "--parts",
-            "3",
-            "--needed",
-            "2",
-            "--out",
-            "parts",
-        ],
-    );
+    let mine = keygen("--out mine.key --passphrase pass");
+    let second = keygen("--out second.key");
+    keygen("--out strange.key");
+    run_ok(&dir, "backup split --recovery-key second.key --parts 3 --needed 2 --out parts");
 
     // Backups are created while the nodes run.
     let made: Vec<Vec<PathBuf>> = (1..=2)
         .map(|node| {
-            let config = format!("node-{node}/node.toml");
-            let told = run(
-                &dir,
-                &[
-                    "backup",
-                    "create",
-                    "--config",
-                    &config,
-                    "--recipient",
-                    &mine,
-                    "--recipient",
-                    &second,
-                    "--out",
-                    "backups",
-                ],
-            );
+            let create = format!("backup create --config node-{node}/node.toml --out backups");
+            let told = run_ok(&dir, &format!("{create} --recipient {mine} --recipient {second}"));
             let rows = told["backups"].as_array().expect("a list").clone();
             assert_eq!(rows.len(), 2, "one file per key");
             rows.iter().map(|row| dir.join(row["file"].as_str().expect("a path"))).collect()
@@ -120,9 +85,9 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
     let tap = made[0].iter().find(|p| path(p).contains("/tap-")).expect("a backup of tap").clone();
 
     // A peer or auditor can verify all of them, against the cluster or a saved public key package.
-    let mut all = vec!["backup", "verify"];
-    all.extend(made.iter().flatten().map(|p| path(p)));
-    assert_eq!(run(&dir, &all)["backups"].as_array().map(Vec::len), Some(4));
+    let all = Vec::from_iter(made.iter().flatten().map(|file| path(file))).join(" ");
+    let verified = run_ok(&dir, &format!("backup verify {all}"));
+    assert_eq!(verified["backups"].as_array().map(Vec::len), Some(4));
     // A later backup into the same directory. A directory argument selects the newest backup of
     // each key and skips tampered files.
     let names = |told: &Value| -> BTreeSet<String> {
@@ -130,24 +95,21 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
         let files = rows.filter_map(|row| row["file"].as_str());
         files.map(str::to_owned).collect()
     };
-    let mut again = vec!["backup", "create", "--config", "node-1/node.toml"];
-    again.extend(["--recipient", &second, "--out", "backups"]);
-    let tonight = names(&run(&dir, &again));
+    let create = format!("backup create --config node-1/node.toml --recipient {second}");
+    let tonight = names(&run_ok(&dir, &format!("{create} --out backups")));
     let later = changed(&hot, "forged.backup", "epoch = 0", "epoch = 9");
-    let folder = names(&run(&dir, &["backup", "verify", "backups"]));
+    let folder = names(&run_ok(&dir, "backup verify backups"));
     assert_eq!(folder.len(), 4, "two keys of two nodes: {folder:?}");
     assert!(folder.is_superset(&tonight), "{folder:?}");
-    let mut restore = vec!["backup", "restore", "backups", "--dry-run"];
-    restore.extend(["--config", "node-1/node.toml"]);
-    restore.extend(["--recovery-key", "second.key"]);
-    assert_eq!(names(&run(&dir, &restore)), tonight);
+    let restore = restore_line(Path::new("backups"), "--dry-run --recovery-key second.key");
+    assert_eq!(names(&run_ok(&dir, &restore)), tonight);
     std::fs::remove_file(later).expect("it was there");
 
-    run(&dir, &["key", "show", "hot", "--package", "hot.package"]);
+    run_ok(&dir, "key show hot --package hot.package");
     let verify = |file: &Path, package: &str| {
-        refused(&dir, &["backup", "verify", path(file), "--package", package])
+        refused(&dir, &format!("backup verify {} --package {package}", path(file)))
     };
-    run(&dir, &["backup", "verify", path(&hot), "--package", "hot.package"]);
+    run_ok(&dir, &format!("backup verify {} --package hot.package", path(&hot)));
     assert_eq!(verify(&tap, "hot.package").0, "invalid", "another key");
 
     // Any change to the plaintext or the ciphertext is detected, as is a file of another node or
@@ -170,25 +132,17 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
     let foreign = text(&dir.join("cluster.toml")).replacen(cluster.id(), "c-other", 1);
     std::fs::write(dir.join("other.toml"), foreign).expect("a new file");
     let (_, message) =
-        refused(&dir, &["backup", "verify", path(&hot), "--offline", "--cluster", "other.toml"]);
+        refused(&dir, &format!("backup verify {} --offline --cluster other.toml", path(&hot)));
     assert!(message.contains("belongs to cluster"), "{message}");
 
     // Decryption fails with a wrong key, a wrong passphrase, too few parts or a mistyped part.
-    let restore = |file: &Path, rest: &[&str]| -> Vec<String> {
-        let base = ["backup", "restore", path(file), "--config", "node-1/node.toml"];
-        base.iter().chain(rest).map(ToString::to_string).collect()
-    };
-    let fails = |file: &Path, rest: &[&str]| {
-        let args = restore(file, rest);
-        refused(&dir, &args.iter().map(String::as_str).collect::<Vec<_>>())
-    };
-    let mine = ["--recovery-key", "mine.key", "--passphrase"];
-    assert_eq!(fails(&hot, &["--recovery-key", "strange.key"]).0, "not-authorised");
-    let (code, message) = fails(&hot, &[mine[0], mine[1], mine[2], "wrong"]);
+    let fails = |file: &Path, flags: &str| refused(&dir, &restore_line(file, flags));
+    assert_eq!(fails(&hot, "--recovery-key strange.key").0, "not-authorised");
+    let (code, message) = fails(&hot, "--recovery-key mine.key --passphrase wrong");
     assert_eq!(code, "not-authorised");
     assert!(message.contains("passphrase"), "{message}");
-    assert_eq!(fails(&hot, &mine[..2]).0, "not-authorised");
-    let (_, message) = fails(&hot, &["--part", "parts/part-1.txt"]);
+    assert_eq!(fails(&hot, "--recovery-key mine.key").0, "not-authorised");
+    let (_, message) = fails(&hot, "--part parts/part-1.txt");
     assert!(message.contains("1 different parts given, 2 are needed"), "{message}");
     let page = text(&dir.join("parts/part-2.txt"));
     let word = page.lines().last().and_then(|l| l.split(' ').rfind(|w| !w.is_empty()));
@@ -196,44 +150,27 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
     let at = page.rfind(word).expect("it is there");
     let other = if word == "zoo" { "zone" } else { "zoo" };
     std::fs::write(dir.join("typo.txt"), format!("{}{other}\n", &page[..at])).expect("a new file");
-    let (_, message) = fails(&hot, &["--part", "parts/part-1.txt", "--part", "typo.txt"]);
+    let (_, message) = fails(&hot, "--part parts/part-1.txt --part typo.txt");
     assert!(message.contains(&format!("word 36 is wrong; it should be \"{word}\"")), "{message}");
-    let (_, message) = fails(&made[1][0], &["--recovery-key", "second.key"]);
+    let (_, message) = fails(&made[1][0], "--recovery-key second.key");
     assert!(message.contains("of node 2"), "{message}");
 
     // An existing store is never overwritten. Once it is deleted, the node is restored with the
     // same identity and share.
-    let parts = ["--part", "parts/part-3.txt", "--part", "parts/part-1.txt"];
-    let (_, message) = fails(&hot, &parts);
+    let parts = "--part parts/part-3.txt --part parts/part-1.txt";
+    let (_, message) = fails(&hot, parts);
     assert!(message.contains("exists"), "{message}");
     cluster.crash_node(1).expect("the process was running");
     for file in ["node.db", "node.db-wal", "node.db-shm"] {
         let _absent = std::fs::remove_file(dir.join("node-1").join(file));
     }
-    let both = |rest: &[&str]| {
-        let mut args = restore(&hot, &parts);
-        args.push(path(&tap).to_owned());
-        args.extend(rest.iter().map(ToString::to_string));
-        run(&dir, &args.iter().map(String::as_str).collect::<Vec<_>>())
-    };
-    both(&["--dry-run"]);
+    let both = restore_line(&hot, &format!("{parts} {}", path(&tap)));
+    run_ok(&dir, &format!("{both} --dry-run"));
     assert!(!dir.join("node-1/node.db").exists(), "nothing was written");
-    both(&[]);
+    run_ok(&dir, &both);
     cluster.start_node(1).expect("it starts");
     cluster.connected(3).await.expect("the node reconnects");
-    let again = run(
-        &dir,
-        &[
-            "backup",
-            "create",
-            "--config",
-            "node-1/node.toml",
-            "--recipient",
-            &second,
-            "--out",
-            "again",
-        ],
-    );
+    let again = run_ok(&dir, &format!("{create} --out again"));
     assert_eq!(again["backups"][0]["node"], 1);
 }
 
@@ -248,28 +185,25 @@ impl Backups {
         let mut public = String::new();
         for name in ["mine", "other"] {
             let file = format!("{name}.key");
-            let told = run(dir, &["backup", "keygen", "--out", &file]);
+            let told = run_ok(dir, &format!("backup keygen --out {file}"));
             if name == "mine" {
                 told["recovery_key"].as_str().expect("hex").clone_into(&mut public);
             }
-            let mut split = vec!["backup", "split", "--recovery-key", &file, "--parts", "3"];
-            split.extend(["--needed", "2", "--out", name]);
-            run(dir, &split);
+            run_ok(
+                dir,
+                &format!("backup split --recovery-key {file} --parts 3 --needed 2 --out {name}"),
+            );
         }
         let hot = ["1", "2"].map(|node| {
-            let config = format!("node-{node}/node.toml");
-            let mut create = vec!["backup", "create", "--config", &config, "--out", "backups"];
-            create.extend(["--recipient", &public]);
-            let told = run(dir, &create);
+            let create = format!("backup create --config node-{node}/node.toml --out backups");
+            let told = run_ok(dir, &format!("{create} --recipient {public}"));
             dir.join(told["backups"][0]["file"].as_str().expect("a path"))
         });
         Self { dir: dir.to_owned(), hot }
     }
 
-    fn restore(&self, file: &Path, rest: &[&str]) -> (String, String) {
-        let mut args = vec!["backup", "restore", path(file), "--config", "node-1/node.toml"];
-        args.extend(rest);
-        refused(&self.dir, &args)
+    fn restore(&self, file: &Path, flags: &str) -> (String, String) {
+        refused(&self.dir, &restore_line(file, flags))
     }
 }
 
@@ -285,8 +219,8 @@ async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
     let dir = world.cluster.layout().root().to_owned();
     let backups = Backups::make(&dir);
     let [one, two] = &backups.hot;
-    let public_key = run(&dir, &["key", "show", "hot"])["public_key"].clone();
-    let parts = |a: &'static str, b: &'static str| ["--part", a, "--part", b];
+    let public_key = run_ok(&dir, "key show hot")["public_key"].clone();
+    let parts = |first: &str, second: &str| format!("--part {first} --part {second}");
     let right = parts("mine/part-1.txt", "mine/part-3.txt");
 
     // Node 2's share in node 1's file: the attacker cannot forge node 1's signature.
@@ -313,13 +247,8 @@ async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
     let ended = world.cluster.reshare(&[WALLET], &change, &["alice"]);
     let ended = ended.await.expect("an order");
     assert!(ended.is_done(), "{}", ended.why());
-    for verb in ["verify", "restore"] {
-        let mut args = vec!["backup", verb, path(one)];
-        if verb == "restore" {
-            args.extend(["--config", "node-1/node.toml"]);
-            args.extend(right);
-        }
-        let (code, message) = refused(&dir, &args);
+    for line in [format!("backup verify {}", path(one)), restore_line(one, &right)] {
+        let (code, message) = refused(&dir, &line);
         assert_eq!(code, "conflict", "{message}");
         assert!(
             message.contains("epoch 0 attempt 0; the key is at epoch 1 attempt 1"),
@@ -331,32 +260,11 @@ async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
     // the newer epoch from its peers.
     world.cluster.crash_node(1).expect("the process was running");
     world.cluster.lose_store(1).expect("its disk is gone");
-    let mut args =
-        vec!["backup", "restore", path(one), "--config", "node-1/node.toml", "--offline"];
-    args.extend(right);
-    run(&dir, &args);
+    run_ok(&dir, &restore_line(one, &format!("--offline {right}")));
     world.cluster.start_node(1).expect("it starts");
     world.cluster.connected(3).await.expect("the node reconnects");
-    let until = tokio::time::Instant::now() + WAIT_TIMEOUT;
-    let (mut last, mut tries) = (String::new(), 0);
-    let end = loop {
-        assert!(tokio::time::Instant::now() < until, "the others sign: {last}");
-        let (raw, name) = (world.raw(7), format!("after-{tries}"));
-        tries += 1;
-        let order = Order::new(WALLET, raw, &name, sample::INITIATOR);
-        let prepared = world.client.prepare(&order, &world.initiator).await;
-        let prepared = prepared.expect("a valid request");
-        match world.client.submit(&prepared).await {
-            Ok(_) => match world.client.wait(prepared.id(), WAIT_TIMEOUT).await {
-                Ok(end) => break end,
-                Err(error) => last = error.to_string(),
-            },
-            Err(error) => last = error.to_string(),
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
-    };
-    world.assert_signed(&end);
-    let shown = run(&dir, &["key", "show", "hot"]);
+    world.pay_eventually().await;
+    let shown = run_ok(&dir, "key show hot");
     assert_eq!((&shown["public_key"], &shown["epoch"]), (&public_key, &Value::from(1)));
     let active = shown["nodes"].as_array().expect("a list");
     assert!(!active.contains(&Value::from(1)), "an outdated share must not be active: {shown}");
@@ -366,7 +274,7 @@ async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
 async fn a_restore_loads_the_newest_records_file_of_all_its_folders() {
     let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
     let root = world.cluster.layout().root().to_owned();
-    let run = |line: &str| crate::end_to_end::offline::run(&root, line, 0);
+    let run = |line: &str| run_ok(&root, line);
     world.cluster.create_key("cold").await.expect("a key");
     let keygen = run("backup keygen --out recovery.key");
     let recipient = keygen["recovery_key"].as_str().expect("a key");

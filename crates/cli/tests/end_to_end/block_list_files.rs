@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, run, run_ok};
 
 /// Examples of EIP-55 and BIP 173, and the first block's address.
 const ETH: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -23,7 +23,7 @@ struct Importer(tempfile::TempDir);
 impl Importer {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        ok(&quorate(dir.path(), &["cluster", "init", "--dir", "c", "--json"]));
+        run_ok(dir.path(), "cluster init --dir c");
         Self(dir)
     }
 
@@ -39,7 +39,7 @@ impl Importer {
         let line = format!(
             "blocklist import list --name l --source s --date 2026-12-01 --state policy.toml --out out.toml {flags}"
         );
-        quorate(&root, &Vec::from_iter(line.split_whitespace()))
+        run(&root, &line)
     }
 
     /// Imports a list, and returns the blocked addresses and each unread one with its reason.

@@ -145,7 +145,8 @@ async fn a_coordinator_without_its_store_relearns_a_budget() {
     let mut world = solana_world("24h").await;
     let first = world.order("first", 2 * SOL).await;
     world.assert_released(&first).await;
-    let (large, rest) = (world.order("large", 2 * SOL).await, world.order("rest", SOL).await);
+    let large = world.order("large", 2 * SOL).await;
+    let rest = world.order("rest", SOL).await;
 
     world.cluster.crash_coordinator().expect("the process was running");
     world.cluster.lose_coordinator_store().expect("a store");

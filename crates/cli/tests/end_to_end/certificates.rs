@@ -1,7 +1,6 @@
 //! Rotates every certificate while payments continue, and checks that revoked ones are refused.
 
 use std::{
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -11,18 +10,12 @@ use std::{
 
 use cli::{people, sample, verbs::request::transfer};
 use quorate_client::{Client, Error, Options, Order};
-use serde_json::Value;
+use quorate_testkit::wait::eventually;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{quorate, run_ok},
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
 };
-
-fn run(dir: &Path, args: &[&str]) -> Value {
-    let mut args = args.to_vec();
-    args.push("--json");
-    ok(&quorate(dir, &args))
-}
 
 /// Delay before a payment is resubmitted.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -33,7 +26,7 @@ const RELOAD_WAIT: Duration = Duration::from_millis(2500);
 async fn certificates_rotate_while_the_cluster_signs() {
     let mut world = TestCluster::new(1_000_000_000_000, 1_000_000_000).await;
     let dir = world.cluster.layout().root().to_owned();
-    assert_eq!(run(&dir, &["cert", "status", "--warn-days", "3"])["good"], true);
+    assert_eq!(run_ok(&dir, "cert status --warn-days 3")["good"], true);
     let soon = quorate(&dir, &["cert", "status", "--json", "--warn-days", "30"]);
     assert_eq!(soon.status.code(), Some(11), "seven days are left: a warning");
     let old_client = std::fs::read(dir.join("client/tls.pem")).expect("a certificate");
@@ -75,33 +68,27 @@ async fn certificates_rotate_while_the_cluster_signs() {
     };
     let payments_continue = async |what: &str| {
         let before = paid.load(Ordering::Relaxed);
-        for _ in 0..600 {
-            if paid.load(Ordering::Relaxed) > before + 2 {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        panic!("no payment after {what}");
+        eventually(what, || paid.load(Ordering::Relaxed) > before + 2).await;
     };
     payments_continue("the start").await;
 
     // Rotate each node and revoke its old certificate, which forces it to reconnect with the new
     // one.
     for node in ["node-1", "node-2", "node-3"] {
-        let told = run(&dir, &["cert", "rotate", node, "--revoke-old"]);
+        let told = run_ok(&dir, &format!("cert rotate {node} --revoke-old"));
         assert_ne!(told["issued"][0]["serial"], told["issued"][0]["replaces"]);
         tokio::time::sleep(RELOAD_WAIT).await;
         payments_continue(node).await;
     }
-    run(&dir, &["cert", "rotate", "client", "operator", "--revoke-old"]);
+    run_ok(&dir, "cert rotate client operator --revoke-old");
     tokio::time::sleep(RELOAD_WAIT).await;
     payments_continue("client and operator").await;
     // Renew the coordinator's certificate with the same key, then rotate the key.
-    run(&dir, &["cert", "rotate", "coordinator", "--days", "60"]);
+    run_ok(&dir, "cert rotate coordinator --days 60");
     tokio::time::sleep(RELOAD_WAIT).await;
     payments_continue("the coordinator's certificate").await;
     for step in ["prepare", "activate"] {
-        let told = run(&dir, &["cert", "rotate", "coordinator", "--new-key", step]);
+        let told = run_ok(&dir, &format!("cert rotate coordinator --new-key {step}"));
         assert_eq!(told["pins"].as_array().map(Vec::len), Some(2), "an overlap");
         tokio::time::sleep(RELOAD_WAIT).await;
         payments_continue(step).await;
@@ -110,7 +97,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
     world.cluster.crash_node(1).expect("the process was running");
     world.cluster.start_node(1).expect("it starts");
     world.cluster.connected(3).await.expect("it knows the new key");
-    let told = run(&dir, &["cert", "rotate", "coordinator", "--new-key", "finish"]);
+    let told = run_ok(&dir, "cert rotate coordinator --new-key finish");
     assert_eq!(told["pins"].as_array().map(Vec::len), Some(1));
     let again = world.cluster.client("client").await.expect("the new key alone is enough");
     again.cluster_info().await.expect("an answer");
@@ -128,8 +115,8 @@ async fn certificates_rotate_while_the_cluster_signs() {
 
     stop.store(true, Ordering::Relaxed);
     payer.await.expect("the process was running").expect("no payment failed");
-    assert_eq!(run(&dir, &["cert", "status", "--warn-days", "50"])["good"], true);
-    run(&dir, &["cert", "crl", "--days", "120"]);
+    assert_eq!(run_ok(&dir, "cert status --warn-days 50")["good"], true);
+    run_ok(&dir, "cert crl --days 120");
 
     // A replaced and revoked certificate is refused.
     let old = dir.join("old");

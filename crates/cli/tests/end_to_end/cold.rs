@@ -6,25 +6,19 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::{
     transfer_commands::{Backend, text},
-    verbs::{ok, quorate},
+    verbs::{expect_exit, run, run_ok, text_of},
     world::{TestCluster, WAIT_TIMEOUT},
 };
-
-/// Runs a command line in `dir`, expects the exit code, and returns its standard output.
-#[track_caller]
-fn run(dir: &Path, line: &str, code: i32) -> String {
-    let output = quorate(dir, &line.split(' ').collect::<Vec<_>>());
-    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
-    String::from_utf8(output.stdout).expect("text")
-}
 
 /// Carries a file to another directory as frames in reverse order, and returns the command that
 /// `qr scan` suggests.
 fn carry(from: &Path, to: &Path, name: &str) -> String {
-    let frames = run(from, &format!("qr show {name}"), 0);
+    let shown = run(from, &format!("qr show {name}"));
+    expect_exit(&shown, 0);
+    let frames = String::from_utf8(shown.stdout).expect("text");
     let reversed: Vec<&str> = frames.lines().rev().collect();
     fs::write(to.join("frames"), reversed.join("\r\n")).expect("a file");
-    let reply = run(to, &format!("qr scan frames --out {name}"), 0);
+    let reply = text_of(to, &format!("qr scan frames --out {name}"), 0);
     assert_eq!(
         fs::read(to.join(name)).expect("a copy"),
         fs::read(from.join(name)).expect("a file")
@@ -44,9 +38,10 @@ fn approve_offline(root: &Path, person: &str) {
         .replace("NAME", person)
         .replace("--credential ID", "--credential key")
         .replace("FILE", "key");
-    run(offline, &format!("{approve} --yes"), 0);
-    assert_eq!(run(offline, "qr show key", 3), "");
-    run(root, &carry(offline, root, "approval.statement"), 0);
+    text_of(offline, &format!("{approve} --yes"), 0);
+    let refused = run(offline, "qr show key");
+    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(3), 0), "{refused:?}");
+    text_of(root, &carry(offline, root, "approval.statement"), 0);
     fs::remove_file(root.join("approval.statement")).expect("the approval");
 }
 
@@ -56,22 +51,22 @@ async fn a_request_is_approved_offline_through_qr_frames() {
     let root = &world.cluster.layout().root().to_owned();
     let request = world.order("cold", 1_000).await;
     let id = world.client.submit(&request).await.expect("it waits").id;
-    run(root, &format!("request export {id} --out request.state"), 0);
+    text_of(root, &format!("request export {id} --out request.state"), 0);
 
-    let shown = ok(&quorate(root, &["qr", "show", "request.state", "--svg", "codes", "--json"]));
+    let shown = run_ok(root, "qr show request.state --svg codes");
     let frames: Vec<&str> = shown["frames"].as_array().expect("frames").iter().map(text).collect();
     assert_eq!(fs::read_dir(root.join("codes")).expect("images").count(), frames.len());
-    run(root, "qr show request.state --svg codes", 3);
+    text_of(root, "qr show request.state --svg codes", 3);
     let whole = frames.join("\n");
     for refused in [frames[1..].join("\n"), whole.replace("-STATE/", "-STATEMENT/")] {
         fs::write(root.join("frames"), refused).expect("a file");
-        run(root, "qr scan frames --out copy", 3);
+        text_of(root, "qr scan frames --out copy", 3);
         assert!(!root.join("copy").exists());
     }
     fs::write(root.join("frames"), whole).expect("a file");
-    let scanned = ok(&quorate(root, &["qr", "scan", "frames", "--out", "copy", "--json"]));
+    let scanned = run_ok(root, "qr scan frames --out copy");
     assert_eq!(scanned["request_ids"], json!([id.to_string()]));
-    run(root, "qr scan frames --out copy", 3);
+    text_of(root, "qr scan frames --out copy", 3);
 
     for person in ["alice", "bob"] {
         approve_offline(root, person);
@@ -99,5 +94,5 @@ async fn a_transfer_is_approved_offline_through_qr_frames() {
 #[test]
 fn the_tiers_template_has_no_lint_warnings() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/policies");
-    run(&dir, "policy lint tiers.toml --strict", 0);
+    text_of(&dir, "policy lint tiers.toml --strict", 0);
 }

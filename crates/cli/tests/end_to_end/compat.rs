@@ -9,7 +9,6 @@ mod unpack;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    time::Instant,
 };
 
 use cli::{
@@ -33,8 +32,8 @@ use serde_json::Value;
 
 use self::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::{QUORATE, WAIT_TIMEOUT},
+    verbs::run_ok,
+    world::{QUORATE, WAIT_TIMEOUT, poll},
 };
 
 /// The account that the archived policy allows the Solana wallet to pay.
@@ -48,12 +47,6 @@ struct ReleasedCluster {
     initiator: SigningKey,
     services: BTreeMap<String, Process>,
     _dir: tempfile::TempDir,
-}
-
-fn run(dir: &Path, args: &[&str]) -> Value {
-    let mut args = args.to_vec();
-    args.push("--json");
-    ok(&quorate(dir, &args))
 }
 
 fn start(root: &Path, service: &str) -> Process {
@@ -70,15 +63,9 @@ impl ReleasedCluster {
         let root = unpack_cluster("cc94118", dir.path());
 
         let services = SERVICES.map(|name| (name.to_owned(), start(&root, name)));
-        let begun = Instant::now();
-        let client = loop {
-            let options = Options::beside(&root.join("cluster.toml"), "client");
-            match Client::connect(&options).await {
-                Ok(client) => break client,
-                Err(error) => assert!(begun.elapsed() < WAIT_TIMEOUT, "{error}"),
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        };
+        let options = Options::beside(&root.join("cluster.toml"), "client");
+        let client = poll(async || Client::connect(&options).await, Result::is_ok).await;
+        let client = client.expect("a connection");
         let old = Self {
             initiator: people::read_key(&root.join("client/initiator.key")).expect("a key"),
             root,
@@ -92,15 +79,8 @@ impl ReleasedCluster {
 
     /// Waits until the cluster info satisfies `holds`.
     async fn until(&self, holds: impl Fn(&ClusterInfo) -> bool) {
-        let begun = Instant::now();
-        loop {
-            let info = self.client.cluster_info().await;
-            match info {
-                Ok(info) if holds(&info) => return,
-                last => assert!(begun.elapsed() < WAIT_TIMEOUT, "{last:?}"),
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        }
+        let info = async || self.client.cluster_info().await;
+        poll(info, |info| info.as_ref().is_ok_and(&holds)).await.expect("the cluster");
     }
 
     async fn pay(&self, wallet: &str, name: &str, raw: Vec<u8>) -> Result<Released, Error> {
@@ -165,7 +145,7 @@ fn ready(info: &ClusterInfo) -> usize {
 async fn a_cluster_of_the_released_build_opens_and_keeps_signing() {
     let mut old = ReleasedCluster::start().await;
     let root = old.root.clone();
-    let listed = run(&root, &["key", "list"]);
+    let listed = run_ok(&root, "key list");
     let listed = listed["keys"].as_array().expect("a list").iter();
     let keys: BTreeMap<&str, (&Value, &Value)> = listed
         .map(|key| (key["name"].as_str().expect("text"), (&key["state"], &key["epoch"])))
@@ -175,7 +155,7 @@ async fn a_cluster_of_the_released_build_opens_and_keeps_signing() {
     let expected =
         [("eth-hot", (&active, &zero)), ("hot", (&active, &two)), ("tap", (&active, &zero))];
     assert_eq!(keys, BTreeMap::from(expected));
-    assert_eq!(run(&root, &["policy", "show"])["version"], 1);
+    assert_eq!(run_ok(&root, "policy show")["version"], 1);
 
     // Released payments can still be queried, and no idempotency key can be reused, whether its
     // request was released or expired.
@@ -198,23 +178,18 @@ async fn a_cluster_of_the_released_build_opens_and_keeps_signing() {
     assert!(bip340_verify(&key, b"today", &signature));
 
     // The backups verify, and restore a node that has lost its disk.
-    let verified = run(&root, &["backup", "verify", "../backups"]);
+    let verified = run_ok(&root, "backup verify ../backups");
     assert_eq!(verified["backups"].as_array().map(Vec::len), Some(9));
     old.services.remove("node-3").expect("the process was running").stop();
     for file in ["node.db", "node.db-wal", "node.db-shm"] {
         let _absent = std::fs::remove_file(root.join("node-3").join(file));
     }
-    let mut restore = vec!["backup", "restore", "../backups"];
-    restore.extend(["--config", "node-3/node.toml"]);
-    restore.extend(["--recovery-key", "../rk3.key"]);
-    run(&root, &restore);
+    run_ok(&root, "backup restore ../backups --config node-3/node.toml --recovery-key ../rk3.key");
     let back = start(&root, "node-3");
     old.services.insert("node-3".to_owned(), back);
     old.until(|info| ready(info) == 3).await;
-    let mut refresh = vec!["key", "refresh", "tap", "--person", "alice", "--yes"];
-    refresh.extend(["--credential", "key"]);
-    refresh.extend(["--signing-key", "people/alice.key"]);
-    assert_eq!(run(&root, &refresh)["state"], "done");
+    let signer = "--person alice --credential key --signing-key people/alice.key --yes";
+    assert_eq!(run_ok(&root, &format!("key refresh tap {signer}"))["state"], "done");
     old.payout("restored", 5).await.expect("released");
     let expired = old.client.list("expired", "hot", 10).await.expect("a list");
     assert_eq!(expired[0].idempotency_key, "big");

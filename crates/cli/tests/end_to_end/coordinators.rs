@@ -6,7 +6,7 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_proto::channel::identity::Leaf;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate, run_ok};
 
 const URL: &str = "postgres://quorate:pass%20word@db.example/quorate";
 
@@ -59,7 +59,7 @@ fn each_coordinator_has_its_own_key_port_and_directory() {
         assert_eq!(mode & 0o777, 0o600, "it holds a password");
     }
     // Shared files are copied to every service directory.
-    ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
+    run_ok(&dir, "cert crl --days 120");
     let list = fs::read(dir.join("ca/crl.pem")).expect("a list");
     assert_eq!(fs::read(dir.join("coordinator-3/crl.pem")).ok(), Some(list));
 }
@@ -88,9 +88,9 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
         assert_eq!(pins(&dir), BTreeSet::from([first, new]));
     }
     // An ordinary renewal keeps the key.
-    ok(&quorate(&dir, &["cert", "rotate", "all", "--json"]));
+    run_ok(&dir, "cert rotate all");
     assert_eq!(presented(&dir, "coordinator-2"), new);
-    let status = ok(&quorate(&dir, &["cert", "status", "--json"]));
+    let status = run_ok(&dir, "cert status");
     let rows = status["certificates"].as_array().expect("rows");
     assert!(rows.iter().any(|row| row["who"] == "coordinator-2"));
 }

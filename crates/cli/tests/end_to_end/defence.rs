@@ -4,7 +4,6 @@ use std::{
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpStream},
     path::PathBuf,
-    process::Output,
     sync::{Arc, Mutex},
 };
 
@@ -19,6 +18,7 @@ use quorate_policy::{
     intent::SignedIntent,
     token::{Call, Token},
 };
+use quorate_proto::v1::NodeInfo;
 use quorate_testkit::http::{HttpStub, StubRequest, response};
 use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};
@@ -26,7 +26,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::end_to_end::{
     hostile::take_over,
-    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
+    verbs::{run, text_of},
+    world::{PAYEE, TestCluster, WALLET, start_cluster_with, until_nodes},
 };
 
 const SIEM: &str = "--guardian siem --key siem.key";
@@ -37,34 +38,8 @@ fn file(world: &TestCluster, name: &str) -> PathBuf {
     world.cluster.layout().root().join(name)
 }
 
-/// Runs the CLI in the cluster's directory.
-fn run(world: &TestCluster, line: &str) -> Output {
-    run_with(world, line, &[])
-}
-
-/// Like [`run`], with further arguments that may contain spaces.
-fn run_with(world: &TestCluster, line: &str, more: &[&str]) -> Output {
-    let layout = world.cluster.layout();
-    crate::end_to_end::world::command()
-        .current_dir(layout.root())
-        .arg("--cluster")
-        .arg(layout.cluster())
-        .args(line.split_whitespace())
-        .args(more)
-        .output()
-        .expect("the command runs")
-}
-
-/// Runs the CLI, asserts its exit code, and returns standard output and standard error.
-fn run_expecting(world: &TestCluster, line: &str, code: i32) -> String {
-    let output = run(world, line);
-    let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{line}: {told}");
-    told
-}
-
 fn json(world: &TestCluster, line: &str) -> Value {
-    serde_json::from_str(&run_expecting(world, &format!("--json {line}"), 0)).expect("JSON")
+    serde_json::from_str(&text_of(world.root(), &format!("--json {line}"), 0)).expect("JSON")
 }
 
 fn person(world: &TestCluster, name: &str) -> String {
@@ -76,10 +51,10 @@ fn person(world: &TestCluster, name: &str) -> String {
 fn activate(world: &TestCluster, name: &str) {
     for signer in ["alice", "bob"] {
         let sign = format!("policy sign {name}.toml {}", person(world, signer));
-        run_expecting(world, &sign, 0);
+        text_of(world.root(), &sign, 0);
     }
     let statements = format!("--statement {name}.alice.statement --statement {name}.bob.statement");
-    run_expecting(world, &format!("policy activate {name}.toml {statements}"), 0);
+    text_of(world.root(), &format!("policy activate {name}.toml {statements}"), 0);
 }
 
 /// Starts a cluster whose wallet may pay any address, with `tables` appended to the policy.
@@ -138,16 +113,13 @@ async fn nodes_refuse(world: &mut TestCluster, prepared: &Prepared, why: &str) {
 
 /// Waits until three nodes are connected and have the same records.
 async fn wait_for_replication(world: &TestCluster) {
-    let deadline = Deadline::start();
-    loop {
-        let nodes = world.client.cluster_info().await.expect("the cluster").nodes;
-        let here = nodes.into_iter().filter(|node| node.connected);
-        let records: Vec<_> = here.filter_map(|node| Some(node.status?.records)).collect();
-        if records.len() == 3 && records.iter().all(|one| *one == records[0]) {
-            return;
-        }
-        deadline.pause("a node has not learnt all").await;
-    }
+    let agree = |nodes: &[NodeInfo]| {
+        let here = nodes.iter().filter(|node| node.connected);
+        let records: Vec<_> =
+            here.filter_map(|node| Some(&node.status.as_ref()?.records)).collect();
+        records.len() == 3 && records.iter().all(|one| *one == records[0])
+    };
+    until_nodes(&world.client, agree).await;
 }
 
 /// Computes a tagged hash as the manual specifies.
@@ -221,9 +193,9 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     std::fs::write(file(&world, "list.csv"), list).expect("written");
     let import =
         format!("blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}");
-    assert!(run_expecting(&world, &import, 3).contains("list.csv:3: TBD;later"));
+    assert!(text_of(world.root(), &import, 3).contains("list.csv:3: TBD;later"));
     let import = import + " --skip-invalid";
-    assert!(run_expecting(&world, &import, 6).contains("at node 1, but 2 nodes lack it"));
+    assert!(text_of(world.root(), &import, 6).contains("at node 1, but 2 nodes lack it"));
     let first = json(&world, "blocklist list");
     assert_eq!(first["lists"][0]["addresses"], 21);
     world.cluster.start_node(2).expect("it starts");
@@ -241,13 +213,13 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
         ("1,5 SOL", 2, "comma"),
         ("0.00006 SOL", 0, "is 60000 base units of native"),
     ] {
-        let output = run_with(&world, &limit, &[max]);
+        let output = run(world.root(), &format!("{limit} {}", max.replace(' ', "~")));
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains(said), "{output:?}");
     }
-    assert!(run_expecting(&world, "tighten list", 0).contains("at most 0.00006 SOL per wallet"));
+    assert!(text_of(world.root(), "tighten list", 0).contains("at most 0.00006 SOL per wallet"));
     assert!(
-        run_expecting(&world, &format!("tighten delay 1h --wallet cold {SIEM}"), 3)
+        text_of(world.root(), &format!("tighten delay 1h --wallet cold {SIEM}"), 3)
             .contains("no wallet cold")
     );
     let denied = bs58::encode([0xde; 32]).into_string();
@@ -258,9 +230,9 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     std::fs::write(file(&world, "long.txt"), long).expect("written");
     let parts =
         "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
-    assert!(run_expecting(&world, parts, 0).contains("wrote long-2.toml: 1 addresses"));
+    assert!(text_of(world.root(), parts, 0).contains("wrote long-2.toml: 1 addresses"));
     // Approvers can add restrictions too, also with several signatures.
-    run_expecting(&world, "tighten deny --kind stake --out stake.toml", 0);
+    text_of(world.root(), "tighten deny --kind stake --out stake.toml", 0);
     activate(&world, "stake");
 
     // A coordinator that lost its store needs governance attestations from two nodes. One of them
@@ -294,27 +266,27 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
 
     // The guardian's key is stolen.
     let thief = "--person siem --credential key --key siem.key";
-    run_expecting(&world, &format!("suspend alice key {thief}"), 7);
-    run_expecting(&world, &format!("suspend siem key {}", person(&world, "alice")), 0);
-    assert!(run_expecting(&world, &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
-    run_expecting(&world, &format!("freeze {thief}"), 7);
+    text_of(world.root(), &format!("suspend alice key {thief}"), 7);
+    text_of(world.root(), &format!("suspend siem key {}", person(&world, "alice")), 0);
+    assert!(text_of(world.root(), &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
+    text_of(world.root(), &format!("freeze {thief}"), 7);
     is_refused(&world, &submit(&world, "e", listed, 1).await, &blocked).await;
     let text = |name: &str| std::fs::read_to_string(file(&world, name)).expect("a draft");
     let sdn = part["record"].as_str().expect("a record");
-    let told = run_expecting(&world, "tighten lift --by siem --draft three.toml", 0);
+    let told = text_of(world.root(), "tighten lift --by siem --draft three.toml", 0);
     assert!(told.contains("skips these parts of block lists") && told.contains(sdn), "{told}");
     assert!(!text("three.toml").contains(sdn));
     let lifted = json(&world, "tighten lift --by siem --block-lists --draft all.toml");
     assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));
-    run_expecting(&world, "blocklist remove sdn --draft three.toml", 0);
+    text_of(world.root(), "blocklist remove sdn --draft three.toml", 0);
     let lift = |record: &str| format!("tighten lift {record} --draft three.toml");
-    run_expecting(&world, &lift(&"ab".repeat(31)), 3);
+    text_of(world.root(), &lift(&"ab".repeat(31)), 3);
     let of_a_node = "ab".repeat(32);
     assert_eq!(json(&world, &lift(&of_a_node))["unknown"], json!([of_a_node]));
     assert!(text("three.toml").contains(&of_a_node));
     activate(&world, "three");
     assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
-    assert!(run_expecting(&world, "tighten list", 0).contains("deny; kind stake; by approvers"));
+    assert!(text_of(world.root(), "tighten list", 0).contains("deny; kind stake; by approvers"));
     is_signed(&world, &submit(&world, "f", listed, 70_000).await).await;
 }
 
@@ -378,7 +350,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     world.cluster.connected(3).await.expect("all nodes");
     world.client = world.cluster.client("client").await.expect("a client");
     std::fs::write(file(&world, "held.intent"), held.as_bytes()).expect("written");
-    let explained = run_expecting(&world, "request explain --intent held.intent", 5);
+    let explained = text_of(world.root(), "request explain --intent held.intent", 5);
     assert!(explained.contains("said ask: \"score 87\""), "{explained}");
     let review = world.client.review(held.id()).await.expect("a review");
     // An answer that does not verify would block a request, so clients must not be able to submit
@@ -397,7 +369,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     decided.expect("counted");
     is_signed(&world, &held).await;
     let get = format!("receipt get {} --out held.json", held.id());
-    run_expecting(&world, &get, 0);
+    text_of(world.root(), &get, 0);
     let approvals = &json(&world, "receipt verify held.json")["approvals"];
     assert_eq!(approvals.as_array().map(Vec::len), Some(1));
 

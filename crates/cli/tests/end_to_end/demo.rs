@@ -5,15 +5,15 @@ use std::{
     os::unix::{fs::symlink, process::CommandExt as _},
     path::Path,
     process::{Command, Stdio},
-    time::{Duration, Instant},
 };
 
 use ed25519_dalek::{Signature, VerifyingKey};
+use quorate_testkit::wait::eventually_blocking;
 use serde_json::Value;
 
 use crate::end_to_end::{
     verdicts::{Anvil, bitcoin_accepts},
-    world::QUORATE,
+    world::{QUORATE, poll_blocking},
 };
 
 /// The checks that the demo must report, in order.
@@ -284,11 +284,7 @@ fn an_interrupted_or_killed_demo_leaves_no_process_behind() {
             .stderr(Stdio::null())
             .spawn()
             .expect("the demo starts");
-        let until = Instant::now() + Duration::from_secs(60);
-        while processes_of(home.path()).len() < 4 {
-            assert!(Instant::now() < until, "four services come up");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        eventually_blocking("four services come up", || processes_of(home.path()).len() >= 4);
         let sent = Command::new("kill")
             .args(["-s", signal, &demo.id().to_string()])
             .status()
@@ -297,11 +293,7 @@ fn an_interrupted_or_killed_demo_leaves_no_process_behind() {
         let status = demo.wait().expect("it ends");
         if signal == "KILL" {
             // The demo cannot clean up, but its services stop when their standard input closes.
-            let until = Instant::now() + Duration::from_secs(20);
-            while !processes_of(home.path()).is_empty() {
-                assert!(Instant::now() < until, "{:?}", processes_of(home.path()));
-                std::thread::sleep(Duration::from_millis(50));
-            }
+            poll_blocking(|| processes_of(home.path()), Vec::is_empty);
         } else {
             assert_eq!(status.code(), Some(130), "after SIG{signal}");
             assert_left_nothing(home.path());

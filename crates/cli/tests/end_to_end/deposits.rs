@@ -35,7 +35,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{ok, run},
     world::{PAYEE, WAIT_TIMEOUT, start_cluster},
 };
 
@@ -171,7 +171,7 @@ async fn two_hundred_deposit_addresses_are_swept_with_equal_amounts() {
 
 fn check_command_line(cluster: &LocalCluster, deposits: &DepositAddresses, sweep: &[u8]) {
     let dir = cluster.layout().root();
-    let run = |line: &str| quorate(dir, &line.split(' ').collect::<Vec<_>>());
+    let run = |line: &str| run(dir, line);
     let child = deposits.address(7).expect("a child");
     let funding = ethereum(31_337, 0, TRANSFER_GAS, account(&child), ETHER, Vec::new());
     fs::write(dir.join("fund.tx"), funding).expect("a file");

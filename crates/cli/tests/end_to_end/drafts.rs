@@ -18,7 +18,7 @@ use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 
 use self::spellings::{HEAD, INLINE, KEY_ID, SCATTERED, SECTIONS, policy, public_key};
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{expect_exit, ok, quorate, run_json, run_ok};
 
 const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 
@@ -56,9 +56,7 @@ impl DraftFile {
 
     /// Runs a command in which `~` stands for a space inside an argument.
     fn run(&self, line: &str) -> std::process::Output {
-        let line = format!("{line} --draft draft.toml --json");
-        let words = Vec::from_iter(line.split(' ').map(|word| word.replace('~', " ")));
-        quorate(self.0.path(), &Vec::from_iter(words.iter().map(String::as_str)))
+        run_json(self.0.path(), &format!("{line} --draft draft.toml"))
     }
 
     #[track_caller]
@@ -69,9 +67,8 @@ impl DraftFile {
     /// Asserts that a command fails with this code and message, and leaves the draft unchanged.
     #[track_caller]
     fn refuses(&self, line: &str, code: i32, message: &str) -> String {
-        let (before, output) = (self.text(), self.run(line));
-        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{line}: {said}");
+        let before = self.text();
+        let said = expect_exit(&self.run(line), code);
         assert!(said.contains(message), "{line}: {said}");
         assert_eq!(self.text(), before);
         said
@@ -327,7 +324,7 @@ fn a_removal_leaves_every_quorum_reachable() {
 fn an_approver_is_added_from_a_public_file_only() {
     let draft = DraftFile::new(&policy(SECTIONS));
     let dir = draft.0.path();
-    let erin = ok(&quorate(dir, &["person", "keygen", "erin", "--json"]));
+    let erin = run_ok(dir, "person keygen erin");
     let secret = fs::read_to_string(dir.join("erin.key")).expect("the secret");
     let said = draft.refuses("approver add erin erin.key --group treasury", 3, "secret key");
     assert!(!said.contains(secret.trim()));
@@ -343,7 +340,7 @@ fn an_approver_is_added_from_a_public_file_only() {
 
     draft.write("ssh.pub", "ssh-ed25519 AAAA");
     assert_eq!(quorate(dir, &["person", "keygen", "x", "--out", "ssh"]).status.code(), Some(3));
-    ok(&quorate(dir, &["person", "keygen", "payroll", "--machine", "--json"]));
+    run_ok(dir, "person keygen payroll --machine");
     draft.refuses("approver add payroll payroll.key.pub --group treasury", 2, "backend's key");
     draft.change("approver add payroll payroll.key.pub --machine");
     assert_eq!(draft.document().machines().len(), 2);

@@ -18,10 +18,7 @@ use quorate_testkit::archives;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::end_to_end::{
-    leave::{assert_refused, run},
-    verbs::ok,
-};
+use crate::end_to_end::{leave::assert_refused, verbs::run_ok};
 
 /// The exit key with which the archive was made.
 const EXIT_KEY: [u8; 32] = [9; 32];
@@ -50,7 +47,7 @@ fn read_kit(dir: &Path, name: &str) -> ExitKit {
 }
 
 fn recover(dir: &Path, options: &str) -> Value {
-    ok(&run(dir, &format!("backup recover {options}")))
+    run_ok(dir, &format!("backup recover {options}"))
 }
 
 /// Returns the extended public key of the wallet `eth`.
@@ -196,7 +193,7 @@ fn kits_and_exit_keys_open_as_people_save_them() {
     // The file of `backup keygen`, and its printed parts.
     let key = ExchangeKey::dangerous_from_bytes(&EXIT_KEY.into()).expect("a key");
     cli::backup::recovery::write(&dir.join("keygen.key"), &key, None).expect("written");
-    ok(&run(dir, "backup split --recovery-key keygen.key --parts 2 --needed 2 --out parts"));
+    run_ok(dir, "backup split --recovery-key keygen.key --parts 2 --needed 2 --out parts");
     assert_opens("--exit-kit wallets/eth.kit --exit-key keygen.key");
     assert_opens("--exit-kit wallets/eth.kit --part parts/part-1.txt --part parts/part-2.txt");
 }
@@ -214,7 +211,7 @@ fn bad_kits_and_exit_keys_are_named_and_nothing_is_written() {
     write(dir, "damaged.kit", kit);
     write(dir, "short.key", &hex::encode(EXIT_KEY)[1..]);
     write(dir, "large.key", "ff".repeat(32));
-    ok(&run(dir, "backup keygen --out other.key"));
+    run_ok(dir, "backup keygen --out other.key");
 
     for (kit, key, code, cause) in [
         ("empty.kit", "exit.key", 3, "empty.kit is not a complete exit kit"),

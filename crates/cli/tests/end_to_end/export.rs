@@ -3,20 +3,17 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Output;
 
 use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
 use cli::{people, sample};
+use quorate_testkit::wait::eventually;
 use serde_json::Value;
 
-use crate::end_to_end::leave::assert_refused;
-use crate::end_to_end::verbs::{ok, quorate};
-use crate::end_to_end::world::{WAIT_TIMEOUT, stopped_cluster};
-
-/// Standard output and error of a command that failed.
-fn said(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
-}
+use crate::end_to_end::{
+    leave::assert_refused,
+    verbs::{ok, printed, quorate, run_ok},
+    world::stopped_cluster,
+};
 
 /// Configures two export operators for a node and writes their keys to `root`.
 fn configure_operators(root: &Path, node: u16) {
@@ -40,8 +37,8 @@ fn assert_wallet_is_recovered(root: &Path, address: &str) {
     let secret = format!("--secret-file secret --package eth.package {wallet}");
     for source in [&export, &secret] {
         assert_refused(root, source, 2, "does not authenticate the chain code");
-        let line = format!("backup recover {source} --expect-address {address} --dry-run --json");
-        assert_eq!(ok(&quorate(root, &line.split(' ').collect::<Vec<_>>()))["address"], address);
+        let line = format!("backup recover {source} --expect-address {address} --dry-run");
+        assert_eq!(run_ok(root, &line)["address"], address);
     }
     assert_refused(root, &export.replace("all.", "one."), 9, "1 shares, 2 are needed");
 
@@ -68,7 +65,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     let mut policy = cluster.made().sample.clone();
     policy.exports = 2;
     cluster.install(&policy).await.expect("the policy");
-    let made = ok(&quorate(&root, &["backup", "keygen", "--out", "recovery.key", "--json"]));
+    let made = run_ok(&root, "backup keygen --out recovery.key");
     let recipient = made["recovery_key"].as_str().expect("a key").to_owned();
 
     let people: Vec<String> = policy.people.iter().map(|one| one.id.clone()).collect();
@@ -94,7 +91,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     };
     let export = ["key", "export", "eth", "--to", &recipient, "--reason", "exit"];
     let shown = run(&export, &["--dry-run".to_owned()]);
-    assert!(said(&shown).contains("WARNING"), "{}", said(&shown));
+    assert!(printed(&shown).contains("WARNING"), "{}", printed(&shown));
     let begun = run(&export, &signing(&people[0]));
     let begun: Value = serde_json::from_slice(&begun.stdout).expect("JSON");
     assert_eq!(begun["state"], "waiting");
@@ -115,29 +112,25 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     assert!(!consent(1, 2, &[]).status.success(), "an operator can consent only once");
     let fetch =
         |file: &str| quorate(&root, &["key", "export-fetch", &order, "--out", file, "--json"]);
-    assert!(said(&fetch("none")).contains("no node has released"));
+    assert!(printed(&fetch("none")).contains("no node has released"));
 
     let sign = run(&["order", "sign", &order], &signing(&people[1]));
     assert_eq!(ok(&sign)["state"], "running");
-    let begun = std::time::Instant::now();
-    while !fetch("one.export").status.success() {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "node 1 gives its share");
-        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-    }
+    eventually("node 1 releases its share", || fetch("one.export").status.success()).await;
     let open = |file: &str, out: &str| {
         let verb = ["key", "export-open", file, "--recovery-key", "recovery.key"];
         quorate(&root, &[&verb[..], &["--out", out, "--json"]].concat())
     };
-    assert!(said(&open("one.export", "secret")).contains("1 shares, 2 are needed"));
+    assert!(printed(&open("one.export", "secret")).contains("1 shares, 2 are needed"));
     // One operator of node 2 is not enough, and node 1's operators do not count at node 2.
     ok(&consent(2, 1, &[]));
     fs::copy(root.join("operator-1-2.key"), root.join("operator-2-9.key")).expect("copied");
-    assert!(said(&consent(2, 9, &[])).contains("is not one of the operators"));
+    assert!(printed(&consent(2, 9, &[])).contains("is not one of the operators"));
     tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-    let still = ok(&quorate(&root, &["order", "show", &order, "--json"]));
+    let still = run_ok(&root, &format!("order show {order}"));
     assert_eq!(still["state"], "running");
     ok(&consent(2, 2, &[]));
-    let end = ok(&quorate(&root, &["order", "watch", &order, "--json"]));
+    let end = run_ok(&root, &format!("order watch {order}"));
     assert_eq!(end["state"], "done");
     ok(&fetch("all.export"));
 
@@ -148,7 +141,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     let last = if gift.ends_with('0') { "1" } else { "0" };
     spoilt["gifts"][1] = format!("{}{last}", &gift[..gift.len() - 1]).into();
     fs::write(root.join("spoilt.export"), spoilt.to_string()).expect("written");
-    let refused = said(&open("spoilt.export", "secret"));
+    let refused = printed(&open("spoilt.export", "secret"));
     assert!(refused.contains("share 2, from member 2"), "{refused}");
     assert!(!root.join("secret").exists());
 
@@ -159,7 +152,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     assert_eq!(opened["public_key"], public.to_string());
     assert_eq!(key.public.bytes(), public.serialize());
 
-    ok(&quorate(&root, &["key", "show", "eth", "--package", "eth.package", "--json"]));
+    run_ok(&root, "key show eth --package eth.package");
     let address = key.public.address("ethereum:1", &"m/0".parse().expect("a path"));
     assert_wallet_is_recovered(&root, &address.expect("an address"));
 

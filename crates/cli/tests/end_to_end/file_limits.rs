@@ -9,7 +9,7 @@ use std::{
 };
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::run_ok,
     world::{self, TestCluster},
 };
 
@@ -38,7 +38,7 @@ async fn oversized_files_devices_and_pipes_are_refused() {
     let world = TestCluster::new(1_000_000, 1_000_000).await;
     let dir = world.cluster.layout().root();
     sparse(&dir.join("big"));
-    ok(&quorate(dir, &["backup", "keygen", "--out", "recovery.key", "--json"]));
+    run_ok(dir, "backup keygen --out recovery.key");
     let submit = "request submit --wallet hot --idempotency-key k --initiator backend \
                   --initiator-key client/initiator.key";
     let signer = "--person alice --credential key";

@@ -4,13 +4,12 @@ use std::{fs, path::Path, process::Output};
 
 use cli::local::{Process, free_address};
 use quorate_policy::{document::Document, internal::transfers::relayer_of};
-use quorate_testkit::wait::Deadline;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::end_to_end::{
     verbs::{assert_output, ok},
-    world::{self, QUORATE},
+    world::{self, QUORATE, poll_blocking},
 };
 
 /// Three hosts in one directory, whose nodes and coordinator run.
@@ -81,14 +80,7 @@ impl FoundedCluster {
     }
 
     fn wait_for(&self, line: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        let deadline = Deadline::start();
-        loop {
-            let reply: Value = serde_json::from_slice(&self.run(line).stdout).expect("JSON");
-            if holds(&reply) {
-                return reply;
-            }
-            deadline.pause_blocking(&reply.to_string());
-        }
+        poll_blocking(|| serde_json::from_slice(&self.run(line).stdout).expect("JSON"), holds)
     }
 
     fn write(&self, name: &str, text: &str) {

@@ -33,7 +33,6 @@ use quorate_proto::{
     },
     v1::PolicyInfo,
 };
-use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -46,9 +45,8 @@ use tonic::{
 };
 
 use crate::end_to_end::{
-    offline::run,
-    verbs::quorate,
-    world::{PAYEE, QUORATE, WALLET, reconfigure_nodes, start_cluster},
+    verbs::{printed, run, run_ok, text_of},
+    world::{PAYEE, QUORATE, WALLET, poll, reconfigure_nodes, start_cluster},
 };
 
 /// A stopped cluster whose certificates outlast the check of 14 days.
@@ -69,7 +67,7 @@ fn long_lived_cluster() -> (LocalCluster, TempDir) {
 
 /// Writes a recovery key, and returns the table that backs up to it in the folder `backups`.
 fn backup_table(root: &Path) -> String {
-    let keygen = run(root, "backup keygen --out recovery.key", 0);
+    let keygen = run_ok(root, "backup keygen --out recovery.key");
     let recipient = keygen["recovery_key"].as_str().expect("a key");
     format!("\n[backup]\nfolder = \"../backups\"\nrecipients = \"{recipient}\"\n")
 }
@@ -89,21 +87,9 @@ pub(crate) fn reasons(status: &Value) -> Vec<&str> {
 
 /// Repeats `status` until it gives this verdict for exactly these reasons.
 async fn until_verdict(root: &Path, verdict: Option<bool>, expected: &[&str]) -> Value {
-    let deadline = Deadline::start();
-    loop {
-        let status = run(root, "status", 0);
-        if status["fit_for_funds"] == json!(verdict) && reasons(&status) == expected {
-            return status;
-        }
-        deadline.pause(&format!("{expected:?}, but it is {}", status["unfit"])).await;
-    }
-}
-
-/// Returns the exit code and all output of a command.
-fn text(root: &Path, line: &str) -> (Option<i32>, String) {
-    let output = quorate(root, &Vec::from_iter(line.split(' ')));
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-    (output.status.code(), text)
+    let is_expected =
+        |status: &Value| status["fit_for_funds"] == json!(verdict) && reasons(status) == expected;
+    poll(async || run_ok(root, "status"), is_expected).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,13 +100,13 @@ async fn a_cluster_is_fit_only_while_every_current_share_has_a_verified_backup()
     start_with_wallet(&mut cluster).await;
 
     until_verdict(root, Some(false), &["backup_off"]).await;
-    let (_, status) = text(root, "status");
+    let status = printed(&run(root, "status"));
     assert!(status.contains("funds     NOT FIT\n  failed  backups are off on nodes 1, 2, 3\n"));
-    let (code, nagios) = text(root, "cluster status --nagios");
-    assert_eq!(code, Some(0), "the first hour raises no warning: {nagios}");
+    // The first hour raises no warning.
+    let nagios = text_of(root, "cluster status --nagios", 0);
     assert!(nagios.contains("; funds NOT FIT |") && nagios.contains("\nfunds: backups are off"));
-    let (code, address) = text(root, "key address hot");
-    assert!(code == Some(0) && address.contains("is not fit for funds: backups"), "{address}");
+    let address = text_of(root, "key address hot", 0);
+    assert!(address.contains("is not fit for funds: backups"), "{address}");
 
     // The folder does not exist yet, like a volume that is not mounted.
     reconfigure_nodes(&mut cluster, |config| format!("{config}{table}")).await;
@@ -128,9 +114,9 @@ async fn a_cluster_is_fit_only_while_every_current_share_has_a_verified_backup()
     fs::create_dir(root.join("backups")).expect("a new folder");
     let status = until_verdict(root, Some(true), &[]).await;
     assert_eq!(status["fitness_notes"][0]["reason"], "backup_beside_store");
-    let (_, status) = text(root, "status");
+    let status = printed(&run(root, "status"));
     assert!(status.contains("funds     FIT\n") && status.contains("not checked: "), "{status}");
-    assert!(!text(root, "key address hot").1.contains("fit for funds"));
+    assert!(!text_of(root, "key address hot", 0).contains("fit for funds"));
 
     // The backups of the previous sharing do not count.
     fs::rename(root.join("backups"), root.join("unmounted")).expect("moved");
@@ -149,7 +135,7 @@ async fn a_cluster_is_fit_only_while_every_current_share_has_a_verified_backup()
 async fn manual_backups_leave_the_verdict_unknown_and_monitoring_ok() {
     let (mut cluster, _dir) = long_lived_cluster();
     let root = &cluster.layout().root().to_owned();
-    let keygen = run(root, "backup keygen --out recovery.key", 0);
+    let keygen = run_ok(root, "backup keygen --out recovery.key");
     let recipient = keygen["recovery_key"].as_str().expect("a key");
     start_with_wallet(&mut cluster).await;
 
@@ -157,12 +143,12 @@ async fn manual_backups_leave_the_verdict_unknown_and_monitoring_ok() {
     for node in cluster.indexes() {
         cluster.crash_node(node).expect("the process was running");
         let options = format!("--config node-{node}/node.toml --recipient {recipient}");
-        run(root, &format!("backup create {options} --out backups"), 0);
+        run_ok(root, &format!("backup create {options} --out backups"));
         cluster.start_node(node).expect("it starts");
     }
 
     until_verdict(root, None, &["backup_manual"]).await;
-    assert_eq!(run(root, "cluster status --nagios", 0)["fit_for_funds"], Value::Null);
+    assert_eq!(run_ok(root, "cluster status --nagios")["fit_for_funds"], Value::Null);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -273,7 +259,8 @@ fn grpc_response(policy: &PolicyInfo) -> http::Response<Body> {
 impl LyingCoordinator {
     /// Listens with the real coordinator's certificate, at the address in `lying.toml`.
     async fn start(cluster: &LocalCluster) -> Self {
-        let (layout, file) = (cluster.layout(), &cluster.made().cluster);
+        let layout = cluster.layout();
+        let file = &cluster.made().cluster;
         let entry = &file.coordinator;
         let pins = entry.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
         let client = Options::beside(&layout.cluster(), "operator").tls;
@@ -307,7 +294,7 @@ impl LyingCoordinator {
         lie: impl Fn(&[u8], &mut Vec<NodeStatement>) + Send + 'static,
     ) -> Value {
         *self.lie.lock().expect("a lock") = Box::new(lie);
-        run(root, "status --cluster lying.toml", 0)
+        run_ok(root, "status --cluster lying.toml")
     }
 }
 

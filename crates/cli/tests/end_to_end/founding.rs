@@ -21,11 +21,10 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cli::local::free_address;
 use quorate_testkit::skip;
-use quorate_testkit::wait::Deadline;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::end_to_end::world::QUORATE;
+use crate::end_to_end::world::{QUORATE, poll_blocking};
 
 /// Stands in for `systemctl`. It records its arguments, and the test starts the units.
 const SYSTEMCTL: &str = "#!/bin/sh\necho \"$*\" >>\"$HOME/../systemctl.calls\"\n";
@@ -398,16 +397,12 @@ impl Founders {
 
     /// Waits until exactly these nodes are connected, and none is catching up.
     fn wait_for_connected(&self, expected: &[u64]) {
-        let deadline = Deadline::start();
-        loop {
-            let status = self.query("north", "quorate node status --cluster olga/cluster.toml");
+        let status = || self.query("north", "quorate node status --cluster olga/cluster.toml");
+        poll_blocking(status, |status| {
             let nodes = status["nodes"].as_array().into_iter().flatten();
             let ready = nodes.filter(|it| it["connected"] == true && it["catching_up"] == false);
-            if ready.filter_map(|node| node["index"].as_u64()).eq(expected.iter().copied()) {
-                return;
-            }
-            deadline.pause_blocking(&format!("nodes {expected:?}: {status}"));
-        }
+            ready.filter_map(|node| node["index"].as_u64()).eq(expected.iter().copied())
+        });
     }
 
     fn key_files(&self, host: &str) -> Vec<PathBuf> {

@@ -18,14 +18,14 @@ use cli::{
 };
 use quorate_core::identity::ExchangeKey;
 use quorate_testkit::disk::SmallDisk;
-use quorate_testkit::wait::{Deadline, eventually};
+use quorate_testkit::wait::eventually;
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
 use self::postgres::Instance;
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::{QUORATE, TestCluster, WAIT_TIMEOUT, stopped_cluster},
+    verbs::{quorate, run_ok},
+    world::{QUORATE, TestCluster, WAIT_TIMEOUT, poll, stopped_cluster},
 };
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
@@ -52,8 +52,7 @@ impl Checks {
 
     #[track_caller]
     fn run(&self, line: &str) -> Value {
-        let words: Vec<&str> = line.split(' ').chain(["--json"]).collect();
-        ok(&quorate(&self.root, &words))
+        run_ok(&self.root, line)
     }
 
     fn status(&self) -> Value {
@@ -73,13 +72,7 @@ impl Checks {
 
     async fn is_positive(&self, series: &str) -> bool {
         // The metrics' port is closed for a moment while a coordinator restarts.
-        let deadline = Deadline::start();
-        let text = loop {
-            match scrape(self.metrics).await {
-                Ok(text) => break text,
-                Err(_) => deadline.pause("the metrics are not served").await,
-            }
-        };
+        let text = poll(async || scrape(self.metrics).await, Result::is_ok).await.expect("metrics");
         let value = text.lines().find_map(|line| line.strip_prefix(series));
         value.expect(series).trim().parse::<f64>().expect(series) > 0.0
     }
@@ -96,20 +89,12 @@ impl Checks {
             || "quorate_payments_ready".to_owned(),
             |reason| format!("quorate_payments_blocked{{reason=\"{reason}\"}}"),
         );
-        let deadline = Deadline::start();
-        loop {
-            let found = (
-                self.http_status("/v1/health"),
-                self.http_status("/v1/health/admin"),
-                self.is_positive(&series).await,
-            );
-            if found == expected && self.cli_agrees(reason) {
-                return;
-            }
-            deadline
-                .pause(&format!("expected {reason:?}, found {found:?} and {}", self.status()))
-                .await;
-        }
+        let observe = async || {
+            let health = self.http_status("/v1/health");
+            let admin_health = self.http_status("/v1/health/admin");
+            (health, admin_health, self.is_positive(&series).await)
+        };
+        poll(observe, |found| *found == expected && self.cli_agrees(reason)).await;
     }
 
     fn cli_agrees(&self, reason: Option<&str>) -> bool {
@@ -130,13 +115,6 @@ impl Checks {
 fn edit(path: &Path, change: impl FnOnce(String) -> String) {
     let text = fs::read_to_string(path).expect("a configuration");
     fs::write(path, change(text)).expect("written");
-}
-
-async fn pay(world: &mut TestCluster, name: &str) {
-    let prepared = world.order(name, 1_000).await;
-    world.client.submit(&prepared).await.expect("accepted");
-    let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
-    world.assert_signed(&end.expect("signed"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -190,7 +168,7 @@ async fn a_restored_node_without_quota_is_no_spare() {
     cluster.start_node(3).expect("it starts");
     cluster.connected(3).await.expect("all nodes reconnect");
     cluster.caught_up().await.expect("the node catches up");
-    pay(&mut world, "with the other two").await;
+    world.pay("with the other two", 1_000).await;
     assert!(!checks.is_positive("quorate_spare_nodes").await);
 
     world.cluster.crash_node(1).expect("the process was running");
@@ -227,7 +205,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
     assert!(checks.is_positive("quorate_store_write_failures_total").await);
     store.clear();
     checks.until_blocked_by(None).await;
-    pay(&mut world, "after").await;
+    world.pay("after", 1_000).await;
 }
 
 /// A cluster on two servers. The standby comes first in the URL.
@@ -263,7 +241,7 @@ async fn a_coordinator_reports_database_outages_and_follows_a_failover() {
     };
     let standby = primary.standby();
     let (mut world, checks) = on_postgres(&primary, &standby).await;
-    pay(&mut world, "before").await;
+    world.pay("before", 1_000).await;
     checks.until_blocked_by(None).await;
 
     // Commits hang without an error while the synchronous standby is missing.
@@ -291,7 +269,7 @@ async fn a_coordinator_reports_database_outages_and_follows_a_failover() {
     checks.until_blocked_by(Some("store")).await;
     standby.start();
     checks.until_blocked_by(None).await;
-    pay(&mut world, "after").await;
+    world.pay("after", 1_000).await;
 }
 
 /// Resumes a stopped server, which could otherwise not be shut down.
@@ -310,7 +288,7 @@ async fn a_coordinator_leaves_a_hung_primary_and_restarts_in_place() {
     };
     let standby = primary.standby();
     let (mut world, checks) = on_postgres(&primary, &standby).await;
-    pay(&mut world, "before").await;
+    world.pay("before", 1_000).await;
     let position = primary.sql("SELECT pg_current_wal_lsn()");
     let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{position}'");
     eventually("the standby has the payment", || standby.sql(&has_replayed) == "t").await;
@@ -324,7 +302,7 @@ async fn a_coordinator_leaves_a_hung_primary_and_restarts_in_place() {
     eventually("the coordinator restarts", || read_log().matches("coordinator ready").count() == 2)
         .await;
     checks.until_blocked_by(None).await;
-    pay(&mut world, "after").await;
+    world.pay("after", 1_000).await;
 
     let hung_host = format!("127.0.0.1:{}: no answer", primary.port);
     assert!(read_log().contains(&hung_host), "{}", read_log());

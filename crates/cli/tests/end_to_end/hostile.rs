@@ -1,9 +1,6 @@
 //! Nodes driven by an attacker who has the coordinator's port, certificate, key and traffic.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use cli::{
     demo::rogue::{Reaction, Rogue},
@@ -20,7 +17,7 @@ use quorate_proto::v1::{
 };
 use quorate_testkit::edit::EditText as _;
 
-use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{TestCluster, poll};
 
 const NODES: [u32; 3] = [1, 2, 3];
 
@@ -226,14 +223,8 @@ async fn a44_the_same_commitments_never_sign_twice() {
     drop(world.cluster.crash_node(1));
     world.cluster.start_node(1).expect("started");
     rogue.connected(&[2], Duration::from_secs(20)).await.expect("node 2");
-    let until = Instant::now() + WAIT_TIMEOUT;
-    let answer = loop {
-        // The node's old link may still appear to be up until it reconnects.
-        match rogue.ask(1, sign(&first, 3)).await {
-            Ok(answer) => break answer,
-            Err(fail) => assert!(Instant::now() < until, "{fail:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    };
+    // The node's old link may still appear to be up until it reconnects.
+    let answer = poll(async || rogue.ask(1, sign(&first, 3)).await, Result::is_ok).await;
+    let answer = answer.expect("an answer");
     assert!(matches!(answer, Answer::Failure(_)), "{answer:?}");
 }

@@ -7,7 +7,7 @@ use bitcoin::secp256k1::Secp256k1;
 use bitcoin::{Address, KnownHrp};
 use quorate_client::keys::path;
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate, run_ok};
 use crate::end_to_end::world::{reconfigure_nodes, stopped_cluster};
 
 /// The first test vector of BIP 39.
@@ -89,7 +89,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert_eq!(refused.status.code(), Some(11), "another address");
     let done = ok(&quorate(&root, &[args.as_slice(), &more, &[address.as_str()]].concat()));
     assert_eq!(done["public_key"], public_key.as_str());
-    let shown = ok(&quorate(&root, &["key", "address", "tap", "--json"]));
+    let shown = run_ok(&root, "key address tap");
     assert_eq!(shown["addresses"][0]["address"], address.as_str());
     // Watch-only descriptors use the original wallet's extended key as their root.
     let top = bitcoin::bip32::Xpub {
@@ -100,7 +100,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     };
     let receive = format!("tr([{}]{top}/0/*)#", top.fingerprint());
     for verb in ["address", "show"] {
-        let told = ok(&quorate(&root, &["key", verb, "tap", "--json"]));
+        let told = run_ok(&root, &format!("key {verb} tap"));
         let watched = told["descriptors"]["bitcoin:mainnet"]["receive"].as_str();
         assert!(watched.is_some_and(|text| text.starts_with(&receive)), "{told}");
     }

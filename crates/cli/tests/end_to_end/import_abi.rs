@@ -14,7 +14,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, run_json};
 
 const TOKEN: &str = "0x1111111111111111111111111111111111111111";
 const PAYEE: &str = "0x2222222222222222222222222222222222222222";
@@ -112,8 +112,7 @@ impl Folder {
     }
 
     fn run(&self, flags: &str) -> std::process::Output {
-        let line = format!("policy import-abi in.json --wallet hot --json {flags}");
-        quorate(self.0.path(), &Vec::from_iter(line.split_whitespace()))
+        run_json(self.0.path(), &format!("policy import-abi in.json --wallet hot {flags}"))
     }
 
     /// Returns the printed rules.

@@ -18,7 +18,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::end_to_end::{
-    verbs::{assert_output, ok, quorate},
+    verbs::{assert_output, ok, quorate, run_ok},
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -273,7 +273,7 @@ fn every_subcommand_has_a_manual_page_with_its_examples() {
             .sum::<usize>()
     }
     let home = tempfile::tempdir().expect("a temporary directory");
-    ok(&quorate(home.path(), &["manual", "--json", "--out", "man1"]));
+    run_ok(home.path(), "manual --out man1");
     let pages = home.path().join("man1");
     let written = pages.read_dir().expect("a folder").count();
     assert_eq!(written, count(&cli::args::command()));

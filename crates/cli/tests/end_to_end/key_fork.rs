@@ -4,30 +4,28 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::end_to_end::{orders::run, world::start_cluster};
-
-fn run_line(dir: &Path, line: &str) -> (i32, Value) {
-    let (code, reply, _) = run(dir, &line.split(' ').collect::<Vec<_>>());
-    (code, reply)
-}
+use crate::end_to_end::{
+    orders::run_documented,
+    world::{poll, start_cluster},
+};
 
 fn refresh(dir: &Path) {
     let line =
         "key refresh hot --person alice --credential key --signing-key people/alice.key --yes";
-    let (_, mut reply) = run_line(dir, line);
+    let (_, mut reply, _) = run_documented(dir, line);
     if reply["state"] == "waiting" {
         let id = reply["order"].as_str().expect("the order's id");
         let line = format!(
             "order sign {id} --person bob --credential key --signing-key people/bob.key --yes"
         );
-        reply = run_line(dir, &line).1;
+        reply = run_documented(dir, &line).1;
     }
     assert_eq!(reply["state"], "done", "{reply}");
 }
 
 /// The key as node 1 lists it.
 fn listed(dir: &Path) -> Value {
-    run_line(dir, "node share list --config node-1/node.toml").1["keys"][0].take()
+    run_documented(dir, "node share list --config node-1/node.toml").1["keys"][0].take()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -42,8 +40,9 @@ async fn a_refresh_has_proofs_and_the_active_share_cannot_be_erased() {
     assert_eq!(key["sharings"][0]["proofs"], true);
 
     let id = key["sharings"][0]["id"].as_str().expect("hex");
-    let code =
-        |rest: &str| run_line(&dir, &format!("node share {rest} --config node-1/node.toml")).0;
+    let code = |rest: &str| {
+        run_documented(&dir, &format!("node share {rest} --config node-1/node.toml")).0
+    };
     assert_eq!(code(&format!("resume {id} --yes")), 8, "the node runs");
     cluster.crash_node(1).expect("it stops");
     assert_eq!(code(&format!("resume {id}")), 2, "nobody confirms");
@@ -69,12 +68,7 @@ async fn a_coordinator_skips_a_refused_row_and_learns_the_chain_from_the_nodes()
     cluster.start_coordinator().expect("it starts");
     cluster.connected(3).await.expect("the nodes connect");
     let operator = cluster.client("operator").await.expect("a client");
-    for _ in 0..600 {
-        if operator.key("hot").await.expect("the key").epoch == 2 {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    poll(async || operator.key("hot").await.expect("the key").epoch, |epoch| *epoch == 2).await;
     refresh(&dir);
     assert_eq!(listed(&dir)["sharings"][0]["epoch"], 3);
 }

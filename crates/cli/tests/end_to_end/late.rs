@@ -1,12 +1,15 @@
 //! Solana payments that are approved before they have a blockhash.
 
-use std::{os::unix::fs::PermissionsExt as _, path::PathBuf, process::Output};
+use std::{os::unix::fs::PermissionsExt as _, path::PathBuf};
 
 use cli::{people, sample, verbs::request::transfer};
 use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
 use quorate_policy::{approval::Decision, solana};
 
-use crate::end_to_end::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET};
+use crate::end_to_end::{
+    verbs::quorate,
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
+};
 
 /// An amount that needs two approvals and a one-second time lock.
 const LARGE: u64 = 5_000;
@@ -63,16 +66,6 @@ async fn a_backend_supplies_the_blockhash_after_approval() {
     assert!(matches!(second, Err(Error::Fix(Fix::Conflict { .. }))), "{second:?}");
 }
 
-fn quorate(world: &TestCluster, args: &[&str]) -> Output {
-    let layout = world.cluster.layout();
-    crate::end_to_end::world::command()
-        .args(["--cluster"])
-        .arg(layout.cluster())
-        .args(args)
-        .output()
-        .expect("the command runs")
-}
-
 fn program(world: &TestCluster, name: &str, body: &str) -> PathBuf {
     let path = world.cluster.layout().initiator_key().with_file_name(name);
     std::fs::write(&path, format!("#!/bin/sh\n{body}\n")).expect("written");
@@ -95,7 +88,7 @@ async fn the_cli_gets_the_blockhash_from_a_program() {
     let mut args = vec!["--json", "request", "status", &id, "--wait", "60"];
     args.extend(["--blockhash-from", &source]);
     args.extend(who);
-    let output = quorate(&world, &args);
+    let output = quorate(world.root(), &args);
     let told = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));
     assert!(told.contains("\"released\""), "{told}");
@@ -117,7 +110,7 @@ async fn the_cli_gets_the_blockhash_from_a_program() {
     assert!(wanted.why().contains("recent blockhash"), "{}", wanted.why());
     let mut args = vec!["request", "blockhash", &id, &hash];
     args.extend(who);
-    let output = quorate(&world, &args);
+    let output = quorate(world.root(), &args);
     // The bytes equal those of the first payment, so the chain would accept only one of them.
     let told = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(4), "{told}");

@@ -4,13 +4,7 @@
 mod kept_files;
 mod wallets;
 
-use std::{
-    env,
-    ffi::OsString,
-    fs,
-    path::Path,
-    process::{Command, Output},
-};
+use std::{env, ffi::OsString, fs, path::Path, process::Command};
 
 use bip39::Language;
 use cli::internal::{Anvil, find_anvil};
@@ -19,7 +13,7 @@ use quorate_testkit::{archives, skip};
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{ok, run, run_json, run_ok},
     world::start_cluster,
 };
 
@@ -28,14 +22,10 @@ const KEYS: [(&str, &str); 3] = [("hot", "ed25519"), ("eth-hot", "ecdsa"), ("tap
 /// The oldest archives have one recovery key for each node.
 const ARCHIVED_KEYS: &str = "--recovery-key rk1.key --recovery-key rk2.key --recovery-key rk3.key";
 
-pub(super) fn run(dir: &Path, line: &str) -> Output {
-    quorate(dir, &line.split_whitespace().chain(["--json"]).collect::<Vec<_>>())
-}
-
 /// Asserts that `backup recover` fails with this exit code and cause, and writes nothing.
 #[track_caller]
 pub(super) fn assert_refused(dir: &Path, options: &str, code: i32, cause: &str) {
-    let output = run(dir, &format!("backup recover {options} --out refused"));
+    let output = run_json(dir, &format!("backup recover {options} --out refused"));
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains(cause) && output.status.code() == Some(code), "{options}: {output:?}");
     assert!(!dir.join("refused").exists(), "{options}");
@@ -95,10 +85,10 @@ async fn recovered_keys_spend_after_the_cluster_is_deleted() {
     let vault = vault.path();
     cli::people::write_secret(&vault.join("passphrase"), b"correct horse\n").expect("written");
     let key_file = "recovery.key --passphrase-file passphrase";
-    let made = ok(&run(vault, &format!("backup keygen --out {key_file}")));
+    let made = run_ok(vault, &format!("backup keygen --out {key_file}"));
     let recipient = made["recovery_key"].as_str().expect("a key");
     let split = format!("backup split --recovery-key {key_file} --parts 3 --needed 2 --out parts");
-    ok(&run(vault, &split));
+    run_ok(vault, &split);
 
     let (cluster, cluster_dir) = start_cluster().await;
     let mut addresses = json!({});
@@ -115,7 +105,7 @@ async fn recovered_keys_spend_after_the_cluster_is_deleted() {
     let back_up = |node: u16, folder: &str| {
         let line = format!("backup create --config node-{node}/node.toml --recipient {recipient}");
         let line = format!("{line} --out {}", vault.join(folder).display());
-        let made = ok(&run(cluster.layout().root(), &line));
+        let made = run_ok(cluster.layout().root(), &line);
         let mut files = made["backups"].as_array().expect("a list").iter();
         let file = files.find(|it| it["key"] == "hot").expect("the key");
         file["file"].as_str().expect("a path").to_owned()
@@ -143,7 +133,7 @@ async fn recovered_keys_spend_after_the_cluster_is_deleted() {
     let mixed = format!("{} {new} {parts} --word-list english.txt", old[0]);
     assert_script_refuses(&python, vault, &mixed, "different epochs");
     // An older epoch is the same key.
-    let older = ok(&run(vault, &format!("backup recover old-1 old-2 new-3 {wallet} --dry-run")));
+    let older = run_ok(vault, &format!("backup recover old-1 old-2 new-3 {wallet} --dry-run"));
     assert_eq!(
         (&older["epoch"], &older["address"]),
         (&json!(0), &addresses["solana:localnet"]["hot"][0])
@@ -180,10 +170,10 @@ fn bad_backups_and_recovery_keys_are_named_and_nothing_is_written() {
     write("copy.backup", &text);
     write("mailed.backup", &format!("\u{feff}{}\r\n", text.replace('\n', " \r\n")));
     for key in ["rk1", "rk3"] {
-        ok(&run(
+        run_ok(
             dir,
             &format!("backup split --recovery-key {key}.key --parts 2 --needed 2 --out {key}"),
-        ));
+        );
     }
     let page = fs::read_to_string(dir.join("rk1/part-2.txt")).expect("a part");
     let (start, last) = page.trim_end().rsplit_once(' ').expect("words");
@@ -246,7 +236,7 @@ fn bad_backups_and_recovery_keys_are_named_and_nothing_is_written() {
     }
 
     let recover = |files: &str| {
-        run(dir, &format!("backup recover {files} {ARCHIVED_KEYS} {wallet} --out keys"))
+        run_json(dir, &format!("backup recover {files} {ARCHIVED_KEYS} {wallet} --out keys"))
     };
     let output = recover(&format!("{one} cut.backup mailed.backup"));
     let said = String::from_utf8_lossy(&output.stderr);
@@ -257,17 +247,18 @@ fn bad_backups_and_recovery_keys_are_named_and_nothing_is_written() {
     assert_eq!(fs::read(dir.join("keys/main.json")).expect("it is kept"), keystore);
     let line =
         format!("backup recover {good} {wallet} --expect-address {address} --dry-run --out dry");
-    assert_eq!(ok(&run(dir, &line))["dir"], Value::Null);
+    assert_eq!(run_ok(dir, &line)["dir"], Value::Null);
     assert!(!dir.join("dry").exists());
 }
 
 #[test]
 fn a_secret_that_is_passed_as_an_export_is_not_quoted() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    ok(&run(dir.path(), "backup keygen --out recovery.key"));
+    run_ok(dir.path(), "backup keygen --out recovery.key");
     fs::write(dir.path().join("secret"), format!("73519046{}", "a".repeat(56))).expect("written");
     let options = "--export secret --recovery-key recovery.key --chain ethereum:1 --path m";
-    let said = format!("{:?}", run(dir.path(), &format!("backup recover {options} --dry-run")));
+    let said =
+        format!("{:?}", run_json(dir.path(), &format!("backup recover {options} --dry-run")));
     assert!(said.contains("not a key export") && !said.contains("7351"), "{said}");
 }
 
@@ -284,7 +275,7 @@ fn deposit_addresses_never_narrow_the_range_of_the_change_branch() {
         ("1000000-1000009", [10, 1_000_009]),
     ] {
         let line = format!("{line} --children m/1/{children} --out out-{}", range[1]);
-        let output = quorate(dir.path(), &Vec::from_iter(line.split_whitespace()));
+        let output = run(dir.path(), &line);
         let is_partial = String::from_utf8_lossy(&output.stdout).contains("in another run");
         assert!(output.status.success() && is_partial == (range[0] > 0), "{output:?}");
         let text = fs::read(dir.path().join(format!("out-{}/descriptors.json", range[1])))
@@ -305,7 +296,7 @@ fn the_highest_change_bound_recovers_all_change_of_a_wallet_without_one() {
         "backup recover {backups} {ARCHIVED_KEYS} --chain bitcoin:mainnet --path m/5 \
          --max-change-index 999999 --out out"
     );
-    let output = quorate(dir.path(), &Vec::from_iter(line.split_whitespace()));
+    let output = run(dir.path(), &line);
     assert!(output.status.success(), "{output:?}");
 
     let text = fs::read_to_string(dir.path().join("out/descriptors.json")).expect("a file");
@@ -327,7 +318,7 @@ fn a_bad_list_of_solana_balances_is_refused_whole() {
     let dir = dir.path();
     let backups = "backups/hot-e2.1-node1.backup backups/hot-e2.1-node2.backup";
     let wallet = format!("{backups} {ARCHIVED_KEYS} --chain solana:mainnet --path m");
-    let found = ok(&run(dir, &format!("backup recover {wallet} --dry-run")));
+    let found = run_ok(dir, &format!("backup recover {wallet} --dry-run"));
     let main = found["address"].as_str().expect("an address");
     // The public keys of the scalars 7 and 8.
     let other = "DQkurkeUr1yjS59aHLwwk68JBymnGN6yNjUuTvyw5m28".to_owned();
@@ -367,7 +358,7 @@ fn a_bad_list_of_solana_balances_is_refused_whole() {
         fs::write(dir.join("balances.csv"), text).expect("written");
         assert_refused(dir, &format!("{sweep} {options}"), 3, cause);
     }
-    ok(&run(dir, &format!("backup recover {sweep} {off_curve} --allow-program-address --dry-run")));
+    run_ok(dir, &format!("backup recover {sweep} {off_curve} --allow-program-address --dry-run"));
     assert_refused(
         dir,
         &format!("{wallet} --message-file balances.csv"),

@@ -9,13 +9,16 @@ use std::{
 use quorate_signer_node::host::{self, Submission};
 use quorate_testkit::skip;
 
-use crate::end_to_end::{verbs::quorate, world::stopped_cluster};
+use crate::end_to_end::{
+    verbs::{quorate, run},
+    world::stopped_cluster,
+};
 
 const SERVICE_USER: u32 = 54321;
 
 #[track_caller]
 fn assert_fails(root: &Path, line: &str, message: &str) {
-    let output = quorate(root, &line.split(' ').collect::<Vec<_>>());
+    let output = run(root, line);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && stderr.contains(message), "{line}: {output:?}");
 }

@@ -14,7 +14,7 @@ use quorate_policy::{
 use quorate_proto::v1;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{ok, quorate, run_ok},
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -71,7 +71,7 @@ async fn a_long_history_is_replicated_exported_and_imported() {
     let file = v1::Records { records, testimonies: Vec::new() };
     fs::write(root.join("records"), file.encode_to_vec()).expect("written");
     for config in ["node-1/node.toml", "node-2/node.toml"] {
-        ok(&quorate(root, &["node", "accept", "records", "--config", config, "--yes", "--json"]));
+        run_ok(root, &format!("node accept records --config {config} --yes"));
     }
     cluster.start_coordinator().expect("it starts");
     cluster.connected(3).await.expect("all nodes");
@@ -89,6 +89,6 @@ async fn a_long_history_is_replicated_exported_and_imported() {
     // On a busy machine, a debug build can exceed a page's timeout. The hint says to repeat the command.
     let mut imports = (0..3).map(|_| quorate(root, &["policy", "import", "export", "--json"]));
     ok(&imports.find(|it| it.status.code() != Some(EXIT_UNAVAILABLE)).expect("an answer in time"));
-    let imported = ok(&quorate(root, &["policy", "export", "--out", "again", "--json"]));
+    let imported = run_ok(root, "policy export --out again");
     assert_eq!(imported["records"], UNFREEZES + 2);
 }

@@ -16,12 +16,12 @@ use cli::{
 use quorate_core::identity::ExchangeKey;
 use quorate_policy::statement::{Freeze, Statement};
 use quorate_testkit::skip;
-use quorate_testkit::wait::Deadline;
 
 use self::replay::{COSIGNING, MetricsSnapshot, SINK, assert_alerts, assert_all_alerts, promtool};
 use crate::end_to_end::{
     hostile::take_over,
-    world::{TestCluster, WAIT_TIMEOUT, stopped_cluster},
+    verbs::run,
+    world::{TestCluster, poll, stopped_cluster},
 };
 
 /// The daily limit in lamports.
@@ -60,47 +60,22 @@ impl MonitoredCluster {
 
     /// Returns the first snapshot that satisfies `holds`.
     async fn when(&self, holds: impl Fn(&MetricsSnapshot) -> bool) -> MetricsSnapshot {
-        let deadline = Deadline::start();
-        loop {
-            let moment = MetricsSnapshot::take(&self.ports).await;
-            if holds(&moment) {
-                return moment;
-            }
-            deadline.pause(&format!("{:#?}", moment.series)).await;
-        }
-    }
-
-    async fn pay(&mut self, name: &str, lamports: u64) {
-        let prepared = self.world.order(name, lamports).await;
-        self.world.client.submit(&prepared).await.expect("accepted");
-        let end = self.world.client.wait(prepared.id(), WAIT_TIMEOUT).await;
-        self.world.assert_signed(&end.expect("signed"));
+        poll(async || MetricsSnapshot::take(&self.ports).await, holds).await
     }
 
     /// The exit code and the output of `cluster status`.
-    fn status(&self, flags: &[&str]) -> (Option<i32>, String) {
-        let output = crate::end_to_end::world::command()
-            .args(["cluster", "status", "--cluster"])
-            .arg(self.world.cluster.layout().cluster())
-            .args(flags)
-            .output()
-            .expect("it runs");
+    fn status(&self, flags: &str) -> (Option<i32>, String) {
+        let output = run(self.world.root(), &format!("cluster status {flags}"));
         let said = String::from_utf8(output.stdout).expect("text");
         (output.status.code(), said)
     }
 
     fn back_up(&self) {
         let recovery = ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
-        let layout = self.world.cluster.layout();
+        let create = format!("backup create --recipient {}", hex::encode(recovery.public()));
         for node in 1..=3 {
-            let output = crate::end_to_end::world::command()
-                .args(["backup", "create", "--recipient", &hex::encode(recovery.public())])
-                .arg("--config")
-                .arg(layout.node_config(node))
-                .arg("--out")
-                .arg(layout.root().join("backups"))
-                .output()
-                .expect("it runs");
+            let line = format!("{create} --config node-{node}/node.toml --out backups");
+            let output = run(self.world.root(), &line);
             assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
         }
     }
@@ -152,12 +127,10 @@ async fn each_failure_fires_exactly_its_alerts() {
         return;
     }
     let mut watched = MonitoredCluster::start().await;
-    let config = watched.world.cluster.layout().node_config(1);
-    let checked = crate::end_to_end::world::command().arg("check-config").arg(config).output();
-    let said = checked.expect("it runs").stdout;
+    let said = run(watched.world.root(), "check-config node-1/node.toml").stdout;
     assert!(String::from_utf8_lossy(&said).contains("a valid node configuration"));
     let fresh = watched.when(is_settled).await;
-    watched.pay("first", 1_000).await;
+    watched.world.pay("first", 1_000).await;
     let released = |now: &MetricsSnapshot| now.sum("quorate_requests_ended_total", &["released"]);
     let shares = |now: &MetricsSnapshot| now.sum("quorate_sign_calls_total", &["\"ok\""]);
     let paid = watched.when(|now| released(now) == 1.0 && shares(now) >= 2.0).await;
@@ -181,13 +154,13 @@ async fn each_failure_fires_exactly_its_alerts() {
 
     a_coordinator_asks_without_approvals(&mut watched, &saved).await;
     let calm = watched.when(is_settled).await;
-    watched.pay("second", LARGE / 100 * 95).await;
-    watched.pay("third", LARGE / 100 * 95).await;
+    watched.world.pay("second", LARGE / 100 * 95).await;
+    watched.world.pay("third", LARGE / 100 * 95).await;
     let used =
         |now: &MetricsSnapshot| now.sum("quorate_limit_used_ratio", &["wallet/hot/native"]) / 3.0;
     let spent = watched.when(|now| used(now) > 0.94).await;
     assert_alerts(&calm, &spent, &[SPENT]);
-    let (code, said) = watched.status(&["--nagios"]);
+    let (code, said) = watched.status("--nagios");
     assert_eq!(code, Some(1), "{said}");
     assert!(said.starts_with("QUORATE WARNING - node 1: its certificate expires in 6 days"));
     assert!(said.contains(" | connected=3 spare=1 waiting=0\n"), "{said}");
@@ -228,10 +201,10 @@ async fn a_freeze_and_a_crash(mut watched: MonitoredCluster, before: &MetricsSna
         |now: &MetricsSnapshot| now.sum("quorate_frozen", &[]) == 4.0 && is_settled(now);
     let frozen = watched.when(is_frozen).await;
     assert_alerts(before, &frozen, &["QuorateFrozen", SPENT]);
-    let (code, said) = watched.status(&["--nagios"]);
+    let (code, said) = watched.status("--nagios");
     assert_eq!(code, Some(2), "{said}");
     assert!(said.starts_with("QUORATE CRITICAL - signing is frozen"), "{said}");
-    assert_eq!(watched.status(&[]).0, Some(0), "scripts rely on it");
+    assert_eq!(watched.status("").0, Some(0), "scripts rely on it");
 
     watched.world.cluster.crash_node(3).expect("the process was running");
     let short = watched.when(|now| now.sum("quorate_spare_nodes", &[]) == 0.0).await;
@@ -272,5 +245,5 @@ async fn a_freeze_and_a_crash(mut watched: MonitoredCluster, before: &MetricsSna
     assert_all_alerts(&frozen, &full, &[&alerts[..], &[SINK, "QuorateSealAway"]].concat());
 
     std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
-    assert_eq!(watched.status(&["--nagios"]).0, Some(3));
+    assert_eq!(watched.status("--nagios").0, Some(3));
 }

@@ -7,14 +7,10 @@ use quorate_client::connect::ClusterState;
 
 use crate::end_to_end::{
     transfer_commands::{Backend, text},
-    verbs::{expect_exit, quorate},
+    verbs::{run, text_of},
 };
 
 const STATE_HEADER: &[u8] = b"quorate/v1 cluster state\n";
-
-fn run(dir: &Path, line: &str, code: i32) -> String {
-    expect_exit(&quorate(dir, &Vec::from_iter(line.split(' '))), code)
-}
 
 /// Returns what an offline approver sees after `change` has edited the exported state.
 fn shown_offline(root: &Path, id: &str, change: impl Fn(&mut ClusterState)) -> String {
@@ -28,7 +24,7 @@ fn shown_offline(root: &Path, id: &str, change: impl Fn(&mut ClusterState)) -> S
         fs::copy(root.join(from), dir.path().join(to)).expect("a copy");
     }
     let signer = "--person alice --credential key --signing-key key --yes";
-    run(dir.path(), &format!("approve {id} --state state --out approval {signer}"), 0)
+    text_of(dir.path(), &format!("approve {id} --state state --out approval {signer}"), 0)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,7 +40,7 @@ async fn approval_screen(backend: &Backend, root: &Path) {
     let hot = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
     let send = format!("transfer --wallet deposits --amount 2_USDC --to {hot} --until approved");
     let id = backend.run(&send, 0)["transfer_id"].clone();
-    run(root, &format!("request export {} --out request.state", text(&id)), 0);
+    text_of(root, &format!("request export {} --out request.state", text(&id)), 0);
     let wallet = format!("{hot} belongs to this cluster's wallet eth-hot");
     let token = format!("erc20:{} is USDC, with 6 decimals", backend.chain.token);
 
@@ -72,7 +68,7 @@ fn waiting_transfer(backend: &Backend, root: &Path) {
     let waiting = backend.run(&send, 5);
     assert!(text(&waiting["detail"]).starts_with("Not ready to sign: "), "{waiting}");
     let id = text(&waiting["transfer_id"]);
-    let report = run(root, "risk replay --wallet eth-hot", 0);
+    let report = text_of(root, "risk replay --wallet eth-hot", 0);
     assert!(report.contains(&format!("  waiting  {id}")), "{report}");
     let flagged = &backend.run("risk replay --wallet eth-hot", 0)["flagged"][0];
     assert_eq!([&flagged["state"], &flagged["transfer_state"]], ["announced", "waiting"]);
@@ -83,18 +79,17 @@ fn reserves(backend: &Backend, root: &Path) {
     let prove = format!(
         "reserves prove --challenge audit-7 --wallet eth-hot --rpc {url} --initiator backend --initiator-key client/initiator.key"
     );
-    let hurried = format!("{prove} --out hurried.json --wait 0");
-    let hurried = quorate(root, &Vec::from_iter(hurried.split(' ')));
+    let hurried = run(root, &format!("{prove} --out hurried.json --wait 0"));
     assert!(matches!(hurried.status.code(), Some(0 | 5)), "{hurried:?}");
     let is_named =
         |said: &str| said.contains(" ETH\n") && said.contains(&format!(" USDC (erc20:{token})"));
-    let said = run(root, &format!("{prove} --out proof.json"), 0);
+    let said = text_of(root, &format!("{prove} --out proof.json"), 0);
     assert!(is_named(&said), "{said}");
     let verify = "reserves verify proof.json --signatures-only";
-    assert!(run(root, verify, 0).contains("base units of erc20:"));
+    assert!(text_of(root, verify, 0).contains("base units of erc20:"));
     fs::write(root.join("own.toml"), text(&backend.run("policy show", 0)["document"]))
         .expect("a file");
-    let said = run(root, &format!("{verify} --policy own.toml"), 0);
+    let said = text_of(root, &format!("{verify} --policy own.toml"), 0);
     assert!(is_named(&said), "{said}");
-    run(root, &format!("{verify} --policy cluster.toml"), 3);
+    text_of(root, &format!("{verify} --policy cluster.toml"), 3);
 }

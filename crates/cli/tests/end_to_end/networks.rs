@@ -1,16 +1,16 @@
 //! One secret under two key ids, on a main network and on a test network.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path};
 
 use cli::verbs::request::transfer;
 use ed25519_dalek::SigningKey;
 use quorate_testkit::edit::EditText as _;
 
 use crate::end_to_end::{
-    opaque::{import, run, signer, submit},
+    opaque::{import, signer, submit},
     readings::faulty,
-    verbs::{assert_output, expect_exit},
-    world::{PAYEE, WAIT_TIMEOUT, start_cluster},
+    verbs::{assert_output, expect_exit, run},
+    world::{PAYEE, poll, start_cluster},
 };
 
 const SEED: [u8; 32] = [5; 32];
@@ -65,17 +65,12 @@ async fn a_test_wallet_on_a_mainnet_secret_is_refused_unless_it_is_in_force() {
         expect_exit(&run(dir, &line), 0);
     }
     let client = cluster.client("operator").await.expect("a client");
-    let all_follow = async {
-        loop {
-            let info = client.cluster_info().await.expect("the status");
-            let nodes = info.nodes.into_iter().map(|node| node.status?.policy);
-            if nodes.chain([info.policy]).all(|policy| policy.unwrap_or_default().version == 2) {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+    let versions = async || {
+        let info = client.cluster_info().await.expect("the status");
+        let nodes = info.nodes.into_iter().map(|node| node.status?.policy);
+        Vec::from_iter(nodes.chain([info.policy]).map(|policy| policy.unwrap_or_default().version))
     };
-    tokio::time::timeout(WAIT_TIMEOUT, all_follow).await.expect("one policy at all parties");
+    poll(versions, |versions| versions.iter().all(|version| *version == 2)).await;
 
     let address = SigningKey::from_bytes(&SEED).verifying_key().to_bytes();
     for (wallet, lamports) in [("mainnet", 1), ("devnet", 2)] {

@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    path::Path,
     process::Stdio,
     time::{Duration, Instant},
 };
@@ -17,18 +16,9 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::{
     console::Browser,
-    verbs::{expect_exit, quorate, run_on_terminal},
+    verbs::{expect_exit, json_of, run_ok, run_on_terminal, text_of},
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, restore_all_nodes, start_cluster_with},
 };
-
-/// Runs a command line in `root`, expects the exit code, and returns its JSON.
-#[track_caller]
-pub(crate) fn run(root: &Path, line: &str, code: i32) -> Value {
-    let words: Vec<&str> = line.split(' ').chain(["--json"]).collect();
-    let output = quorate(root, &words);
-    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
-    serde_json::from_slice(&output.stdout).expect("JSON")
-}
 
 pub(crate) fn by(name: &str) -> String {
     format!("--person {name} --credential key --key people/{name}.key")
@@ -76,7 +66,7 @@ async fn every_signer_of_a_retirement_sees_its_wallets_and_that_it_is_final() {
     let root = &world.cluster.layout().root().to_owned();
     let signer = |name: &str| by(name).replace("--key", "--signing-key") + " --yes";
     let assert_shows = |line: &str, code: i32, words: &str| {
-        let shown = expect_exit(&quorate(root, &Vec::from_iter(line.split(' '))), code);
+        let shown = text_of(root, line, code);
         assert!(shown.contains(words) && shown.contains("retirement is final"), "{line}: {shown}");
     };
 
@@ -84,7 +74,7 @@ async fn every_signer_of_a_retirement_sees_its_wallets_and_that_it_is_final() {
     let first = format!("{retire} {}", signer("alice"));
     assert_shows(&format!("{retire} --dry-run"), 0, WALLET_LINE);
     assert_shows(&format!("{first} --quiet --out first"), 0, WALLET_LINE);
-    let order = run(root, &first, 5);
+    let order = json_of(root, &first, 5);
     let id = order["order"].as_str().expect("an id");
     let by_id = format!("proposal sign {id} --key-operation {} --out by-id", signer("bob"));
     assert_shows(&by_id, 0, WALLET_LINE);
@@ -97,7 +87,7 @@ async fn every_signer_of_a_retirement_sees_its_wallets_and_that_it_is_final() {
     assert!(!root.join("body").exists());
     assert_shows(&body, 0, WALLET_LINE);
 
-    run(root, "cluster save-state --out state", 0);
+    run_ok(root, "cluster save-state --out state");
     world.cluster.crash_coordinator().expect("the process was running");
     assert_shows(&format!("{first} --state state --out offline-first"), 0, WALLET_LINE);
     assert_shows(&format!("{second} --state state --out offline-second"), 0, WALLET_LINE);
@@ -114,23 +104,24 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
         ids.push(world.client.submit(&request).await.expect("it waits").id);
     }
     let (approved, rejected, cancelled) = (ids[0], ids[1], ids[2]);
-    run(
+    json_of(
         root,
         &format!("cluster save-state --request {approved} --request {rejected} --out state"),
         0,
     );
     let (alice, bob) = (by("alice"), by("bob"));
-    run(root, &format!("freeze {alice}"), 0);
-    run(root, "policy export --out records", 0);
+    run_ok(root, &format!("freeze {alice}"));
+    run_ok(root, "policy export --out records");
     world.cluster.crash_coordinator().expect("the process was running");
 
-    let refused = run(root, &format!("approve {approved} {alice} --yes --out a"), 6);
+    let refused = json_of(root, &format!("approve {approved} {alice} --yes --out a"), 6);
     assert!(refused["error"]["hint"].to_string().contains("save-state"), "{refused}");
-    let refused = run(root, &format!("approve {cancelled} {alice} --yes --state state --out a"), 3);
+    let refused =
+        json_of(root, &format!("approve {cancelled} {alice} --yes --state state --out a"), 3);
     assert!(refused["error"]["message"].to_string().contains("has no request"), "{refused}");
-    let lifted = run(root, &format!("unfreeze {alice} --state records --out alice.lift"), 0);
+    let lifted = run_ok(root, &format!("unfreeze {alice} --state records --out alice.lift"));
     let record = lifted["freezes"][0].as_str().expect("the exported freeze");
-    let unnamed = run(root, &format!("unfreeze {bob} --out bob.lift"), 0);
+    let unnamed = run_ok(root, &format!("unfreeze {bob} --out bob.lift"));
     assert_eq!(unnamed["freezes"], json!([]));
     fs::write(root.join("list.txt"), format!("0x{}\n", "ab".repeat(20))).expect("a list");
     let order = |name: &str| by(name).replace("--key", "--signing-key") + " --yes";
@@ -156,27 +147,27 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
         format!("key refresh hot {} --state state --out alice.order", order("alice")),
         format!("order sign --statement alice.order {} --out bob.order", order("bob")),
     ] {
-        run(root, &line, 0);
+        run_ok(root, &line);
     }
     // These load the saved state, which rules the key operation out.
-    run(root, &format!("pair renew 1 2 {} --state state --out x", order("alice")), 3);
-    run(root, &format!("node replace 3 --with 2 {} --state state --out x", order("alice")), 2);
+    json_of(root, &format!("pair renew 1 2 {} --state state --out x", order("alice")), 3);
+    json_of(root, &format!("node replace 3 --with 2 {} --state state --out x", order("alice")), 2);
 
     world.cluster.start_coordinator_at(1).expect("it starts");
     world.cluster.connected(3).await.expect("all nodes");
-    let state = run(root, "unfreeze --statement alice.lift --statement bob.lift", 0);
+    let state = run_ok(root, "unfreeze --statement alice.lift --statement bob.lift");
     assert_eq!(state["frozen"], false);
-    run(root, "approve --statement rejection", 3);
-    run(root, "suspend bob key --statement suspension", 3);
-    assert_eq!(run(root, "approve --statement approval", 0)["decisions"][0]["person"], "alice");
-    assert_eq!(run(root, "reject --statement rejection", 0)["state"], "denied");
-    assert_eq!(run(root, "request cancel --statement cancellation", 0)["state"], "cancelled");
-    run(root, "request submit --intent intent", 5);
-    run(root, "policy activate deny.toml --statement deny.alice.statement", 0);
-    run(root, "policy activate list.toml --statement list.alice.statement", 0);
-    run(root, "order submit alice.order bob.order", 0);
-    assert_eq!(run(root, "suspend --statement suspension", 0)["waiting"], json!([]));
-    assert_eq!(run(root, "freeze --statement freeze", 0)["frozen"], true);
+    json_of(root, "approve --statement rejection", 3);
+    json_of(root, "suspend bob key --statement suspension", 3);
+    assert_eq!(run_ok(root, "approve --statement approval")["decisions"][0]["person"], "alice");
+    assert_eq!(run_ok(root, "reject --statement rejection")["state"], "denied");
+    assert_eq!(run_ok(root, "request cancel --statement cancellation")["state"], "cancelled");
+    json_of(root, "request submit --intent intent", 5);
+    run_ok(root, "policy activate deny.toml --statement deny.alice.statement");
+    run_ok(root, "policy activate list.toml --statement list.alice.statement");
+    run_ok(root, "order submit alice.order bob.order");
+    assert_eq!(run_ok(root, "suspend --statement suspension")["waiting"], json!([]));
+    assert_eq!(run_ok(root, "freeze --statement freeze")["frozen"], true);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -194,26 +185,26 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
     sample.wallets.push(SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), (123_456, 1), "0s"));
     "1h".clone_into(&mut sample.unfreeze_delay);
     cluster.install(&sample).await.expect("the policy");
-    run(root, "policy edit next.toml --no-editor", 0);
+    run_ok(root, "policy edit next.toml --no-editor");
     let draft = fs::read_to_string(root.join("next.toml")).expect("a draft");
     fs::write(root.join("next.toml"), draft.edit("\"123456\"", "\"999999\"")).expect("a draft");
-    run(root, &format!("freeze {}", by("alice")), 0);
+    run_ok(root, &format!("freeze {}", by("alice")));
     for name in ["alice", "bob"] {
-        run(root, &format!("policy sign next.toml {} --out {name}.consent", by(name)), 0);
-        run(root, &format!("unfreeze {} --out {name}.lift", by(name)), 0);
+        run_ok(root, &format!("policy sign next.toml {} --out {name}.consent", by(name)));
+        run_ok(root, &format!("unfreeze {} --out {name}.lift", by(name)));
     }
     let activate = "policy activate next.toml --statement alice.consent --statement bob.consent";
-    let before = run(root, "policy show", 0);
-    assert_eq!(run(root, &format!("{activate} --dry-run"), 0)["change"], "loosening");
-    let after = run(root, "policy show", 0);
+    let before = run_ok(root, "policy show");
+    assert_eq!(run_ok(root, &format!("{activate} --dry-run"))["change"], "loosening");
+    let after = run_ok(root, "policy show");
     assert_eq!(after["version"], before["version"]);
     assert_eq!(after["waiting"], before["waiting"]);
-    run(root, activate, 0);
-    run(root, "unfreeze --statement alice.lift --statement bob.lift", 0);
+    run_ok(root, activate);
+    run_ok(root, "unfreeze --statement alice.lift --statement bob.lift");
 
-    let bystander = run(root, &format!("suspend backend key {}", by("carol")), 0);
+    let bystander = run_ok(root, &format!("suspend backend key {}", by("carol")));
     assert_eq!(bystander["waiting"], json!([]));
-    let reply = run(root, &format!("suspend bob key {}", by("carol")), 11);
+    let reply = json_of(root, &format!("suspend bob key {}", by("carol")), 11);
     let waiting = reply["waiting"].as_array().expect("a list");
     let found = waiting.iter().map(|one| json!([one["kind"], one["version"], one["signed"]]));
     assert_eq!(Value::from_iter(found), json!([["loosening", 2, true], ["unfreeze", null, true]]));
@@ -231,7 +222,7 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
 
     for command in waiting.iter().flat_map(|one| one["veto"].as_array().expect("commands")) {
         let line = command.as_str().and_then(|line| line.strip_prefix("quorate "));
-        run(root, line.expect("a command"), 0);
+        run_ok(root, line.expect("a command"));
     }
     let info = cluster.client("client").await.expect("a client").cluster_info().await;
     let info = info.expect("the cluster");
@@ -248,21 +239,21 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     // Comments make versions large but cheap to verify.
     let padding = format!("# {}\n", "x".repeat(97)).repeat(4_800);
     for name in ["2", "3"] {
-        run(root, &format!("policy edit {name}.toml --no-editor"), 0);
+        run_ok(root, &format!("policy edit {name}.toml --no-editor"));
         let path = root.join(format!("{name}.toml"));
         fs::write(&path, fs::read_to_string(&path).expect("a draft") + &padding).expect("a draft");
-        run(root, &format!("policy sign {name}.toml {} --out consent", by("alice")), 0);
-        run(root, &format!("policy activate {name}.toml --statement consent"), 0);
+        run_ok(root, &format!("policy sign {name}.toml {} --out consent", by("alice")));
+        run_ok(root, &format!("policy activate {name}.toml --statement consent"));
     }
-    run(root, &format!("freeze {}", by("alice")), 0);
-    run(root, "policy export --out records", 0);
+    run_ok(root, &format!("freeze {}", by("alice")));
+    run_ok(root, "policy export --out records");
     let size = root.join("records").metadata().expect("the export").len();
     assert!(size > quorate_proto::limits::REQUEST as u64);
 
     let cluster = &mut world.cluster;
     restore_all_nodes(cluster);
     cluster.start_node(1).expect("it starts");
-    let taken = run(root, "node order records --config node-1/node.toml", 0);
+    let taken = run_ok(root, "node order records --config node-1/node.toml");
     assert_eq!(taken["records"].as_array().map(Vec::len), Some(4), "{taken}");
     cluster.crash_node(1).expect("the process was running");
     cluster.start_coordinator_at(1).expect("it starts");
@@ -270,7 +261,7 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
         cluster.start_node(node).expect("it starts");
     }
     cluster.connected(2).await.expect("two nodes");
-    assert_eq!(run(root, "policy import records", 0)["version"], 3);
+    assert_eq!(run_ok(root, "policy import records")["version"], 3);
     let info = cluster.client("client").await.expect("a client").cluster_info().await;
     assert!(info.expect("the cluster").freeze.is_some_and(|state| state.frozen));
 }
@@ -279,7 +270,7 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
 #[test]
 fn a_signal_ends_a_subcommand_that_does_not_await() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    run(dir.path(), "cluster init --dir c --nodes 3 --threshold 2", 0);
+    run_ok(dir.path(), "cluster init --dir c --nodes 3 --threshold 2");
     let root = dir.path().join("c");
     mkfifoat(CWD, root.join("pipe"), Mode::RUSR | Mode::WUSR).expect("a named pipe");
     for (signal, name) in

@@ -4,7 +4,6 @@ use std::{
     fs::{self, File},
     path::Path,
     process::{Command, Output},
-    time::{Duration, Instant},
 };
 
 use bitcoin::secp256k1::{Message, PublicKey, Secp256k1, ecdsa};
@@ -15,7 +14,6 @@ use cli::{
 };
 use ed25519_dalek::{Signature, VerifyingKey};
 use hex::FromHex as _;
-use quorate_client::keys::confirmed_by;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -23,16 +21,12 @@ use sha2::{Digest as _, Sha256};
 use crate::end_to_end::{
     console::Browser,
     readings::faulty,
-    verbs::{assert_output, expect_exit, ok, quorate},
-    world::{PAYEE, WAIT_TIMEOUT, reconfigure_nodes, start_cluster, start_cluster_with},
+    verbs::{assert_output, expect_exit, ok, run},
+    world::{PAYEE, reconfigure_nodes, start_cluster, start_cluster_with, until_confirmed},
 };
 
 const INITIATOR: &str = "--initiator backend --initiator-key client/initiator.key --json";
 const SIGN_FILE: &str = "request sign-file app.tar --wallet release --idempotency-key app-1";
-
-pub(super) fn run(dir: &Path, line: &str) -> Output {
-    quorate(dir, &Vec::from_iter(line.split_whitespace()))
-}
 
 /// An opaque wallet that signs three messages a day without approvals.
 pub(super) fn unattended_wallet(id: &str, key_id: &[u8], scheme: &str) -> String {
@@ -42,15 +36,6 @@ pub(super) fn unattended_wallet(id: &str, key_id: &[u8], scheme: &str) -> String
          [[rule]]\nid = '{id}'\neffect = 'allow'\nmatch = {{ wallet = '{id}' }}\n\
          limits = [{{ scope = 'wallet', window = '24h', count = 3 }}]\n"
     )
-}
-
-/// Waits for the nodes' next status, from which `wallet add` takes their confirmations of a key.
-async fn until_confirmed(cluster: &LocalCluster, name: &str) {
-    let (client, begun) = (cluster.client("operator").await.expect("a client"), Instant::now());
-    while confirmed_by(client.cluster(), &client.key(name).await.expect("the key")).len() < 2 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "the nodes do not confirm key {name}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 }
 
 /// Submits a message from the file `name`, which is also the idempotency key.
@@ -185,7 +170,7 @@ async fn opaque_messages_are_signed_under_approvals_limits_and_freezes() {
     let hot = cluster.create_key("hot").await.expect("a key");
     let counted = cluster.create_key("counted").await.expect("a key");
     cluster.create_key("release").await.expect("a key");
-    until_confirmed(&cluster, "release").await;
+    until_confirmed(&cluster, "release", 2).await;
 
     let mut sample = cluster.made().sample.clone();
     sample.people[0].credentials.push(("phone".to_owned(), console.key()));
@@ -321,7 +306,7 @@ async fn both_schemes_sign_the_longest_message_and_imported_or_shared_keys_sign_
     for (wallet, cause) in [("shared", "has the same public key"), ("imported", "was imported")] {
         assert_output(&submit(dir, wallet, (wallet, b"1"), "--wait 60 --tx"), 9, cause);
     }
-    until_confirmed(&cluster, "old").await;
+    until_confirmed(&cluster, "old", 2).await;
     let add = "wallet add old --chain opaque:ed25519 --daily-count 1 --draft next.toml";
     assert_output(&run(dir, add), 3, "was imported");
 

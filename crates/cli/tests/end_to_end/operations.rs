@@ -8,7 +8,6 @@ use std::{
 };
 
 use cli::local::{free_address, scrape};
-use quorate_testkit::wait::Deadline;
 use rustix::{
     fs::{CWD, Mode, mkfifoat},
     process::{Pid, Signal, kill_process},
@@ -16,14 +15,9 @@ use rustix::{
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{assert_output, expect_exit, ok, quorate},
-    world::{self, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET, stopped_cluster},
+    verbs::{assert_output, expect_exit, ok, quorate, run_ok},
+    world::{self, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET, poll, stopped_cluster},
 };
-
-#[track_caller]
-fn run(dir: &Path, line: &str) -> Value {
-    ok(&quorate(dir, &line.split(' ').chain(["--json"]).collect::<Vec<_>>()))
-}
 
 fn hang_up(process: u32) {
     let process = Pid::from_raw(process.cast_signed()).expect("a process");
@@ -31,10 +25,7 @@ fn hang_up(process: u32) {
 }
 
 async fn wait_for_line(log: &Path, words: &str) {
-    let deadline = Deadline::start();
-    while !fs::read_to_string(log).expect("a log").contains(words) {
-        deadline.pause(&format!("{} lacks {words:?}", log.display())).await;
-    }
+    poll(async || fs::read_to_string(log).expect("a log"), |text| text.contains(words)).await;
 }
 
 #[test]
@@ -56,8 +47,8 @@ fn check_config_recognises_every_service() {
     let (cluster, _dir) = stopped_cluster();
     let root = cluster.layout().root();
     let endpoint = "--endpoint ethereum:31337=http://127.0.0.1:1";
-    run(root, &format!("relayer init --role relayer --ca . {endpoint}"));
-    run(root, &format!("watcher init --ca . {endpoint}"));
+    run_ok(root, &format!("relayer init --role relayer --ca . {endpoint}"));
+    run_ok(root, &format!("watcher init --ca . {endpoint}"));
     ok(&quorate(root, &["relayer", "init", "--role=sweeper", "--ca=.", "--over=1 ETH", "--json"]));
 
     for role in ["relayer", "watcher", "sweeper"] {
@@ -70,7 +61,7 @@ fn check_config_recognises_every_service() {
             text + "\n[metrics]\nlisten = \"127.0.0.1:9\"\n"
         };
         fs::write(root.join(&file), &text).expect("written");
-        assert_eq!(run(root, &format!("check-config {file}"))["kind"], role);
+        assert_eq!(run_ok(root, &format!("check-config {file}"))["kind"], role);
 
         fs::write(root.join(&file), format!("misspelt = 1\n{text}")).expect("written");
         assert_output(&quorate(root, &["check-config", &file]), 11, "misspelt");
@@ -86,8 +77,8 @@ fn a_nodes_configuration_and_key_file_may_be_utf16() {
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         fs::write(root.join(name), wide).expect("written");
     }
-    assert_eq!(run(root, "check-config node-1/node.toml")["kind"], "node");
-    run(root, "node share list --config node-1/node.toml");
+    assert_eq!(run_ok(root, "check-config node-1/node.toml")["kind"], "node");
+    run_ok(root, "node share list --config node-1/node.toml");
 }
 
 #[test]
@@ -134,15 +125,15 @@ async fn services_outlive_sighup_and_report_their_wallets_and_expiry() {
         assert!(value.is_some_and(|it| it != "0"), "{metrics}");
     }
 
-    assert_eq!(run(&root, "status")["cluster_id"], world.cluster.id());
-    let wallets = &run(&root, "wallet list")["wallets"];
+    assert_eq!(run_ok(&root, "status")["cluster_id"], world.cluster.id());
+    let wallets = &run_ok(&root, "wallet list")["wallets"];
     assert_eq!(wallets[0]["id"], WALLET);
     assert_eq!(wallets[0]["key_id"], hex::encode(world.key.id));
-    let holders = &run(&root, "approver list")["holders"];
+    let holders = &run_ok(&root, "approver list")["holders"];
     assert_eq!((&holders[0]["id"], &holders[0]["kind"]), (&json!("alice"), &json!("approver")));
 
     // As for a party that joined later, the certificate lasts much longer than the list.
-    run(&root, "cert rotate all --days 800");
+    run_ok(&root, "cert rotate all --days 800");
     let renew = |ahead_seconds: u64| {
         let mut command = world::command();
         command.args(["cert", "renew", "node-1", "--json"]).current_dir(&root);

@@ -10,19 +10,21 @@ use std::{
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 
-use crate::end_to_end::{verbs::quorate, world::start_cluster};
+use crate::end_to_end::{
+    verbs::{quorate, run, run_json, text_of},
+    world::{poll, start_cluster},
+};
 
 /// More keys than the summary of a key operation lists by name.
 const KEYS: usize = 10;
 
-/// Runs a subcommand with `--json`. Returns its exit code, reply and standard error.
-pub(crate) fn run(dir: &Path, args: &[&str]) -> (i32, Value, String) {
-    let mut args = args.to_vec();
-    args.push("--json");
-    let Output { status, stdout, stderr } = quorate(dir, &args);
+/// Runs a command line with `--json`, and asserts that its reply is documented. Returns the exit
+/// code, the reply and standard error.
+pub(crate) fn run_documented(dir: &Path, line: &str) -> (i32, Value, String) {
+    let Output { status, stdout, stderr } = run_json(dir, line);
     let text = String::from_utf8(stdout).expect("text");
     let said = String::from_utf8(stderr).expect("text");
-    assert!(!text.is_empty(), "{args:?} printed nothing: {said}");
+    assert!(!text.is_empty(), "{line} printed nothing: {said}");
     let reply = serde_json::from_str(&text).expect("one JSON object");
     documented(&reply);
     (status.code().expect("an exit code"), reply, said)
@@ -49,22 +51,8 @@ fn documented(reply: &Value) {
 }
 
 /// The signing options of a sample approver.
-fn person(name: &str) -> [String; 7] {
-    [
-        "--person",
-        name,
-        "--credential",
-        "key",
-        "--signing-key",
-        &format!("people/{name}.key"),
-        "--yes",
-    ]
-    .map(str::to_owned)
-}
-
-fn with<'a>(args: &[&'a str], more: &'a [String]) -> Vec<&'a str> {
-    let more = more.iter().map(String::as_str);
-    args.iter().copied().chain(more).collect()
+fn person(name: &str) -> String {
+    format!("--person {name} --credential key --signing-key people/{name}.key --yes")
 }
 
 /// The cluster file with the identities of nodes 1 and 2 exchanged.
@@ -87,7 +75,7 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
     for name in &names {
         cluster.create_key(name).await.expect("a key");
     }
-    let (_, listed, _) = run(&dir, &["key", "list"]);
+    let (_, listed, _) = run_documented(&dir, "key list");
     let ids: Vec<String> = listed["keys"]
         .as_array()
         .expect("a list")
@@ -102,13 +90,10 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
     }
 
     // Shown before anybody signs: every key with its attempts, every node with its id.
-    let mut refresh = vec!["key", "refresh"];
-    refresh.extend(names.iter().map(String::as_str));
-    let mut dry = refresh.clone();
-    dry.push("--dry-run");
-    let (code, reply, said) = run(&dir, &dry);
+    let refresh = format!("key refresh {}", names.join(" "));
+    let (code, reply, said) = run_documented(&dir, &format!("{refresh} --dry-run"));
     assert_eq!((code, &reply["kind"]), (0, &Value::from("refresh")));
-    let nodes: Vec<String> = run(&dir, &["node", "status"]).1["nodes"]
+    let nodes: Vec<String> = run_documented(&dir, "node status").1["nodes"]
         .as_array()
         .expect("a list")
         .iter()
@@ -130,14 +115,14 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
 
     // After the first of two approvers has signed, the operation waits.
     let alice = person("alice");
-    let (code, waiting, said) = run(&dir, &with(&refresh, &alice));
+    let (code, waiting, said) = run_documented(&dir, &format!("{refresh} {alice}"));
     assert_eq!(code, 5, "{waiting}");
     assert!(whole(&said), "{said}");
     let order = waiting["order"].as_str().expect("hex").to_owned();
     let shown = quorate(&dir, &["order", "show", &order]);
     assert_eq!(shown.status.code(), Some(5));
     assert!(whole(&String::from_utf8_lossy(&shown.stdout)), "{shown:?}");
-    let (_, told, _) = run(&dir, &["order", "show", &order]);
+    let (_, told, _) = run_documented(&dir, &format!("order show {order}"));
     let text = told["text"].as_array().expect("lines");
     let text: Vec<&str> = text.iter().filter_map(Value::as_str).collect();
     assert!(whole(&text.join("\n")), "{told}");
@@ -149,46 +134,44 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
 
     // The second approver cannot sign with a cluster file that maps these indexes to other nodes.
     let bob = person("bob");
-    let sign = ["order", "sign", order.as_str()];
+    let sign = format!("order sign {order}");
     let other = swapped_cluster_file(&dir);
-    let other = other.to_str().expect("a path").to_owned();
-    let mut mistaken = with(&sign, &bob);
-    mistaken.extend(["--cluster", &other]);
-    let (code, reply, _) = run(&dir, &mistaken);
+    let (code, reply, _) =
+        run_documented(&dir, &format!("{sign} {bob} --cluster {}", other.display()));
     assert_eq!(code, 10, "{reply}");
     let message = reply["error"]["message"].as_str().expect("text");
     assert!(message.contains("the local cluster file does not"), "{message}");
 
     // An ssh-keygen body with one more attempt than was shown is a different operation, although
     // its summary is the same.
-    let bodied = |extra: &[&str]| {
-        let mut args = sign.to_vec();
-        args.extend(["--person", "bob", "--credential", "key", "--ssh-body", "body.txt"]);
-        args.extend(extra);
-        run(&dir, &args)
+    let bodied = |flags: &str| {
+        run_documented(
+            &dir,
+            &format!("{sign} --person bob --credential key --ssh-body body.txt {flags}"),
+        )
     };
-    assert_eq!(bodied(&[]).0, 0);
+    assert_eq!(bodied("").0, 0);
     let body = fs::read_to_string(dir.join("body.txt")).expect("the body");
     assert!(whole(&body), "{body}");
     let more = body.replacen(" next 1 to 4", " next 1 to 5", 1);
     assert_ne!(body, more, "the first key's attempts are raised");
     fs::write(dir.join("body.txt"), more).expect("written");
     fs::write(dir.join("body.sig"), "not looked at").expect("written");
-    let (code, reply, said) = bodied(&["--ssh-signature", "body.sig"]);
+    let (code, reply, said) = bodied("--ssh-signature body.sig");
     assert_eq!(code, 3, "{reply}");
     assert!(!said.contains("Full text to sign"), "another order is not shown as this one: {said}");
 
     // With the second signature the operation completes, and the keys have a new epoch.
-    let (code, reply, said) = run(&dir, &with(&sign, &bob));
+    let (code, reply, said) = run_documented(&dir, &format!("{sign} {bob}"));
     assert_eq!((code, &reply["state"]), (0, &Value::from("done")), "{reply}");
     assert!(whole(&said), "{said}");
     assert!(said.contains("attempt 1"), "each stage is reported: {said}");
-    let (_, listed, _) = run(&dir, &["key", "list"]);
+    let (_, listed, _) = run_documented(&dir, "key list");
     assert!(
         listed["keys"].as_array().expect("a list").iter().all(|key| key["epoch"] == 1),
         "{listed}"
     );
-    let (code, watched, _) = run(&dir, &["order", "watch", &order]);
+    let (code, watched, _) = run_documented(&dir, &format!("order watch {order}"));
     assert_eq!((code, &watched["finished"]), (0, &Value::from(KEYS)));
 }
 
@@ -198,18 +181,18 @@ async fn an_operator_sees_the_effect_of_draining_and_the_age_of_keys() {
     let dir = cluster.layout().root().to_owned();
     let key = cluster.create_key("hot").await.expect("a key");
     let stuck = |node: &str| {
-        let (code, told, _) = run(&dir, &["node", "drain", node, "--dry-run"]);
+        let (code, told, _) = run_documented(&dir, &format!("node drain {node} --dry-run"));
         assert_eq!((code, &told["dry_run"]), (0, &Value::from(true)), "{told}");
         told["stuck_keys"].as_array().map_or(0, Vec::len)
     };
     assert_eq!(stuck("1"), 0, "two are left, and two sign");
-    assert_eq!(run(&dir, &["node", "drain", "9", "--dry-run"]).0, 3);
-    let (_, drained, _) = run(&dir, &["node", "drain", "1"]);
+    assert_eq!(run_documented(&dir, "node drain 9 --dry-run").0, 3);
+    let (_, drained, _) = run_documented(&dir, "node drain 1");
     assert_eq!(drained["drained"], true);
     assert_eq!(stuck("2"), 1, "only one would be left");
-    let (_, status, _) = run(&dir, &["node", "status", "2"]);
+    let (_, status, _) = run_documented(&dir, "node status 2");
     assert_eq!(status["nodes"][0]["drained"], false, "nothing was changed");
-    assert_eq!(run(&dir, &["node", "resume", "1"]).1["drained"], false);
+    assert_eq!(run_documented(&dir, "node resume 1").1["drained"], false);
 
     // With one of three nodes offline, the key is still listed with three shares.
     cluster.crash_node(3).expect("the process was running");
@@ -225,19 +208,17 @@ async fn an_operator_sees_the_effect_of_draining_and_the_age_of_keys() {
     assert!(shown.contains("refresh     manual only"), "{shown}");
 
     // These subcommands need an approver, except with --dry-run.
-    for verb in [
-        &["key", "refresh", "hot"][..],
-        &["key", "reshare", "hot", "--nodes", "1,2", "--dealers", "1,2"],
-        &["key", "retire", "hot", "--reason", "moved"],
+    for line in [
+        "key refresh hot",
+        "key reshare hot --nodes 1,2 --dealers 1,2",
+        "key retire hot --reason moved",
     ] {
-        assert_eq!(quorate(&dir, verb).status.code(), Some(2), "{verb:?}");
-        let mut dry = verb.to_vec();
-        dry.push("--dry-run");
-        let (code, told, said) = run(&dir, &dry);
+        text_of(&dir, line, 2);
+        let (code, told, said) = run_documented(&dir, &format!("{line} --dry-run"));
         assert_eq!((code, &told["dry_run"]), (0, &Value::from(true)), "{told}");
         assert!(said.contains(&hex::encode(key.id)), "{said}");
     }
-    let (_, orders, _) = run(&dir, &["order", "list", "--ended"]);
+    let (_, orders, _) = run_documented(&dir, "order list --ended");
     assert_eq!(orders["orders"].as_array().map(Vec::len), Some(0), "none was sent");
 }
 
@@ -254,7 +235,7 @@ async fn a_refresh_renews_the_pair_setups_once_whichever_key_is_named_first() {
         [("sol", "kept"), ("sol eth", "renewed"), ("sol eth --fresh-pairs", "fresh")]
     {
         let command = format!("key refresh {arguments} --dry-run");
-        let (_, reply, _) = run(&dir, &command.split(' ').collect::<Vec<_>>());
+        let (_, reply, _) = run_documented(&dir, &command);
         assert_eq!(reply["order"]["pair_setups"], expected);
     }
 
@@ -263,27 +244,21 @@ async fn a_refresh_renews_the_pair_setups_once_whichever_key_is_named_first() {
     for (flags, expected) in
         [("--fresh-pairs", "pair_setups: fresh"), ("--ssh-signature body", "is not this order")]
     {
-        let command = format!("{refresh} {flags}");
-        let output = quorate(&dir, &command.split(' ').collect::<Vec<_>>());
+        let output = run(&dir, &format!("{refresh} {flags}"));
         assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
     }
 
     let alice = person("alice");
-    let (code, reply, _) = run(&dir, &with(&["key", "refresh", "sol", "eth", "btc"], &alice));
+    let (code, reply, _) = run_documented(&dir, &format!("key refresh sol eth btc {alice}"));
     assert_eq!(code, 0, "{reply}");
 
     // Nodes report their setups with their next status.
     let operator = cluster.client("operator").await.expect("a client");
-    let mut generations = Vec::new();
-    for _ in 0..300 {
+    let generations = async || {
         let nodes = operator.cluster_info().await.expect("the nodes").nodes;
         let statuses = nodes.into_iter().filter_map(|node| node.status);
-        generations =
-            statuses.flat_map(|status| status.pairs).map(|pair| pair.generation).collect();
-        if !generations.contains(&1) {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+        Vec::from_iter(statuses.flat_map(|status| status.pairs).map(|pair| pair.generation))
+    };
+    let generations = poll(generations, |generations| !generations.contains(&1)).await;
     assert_eq!(generations, [2; 6]);
 }

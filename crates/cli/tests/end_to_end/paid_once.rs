@@ -9,19 +9,16 @@ use quorate_policy::chain::Address;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::end_to_end::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET};
+use crate::end_to_end::{
+    verbs::{printed, run},
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
+};
 
 /// Runs the CLI in the cluster's directory. Returns the exit code, and standard output followed by
 /// standard error.
-pub(crate) fn quorate(cluster: &LocalCluster, line: &str) -> (Option<i32>, String) {
-    let output = crate::end_to_end::world::command()
-        .args(line.split_whitespace())
-        .current_dir(cluster.layout().coordinator().join(".."))
-        .output()
-        .expect("the binary runs");
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8(said).expect("text");
-    (output.status.code(), said)
+fn quorate(cluster: &LocalCluster, line: &str) -> (Option<i32>, String) {
+    let output = run(cluster.layout().root(), line);
+    (output.status.code(), printed(&output))
 }
 
 fn submit(world: &TestCluster, key: &str, lamports: u64, flags: &str) -> (Option<i32>, String) {

@@ -20,12 +20,12 @@ use quorate_policy::{
     digest::{Tag, hash},
     token::{Call, Token},
 };
-use quorate_testkit::wait::Deadline;
+use quorate_proto::v1::NodeInfo;
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
     console::Browser,
-    world::{POOL_ENTRIES, WAIT_TIMEOUT, start_cluster_with},
+    world::{POOL_ENTRIES, WAIT_TIMEOUT, start_cluster_with, until_nodes},
 };
 
 /// Keeps a loaded machine from changing the choice of signers.
@@ -105,15 +105,11 @@ impl Treasury {
 
     /// Waits until each of the three nodes has filled its ECDSA pool with both peers.
     async fn until_pools_are_full(&self) {
-        let deadline = Deadline::start();
-        loop {
-            let nodes = self.client.cluster_info().await.expect("the cluster").nodes;
+        let are_full = |nodes: &[NodeInfo]| {
             let pools = nodes.iter().filter_map(|it| it.status.as_ref()).flat_map(|it| &it.pools);
-            if pools.filter(|pool| pool.entries >= POOL_ENTRIES).count() == 6 {
-                return;
-            }
-            deadline.pause(&format!("the pools were not filled: {nodes:?}")).await;
-        }
+            pools.filter(|pool| pool.entries >= POOL_ENTRIES).count() == 6
+        };
+        until_nodes(&self.client, are_full).await;
     }
 
     async fn submit(&self, wallet: &str, key: &str, raw: Vec<u8>) -> Status {

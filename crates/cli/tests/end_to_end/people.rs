@@ -2,26 +2,16 @@
 
 use std::{fs, path::Path, process::Output};
 
-use quorate_testkit::edit::EditText as _;
-use quorate_testkit::wait::Deadline;
+use quorate_testkit::{edit::EditText as _, wait::eventually};
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{assert_output, ok, quorate, run_on_terminal},
+    verbs::{assert_output, ok, quorate, run_json, run_ok, run_on_terminal},
     world::TestCluster,
 };
 
 const SIGN: &str =
     "policy sign policy-2.toml --person alice --credential key --key people/alice.key";
-
-fn run(dir: &Path, line: &str) -> Output {
-    quorate(dir, &Vec::from_iter(line.split(' ').chain(["--json"])))
-}
-
-#[track_caller]
-fn done(dir: &Path, line: &str) -> Value {
-    ok(&run(dir, line))
-}
 
 fn edit(dir: &Path, editor: &str, file: &str) -> Output {
     let mut command = crate::end_to_end::world::command();
@@ -35,22 +25,22 @@ async fn an_approver_joins_and_leaves() {
     let dir = world.cluster.layout().root();
     let elsewhere = tempfile::tempdir().expect("a folder");
     let (laptop, tablet) = (elsewhere.path().join("laptop"), elsewhere.path().join("tablet"));
-    done(dir, "cert issue --client payroll");
-    done(dir, "cert issue --approver dora");
+    run_ok(dir, "cert issue --client payroll");
+    run_ok(dir, "cert issue --approver dora");
     fs::rename(dir.join("approvers/dora"), &laptop).expect("moved");
     assert!(!laptop.join("ca/ca.key").exists());
-    assert_eq!(done(&laptop, "policy show")["version"], 1);
-    assert_output(&run(dir, "cert issue --approver dora"), 8, "cert rotate dora");
-    assert_output(&run(dir, "cert issue --client dora"), 8, "approver dora");
+    assert_eq!(run_ok(&laptop, "policy show")["version"], 1);
+    assert_output(&run_json(dir, "cert issue --approver dora"), 8, "cert rotate dora");
+    assert_output(&run_json(dir, "cert issue --client dora"), 8, "approver dora");
     for name in ["..", "a/b", "Dora", "all", "node-7", "coordinator"] {
-        assert_output(&run(dir, &format!("cert issue --client {name}")), 3, name);
+        assert_output(&run_json(dir, &format!("cert issue --client {name}")), 3, name);
     }
 
-    let key = done(&laptop, "person keygen dora");
-    assert_output(&run(&laptop, "person keygen dora"), 3, "already exists");
+    let key = run_ok(&laptop, "person keygen dora");
+    assert_output(&run_json(&laptop, "person keygen dora"), 3, "already exists");
     let secret = cli::people::read_key(&laptop.join("dora.key")).expect("a private file");
     assert_eq!(key["public_key"], hex::encode(secret.verifying_key()));
-    let machine = done(&laptop, "person keygen payroll --machine");
+    let machine = run_ok(&laptop, "person keygen payroll --machine");
     let entries = [&key, &machine].map(|made| made["policy"].as_str().expect("lines"));
     fs::write(dir.join("entries"), entries.concat()).expect("written");
     the_policy_is_edited(dir);
@@ -64,33 +54,30 @@ async fn an_approver_joins_and_leaves() {
     signers_are_warned(dir);
     signing_shows_and_asks(dir);
 
-    done(dir, "cert rotate dora");
+    run_ok(dir, "cert rotate dora");
     fs::rename(dir.join("approvers/dora"), &tablet).expect("moved");
-    done(&tablet, "policy show");
-    done(&laptop, "policy show");
-    done(dir, "cert revoke dora");
-    let deadline = Deadline::start();
-    while run(&tablet, "policy show").status.success() {
-        deadline.pause("she is still admitted").await;
-    }
-    assert!(!run(&laptop, "policy show").status.success(), "the earlier one is refused too");
+    run_ok(&tablet, "policy show");
+    run_ok(&laptop, "policy show");
+    run_ok(dir, "cert revoke dora");
+    eventually("she is refused", || !run_json(&tablet, "policy show").status.success()).await;
+    assert!(!run_json(&laptop, "policy show").status.success(), "the earlier one is refused too");
     let payroll = dir.join("clients/payroll");
-    done(&payroll, "policy show");
+    run_ok(&payroll, "policy show");
     let list = |dir: &Path| fs::read(dir.join("ca/crl.pem")).expect("a list");
     assert_eq!(list(&payroll), list(dir));
 
-    assert_output(&run(dir, "cert rotate dora"), 8, "dora was revoked");
-    let rotated = done(dir, "cert rotate all")["issued"].to_string();
+    assert_output(&run_json(dir, "cert rotate dora"), 8, "dora was revoked");
+    let rotated = run_ok(dir, "cert rotate all")["issued"].to_string();
     assert!(rotated.contains("payroll") && !rotated.contains("dora"));
-    let status = done(dir, "cert status");
+    let status = run_ok(dir, "cert status");
     let rows = status["certificates"].as_array().expect("a list").iter();
     let named: Value = rows
         .filter(|row| row["kind"].is_string())
         .map(|row| json!([row["who"], row["kind"], row["state"]]))
         .collect();
     assert_eq!(named, json!([["dora", "approver", "revoked"], ["payroll", "client", "good"]]));
-    done(dir, "cert issue --approver dora");
-    done(&dir.join("approvers/dora"), "policy show");
+    run_ok(dir, "cert issue --approver dora");
+    run_ok(&dir.join("approvers/dora"), "policy show");
 }
 
 fn the_policy_is_edited(dir: &Path) {
@@ -115,37 +102,41 @@ fn the_policy_is_edited(dir: &Path) {
 
 fn signers_are_warned(dir: &Path) {
     let stopped =
-        done(dir, "suspend carol key --person alice --credential key --key people/alice.key");
+        run_ok(dir, "suspend carol key --person alice --credential key --key people/alice.key");
     let record = &stopped["suspended"][0]["record"];
     let draft = fs::read_to_string(dir.join("policy-2.toml")).expect("a draft");
     fs::write(dir.join("back.toml"), format!("reinstate = [{record}]\n{draft}")).expect("written");
     let (sign, named) = (SIGN.replace("policy-2", "back"), "becomes valid again: carol/key");
-    assert_output(&run(dir, "policy edit back.toml --no-editor"), 0, named);
+    assert_output(&run_json(dir, "policy edit back.toml --no-editor"), 0, named);
     assert_output(&run_on_terminal(dir, &sign, "no\n"), 130, named);
-    assert_output(&run(dir, &format!("{sign} --cluster nowhere.toml")), 0, "key of unknown owner");
+    assert_output(
+        &run_json(dir, &format!("{sign} --cluster nowhere.toml")),
+        0,
+        "key of unknown owner",
+    );
 
     fs::write(dir.join("full.toml"), include_str!("../../../policy/tests/data/full.toml"))
         .expect("written");
     let compare = "policy edit moved.toml --previous full.toml --no-editor --cluster nowhere.toml";
-    assert_eq!(done(dir, compare)["warnings"], json!([]));
+    assert_eq!(run_ok(dir, compare)["warnings"], json!([]));
     let draft = fs::read_to_string(dir.join("moved.toml")).expect("a draft");
     fs::write(dir.join("moved.toml"), draft.edit("[1, 2, 3]", "[1, 6, 7]")).expect("written");
-    assert_output(&run(dir, compare), 0, "change one at a time");
+    assert_output(&run_json(dir, compare), 0, "change one at a time");
     let cyrillic = draft.edit("exchange-x usdc", "exch\u{430}nge-x");
     fs::write(dir.join("moved.toml"), cyrillic).expect("written");
-    assert_output(&run(dir, compare), 0, "labels that look alike");
+    assert_output(&run_json(dir, compare), 0, "labels that look alike");
     let moved = draft.edit("id      = \"cold-sol\"", "id = \"cold-sol\"\npath = \"m/7\"");
     fs::write(dir.join("moved.toml"), moved).expect("written");
-    assert_output(&run(dir, compare), 0, "has had a relayer");
+    assert_output(&run_json(dir, compare), 0, "has had a relayer");
     let sign = format!("{} --previous full.toml", SIGN.replace("policy-2", "moved"));
-    assert_output(&run(dir, &sign), 3, "has had a relayer");
+    assert_output(&run_json(dir, &sign), 3, "has had a relayer");
 
     let line = draft.split('"').find(|text| text.starts_with("ssh-ed25519 ")).expect("alice's");
     fs::write(dir.join("id.pub"), format!("\u{feff}{line}\r\n")).expect("written");
-    let code = &done(dir, "person code id.pub")["check_code"];
+    let code = &run_ok(dir, "person code id.pub")["check_code"];
     let code = format!("alice/yubikey for its check code: {}", code.as_str().expect("a code"));
-    assert_output(&run(dir, &SIGN.replace("policy-2", "full")), 0, &code);
-    assert_output(&run(dir, "person code full.toml"), 3, "the .pub file");
+    assert_output(&run_json(dir, &SIGN.replace("policy-2", "full")), 0, &code);
+    assert_output(&run_json(dir, "person code full.toml"), 3, "the .pub file");
 }
 
 fn signing_shows_and_asks(dir: &Path) {
@@ -167,25 +158,29 @@ fn signing_shows_and_asks(dir: &Path) {
     assert!(!statement.exists());
     assert_output(&run_on_terminal(dir, SIGN, "sign\n"), 0, "must sign  2 of");
     assert_output(&run_on_terminal(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);
-    assert_output(&run(dir, &format!("{SIGN} --quiet")), 0, shown);
+    assert_output(&run_json(dir, &format!("{SIGN} --quiet")), 0, shown);
 
     let offline = format!("{SIGN} --cluster nowhere.toml");
-    assert_output(&run(dir, &offline), 0, "Its full content");
-    let active = done(dir, "policy show");
+    assert_output(&run_json(dir, &offline), 0, "Its full content");
+    let active = run_ok(dir, "policy show");
     fs::write(dir.join("first.toml"), active["document"].as_str().expect("a text"))
         .expect("written");
-    assert_output(&run(dir, &format!("{offline} --previous first.toml")), 0, shown);
-    assert_output(&run(dir, &format!("{offline} --previous far.toml")), 3, "prev_hash");
+    assert_output(&run_json(dir, &format!("{offline} --previous first.toml")), 0, shown);
+    assert_output(&run_json(dir, &format!("{offline} --previous far.toml")), 3, "prev_hash");
     // The coordinator's document is not this draft's predecessor.
     fs::write(
         dir.join("other.toml"),
         format!("{}\n", active["document"].as_str().expect("a text")),
     )
     .expect("written");
-    done(dir, "policy edit fork.toml --previous other.toml --no-editor");
-    assert_output(&run(dir, &SIGN.replace("policy-2", "fork")), 0, "cannot compare with version");
+    run_ok(dir, "policy edit fork.toml --previous other.toml --no-editor");
+    assert_output(
+        &run_json(dir, &SIGN.replace("policy-2", "fork")),
+        0,
+        "cannot compare with version",
+    );
 
-    done(dir, &SIGN.replace("alice", "bob"));
+    run_ok(dir, &SIGN.replace("alice", "bob"));
     let activate = "policy activate policy-2.toml --statement policy-2.alice.statement --statement policy-2.bob.statement";
-    assert_eq!(done(dir, activate)["change"], "loosening");
+    assert_eq!(run_ok(dir, activate)["change"], "loosening");
 }

@@ -9,8 +9,6 @@ use quorate_policy::{credential::CredentialKey, passkey::SoftwareAuthenticator};
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 
-use crate::end_to_end::verbs::quorate;
-
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -47,11 +45,11 @@ fn run(policy: &str, cases: &str, line: &str, exit: i32) -> (String, String) {
     fs::write(dir.path().join("policy.toml"), policy).expect("a file");
     fs::write(dir.path().join("policy.cases.toml"), cases).expect("a file");
 
-    let words = Vec::from_iter(line.split_whitespace().map(|word| word.replace('_', " ")));
-    let words = Vec::from_iter(["policy"].into_iter().chain(words.iter().map(String::as_str)));
-    let output = quorate(dir.path(), &words);
+    let output =
+        crate::end_to_end::verbs::run(dir.path(), &format!("policy {}", line.replace('_', "~")));
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
+    let stdout = text(&output.stdout);
+    let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(exit), "{line}: {stdout}{stderr}\n{policy}");
     (stdout, stderr)
 }
@@ -94,7 +92,8 @@ fn the_guide_quotes_every_recipe_exactly() {
 #[test]
 fn the_policy_guide_passes_its_own_cases() {
     let guide = read("docs/guides/policy.md");
-    let (mut policy, mut cases) = (String::new(), String::new());
+    let mut policy = String::new();
+    let mut cases = String::new();
     for (_, block) in blocks(&guide, "toml") {
         if block.contains("[[case]]") { &mut cases } else { &mut policy }.push_str(block);
     }

@@ -8,20 +8,11 @@ use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{expect_exit, ok, quorate, run_on_terminal},
+    verbs::{expect_exit, run, run_ok, run_on_terminal},
     world::{PAYEE, TestCluster, WALLET, start_cluster},
 };
 
 const DAILY: &str = "\"1000000000\"";
-
-fn run(dir: &Path, line: &str) -> Output {
-    quorate(dir, &Vec::from_iter(line.split(' ')))
-}
-
-#[track_caller]
-fn done(dir: &Path, line: &str) -> Value {
-    ok(&run(dir, &format!("{line} --json")))
-}
 
 fn signer(name: &str) -> String {
     format!("--person {name} --credential key --signing-key people/{name}.key")
@@ -37,7 +28,7 @@ fn assert_says(output: &Output, code: i32, phrases: &[&str]) {
 
 /// Writes the next version with another daily limit.
 fn draft(dir: &Path, file: &str, daily: u64) {
-    done(dir, &format!("policy edit {file} --no-editor"));
+    run_ok(dir, &format!("policy edit {file} --no-editor"));
     let text = fs::read_to_string(dir.join(file)).expect("a draft");
     assert!(text.contains(DAILY));
     fs::write(dir.join(file), text.replace(DAILY, &format!("\"{daily}\""))).expect("written");
@@ -63,7 +54,7 @@ async fn changes_are_collected_shown_while_they_wait_and_never_cancelled_silentl
     let mut world = TestCluster::around(cluster, folder, key).await;
     let payment = world.order("large", 50_000).await;
     world.client.submit(&payment).await.expect("it waits for approvals");
-    done(&dir, &format!("approve {} {} --yes", payment.id(), signer("alice")));
+    run_ok(&dir, &format!("approve {} {} --yes", payment.id(), signer("alice")));
 
     let from = a_loosening_is_signed_partly_offline(&dir);
     a_second_loosening_is_refused_before_anybody_signs(&dir, &from);
@@ -74,8 +65,8 @@ async fn changes_are_collected_shown_while_they_wait_and_never_cancelled_silentl
 fn the_first_policy_needs_no_activation(dir: &Path) {
     let open = format!("proposal open first.toml {}", signer("alice"));
     assert_says(&run(dir, &open), 2, &["--yes"]);
-    assert_eq!(done(dir, "proposal list")["waiting"], json!([]));
-    let opened = done(dir, &format!("{open} --yes"));
+    assert_eq!(run_ok(dir, "proposal list")["waiting"], json!([]));
+    let opened = run_ok(dir, &format!("{open} --yes"));
     let id = opened["proposals"][0]["id"].as_str().expect("an id");
     assert_eq!(next(&opened), format!("proposal sign {id}"));
     let status = run(dir, "cluster status");
@@ -87,19 +78,19 @@ fn the_first_policy_needs_no_activation(dir: &Path) {
     assert_says(&run(dir, &format!("{sign} {id}")), 2, &["no terminal", "--yes"]);
     assert_says(&run_on_terminal(dir, &sign, "sign\n"), 0, &["Its full content", "is in force"]);
     assert_says(&run(dir, &sign), 3, &["no proposal waits for bob"]);
-    assert_eq!(done(dir, "policy show")["version"], 1);
+    assert_eq!(run_ok(dir, "policy show")["version"], 1);
 }
 
 /// Returns the time at which the loosening takes effect.
 fn a_loosening_is_signed_partly_offline(dir: &Path) -> String {
     let unattended = format!("limit set 9 --asset native --wallet {WALLET} {}", signer("alice"));
-    let before = done(dir, "policy show");
+    let before = run_ok(dir, "policy show");
     let follows = format!("follows    {}", before["hash"].as_str().expect("a hash"));
     assert_says(&run(dir, &unattended), 2, &[&follows, "no terminal", "--yes"]);
-    assert_eq!(done(dir, "policy show"), before, "nothing is proposed or installed");
+    assert_eq!(run_ok(dir, "policy show"), before, "nothing is proposed or installed");
 
     draft(dir, "mistake.toml", 9_000_000_000);
-    let mistake = done(dir, &format!("proposal open mistake.toml {} --yes", signer("carol")));
+    let mistake = run_ok(dir, &format!("proposal open mistake.toml {} --yes", signer("carol")));
     let mistake = &mistake["proposals"][0]["id"].as_str().expect("an id")[..16];
     draft(dir, "looser.toml", 2_000_000_000);
     let open = format!("proposal open looser.toml {} --yes", signer("alice"));
@@ -110,14 +101,14 @@ fn a_loosening_is_signed_partly_offline(dir: &Path) -> String {
     assert_says(&discard("alice"), 7, &["only your own"]);
     assert_says(&discard("carol"), 0, &["discarded"]);
 
-    let status = done(dir, "cluster status");
+    let status = run_ok(dir, "cluster status");
     let waiting = &status["waiting"][0];
     assert_eq!(waiting["candidates"], json!(["bob", "carol"]));
     assert_eq!((&waiting["delay_ms"], &status["waiting"][1]), (&json!(86_400_000), &Value::Null));
     let id = &waiting["id"].as_str().expect("an id")[..6];
     assert_says(&run(dir, &format!("proposal show {id} --out copy.toml")), 0, &["a loosening"]);
-    done(dir, &format!("policy sign copy.toml {} --yes --out bob.statement", signer("bob")));
-    let sent = done(dir, "proposal send bob.statement");
+    run_ok(dir, &format!("policy sign copy.toml {} --yes --out bob.statement", signer("bob")));
+    let sent = run_ok(dir, "proposal send bob.statement");
     let from = format_utc(sent["proposals"][0]["effective_ms"].as_u64().expect("a time"));
 
     let shown = ["policy version 2, a loosening", &format!("takes effect at {from}")];
@@ -151,15 +142,15 @@ fn a_tightening_says_what_it_cancels(dir: &Path, from: &str) {
     let sign = format!("policy sign tighter.toml {} --yes --out carol.statement", signer("carol"));
     assert_says(&run(dir, &sign), 0, &cancels);
     assert_says(&run(dir, "policy activate tighter.toml --statement carol.statement"), 0, &cancels);
-    assert_eq!(done(dir, "cluster status")["waiting"], json!([]));
+    assert_eq!(run_ok(dir, "cluster status")["waiting"], json!([]));
     let stale = run(dir, &format!("proposal open second.toml {} --yes", signer("alice")));
     assert_says(&stale, 8, &["does not follow the policy in force"]);
 }
 
 fn an_unfreeze_is_collected(dir: &Path) {
-    done(dir, &format!("freeze {}", signer("carol")));
-    let id = done(dir, "proposal list")["waiting"][0]["id"].as_str().expect("an id").to_owned();
-    let first = done(dir, &format!("proposal sign {id} {} --yes", signer("alice")));
+    run_ok(dir, &format!("freeze {}", signer("carol")));
+    let id = run_ok(dir, "proposal list")["waiting"][0]["id"].as_str().expect("an id").to_owned();
+    let first = run_ok(dir, &format!("proposal sign {id} {} --yes", signer("alice")));
     let last = run(dir, &format!("{} {} --yes", next(&first), signer("bob")));
     assert_says(&last, 0, &["lift the freeze by carol", "coordinator's claims", "is in force"]);
 }

@@ -11,7 +11,7 @@ use quorate_policy::document::Document;
 use serde_json::Value;
 
 use crate::end_to_end::{
-    verbs::{assert_output, expect_exit, ok, quorate},
+    verbs::{assert_output, expect_exit, ok, run},
     world::{PAYEE, QUORATE, WALLET},
 };
 
@@ -41,7 +41,7 @@ async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
         let line = format!(
             "{line} --person {person} --credential key --signing-key people/{person}.key --yes --json"
         );
-        quorate(&args.dir, &Vec::from_iter(line.split(' ')))
+        run(&args.dir, &line)
     };
     let replace = "node replace 3 --with 4";
     for flags in ["--dry-run", "--out signed"] {

@@ -3,7 +3,7 @@
 
 pub(crate) mod faulty;
 
-use std::{fs, time::Duration};
+use std::fs;
 
 use cli::{fail::Exit, people, sample};
 use quorate_client::{Error, Prepared, Review, State, Stop};
@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::{
     hostile::take_over,
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster},
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, poll, start_cluster},
 };
 
 const OLDER_WORDING: &str = "you sign the older wording";
@@ -199,12 +199,8 @@ async fn too_few_agree(world: &mut TestCluster) {
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(3).await.expect("all nodes connect");
     // A node sends summaries on a separate stream, which may open after its link.
-    let outvoted = async {
-        while world.client.decide(request.id(), &vote).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_TIMEOUT, outvoted).await.expect("taken once node 2 agrees");
+    let decide = async || world.client.decide(request.id(), &vote).await;
+    poll(decide, Result::is_ok).await.expect("taken once node 2 agrees");
 }
 
 async fn one_is_stopped_and_drained(world: &mut TestCluster, request: &Prepared) {

@@ -30,7 +30,7 @@ use serde_json::{Value, json};
 
 use self::approvers::Approver;
 use crate::end_to_end::{
-    verbs::{expect_exit, ok, quorate},
+    verbs::{expect_exit, ok, quorate, run_ok},
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, start_cluster},
 };
 
@@ -130,7 +130,7 @@ impl ReceiptFixture {
 
         let (dir, file) = (self.cluster.layout().root(), format!("{name}.json"));
         ok(&quorate(dir, &["receipt", "get", &id.to_string(), "--out", &file, "--json"]));
-        let told = ok(&quorate(dir, &["receipt", "verify", &file, "--json"]));
+        let told = run_ok(dir, &format!("receipt verify {file}"));
         assert_eq!(told["signed_tx"], hex::encode(released.signed_tx()), "{name}");
         assert_eq!(told["release"]["party"], "coordinator", "{name}: {told}");
         if let Some(keep) = std::env::var_os("QUORATE_KEEP_RECEIPTS") {
@@ -274,7 +274,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     expect_exit(&quorate(&dir, &["receipt", "get", &"0".repeat(64), "--out", "none.json"]), 3);
 
     // Otherwise a slow signer would bring in the third node, and all three would attest.
-    ok(&quorate(&dir, &["node", "drain", "3", "--json"]));
+    run_ok(&dir, "node drain 3");
     let prepared = world.order("small", 7).await;
     world.client.submit(&prepared).await.expect("accepted");
     let released = world.client.wait(prepared.id(), WAIT_TIMEOUT).await.expect("released");
@@ -334,7 +334,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     let signer = u16::try_from(released.status().signers[0]).expect("a node");
     let log = format!("node-{signer}/audit");
     let others = released.status().signers[1];
-    let told = ok(&quorate(&dir, &["receipt", "verify", "archived.json", "--json"]));
+    let told = run_ok(&dir, "receipt verify archived.json");
     assert_eq!(told["attestations"].as_array().expect("a list").len(), 2);
     world.cluster.crash_node(signer).expect("the process was running");
     world.cluster.connected(2).await.expect("two nodes");

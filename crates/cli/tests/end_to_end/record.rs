@@ -6,7 +6,6 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    time::{Duration, Instant},
 };
 
 use cli::{people, sample};
@@ -28,7 +27,7 @@ use quorate_testkit::wait::Deadline;
 use serde_json::json;
 use tonic::{Code, transport::Channel};
 
-use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT, poll};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_party_records_a_payment_and_the_others_cosign_it() {
@@ -154,8 +153,7 @@ async fn a_rolled_back_log_is_not_cosigned(world: &mut TestCluster, paid: &Prepa
     let home = world.cluster.layout().node(3);
     let (folder, earlier) = (home.join("audit"), home.join("earlier"));
     let size = async |world: &TestCluster| {
-        let list = caller(world).list_logs(v1::LogsQuery {}).await;
-        let logs = list.expect("a list").into_inner().logs;
+        let logs = list_logs(world).await;
         logs.iter().find(|log| log.node == 3).map(|log| log.size)
     };
     let before = size(world).await;
@@ -164,31 +162,20 @@ async fn a_rolled_back_log_is_not_cosigned(world: &mut TestCluster, paid: &Prepa
     assert!(copied.expect("it runs").success());
     world.cluster.start_node(3).expect("it starts");
     // Witnesses must cosign more than the copy holds, or restoring it would lose nothing.
-    let end = Instant::now() + WAIT_TIMEOUT;
-    while size(world).await <= before {
-        assert!(Instant::now() < end, "the log of node 3 does not grow");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    poll(async || size(world).await, |size| *size > before).await;
     proved(world, paid).await;
     world.cluster.crash_node(3).expect("the process was running");
     fs::remove_dir_all(&folder).expect("removed");
     fs::rename(&earlier, &folder).expect("restored");
     world.cluster.start_node(3).expect("it starts");
     // These cosigning rounds run without being requested.
-    let end = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        let list = caller(world).list_logs(v1::LogsQuery {}).await;
-        let logs = list.expect("a list").into_inner().logs;
-        let refuses = |witness: &&v1::LogWitness| {
-            [WitnessRefusal::Fork, WitnessRefusal::Shrunk].contains(&witness.refusal())
-        };
-        let refusals = logs.iter().map(|log| log.witnesses.iter().filter(refuses).count());
-        if refusals.eq([0, 0, 0, 2]) {
-            break;
-        }
-        assert!(Instant::now() < end, "{logs:?}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let refuses = |witness: &&v1::LogWitness| {
+        [WitnessRefusal::Fork, WitnessRefusal::Shrunk].contains(&witness.refusal())
+    };
+    let is_refused = |logs: &Vec<v1::LogInfo>| {
+        logs.iter().map(|log| log.witnesses.iter().filter(refuses).count()).eq([0, 0, 0, 2])
+    };
+    poll(async || list_logs(world).await, is_refused).await;
     let said = |home: PathBuf| fs::read_to_string(home.join("log")).expect("its log");
     assert!(said(home).contains("a witness holds a checkpoint that this audit log does not"));
     assert!(said(world.cluster.layout().node(1)).contains("does not continue what was cosigned"));
@@ -259,14 +246,17 @@ async fn proved(
             Some((log.node, entries.collect::<Option<Vec<Entry>>>()?))
         };
         let logs: BTreeMap<u32, Vec<Entry>> = proof.logs.iter().filter_map(verified).collect();
-        let list = caller(world).list_logs(v1::LogsQuery {}).await;
-        let list = list.expect("a list").into_inner().logs;
+        let list = list_logs(world).await;
         let is_cosigned = |log: &v1::LogInfo| log.witnesses.iter().all(|it| it.size == log.size);
         if logs.len() == 4 && list.iter().all(is_cosigned) {
             return (proof, logs);
         }
         deadline.pause(&format!("{proof:?} {list:?}")).await;
     }
+}
+
+async fn list_logs(world: &TestCluster) -> Vec<v1::LogInfo> {
+    caller(world).list_logs(v1::LogsQuery {}).await.expect("a list").into_inner().logs
 }
 
 fn caller(world: &TestCluster) -> AuditClient<Channel> {

@@ -15,7 +15,7 @@ use quorate_policy::{
 };
 
 use crate::end_to_end::{
-    paid_once::quorate,
+    verbs::text_of,
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -149,8 +149,7 @@ async fn a_fee_bump_needs_no_new_approvals() {
     std::fs::write(file, costly.as_bytes()).expect("a file");
     for wait in ["", "--wait 60"] {
         let line = format!("request submit --intent costly.intent --replace {signed} {wait}");
-        let (code, said) = quorate(&fixture.cluster, &line);
-        assert_eq!(code, Some(4), "{said}");
+        let said = text_of(fixture.cluster.layout().root(), &line, 4);
         assert!(said.contains(&signed) && said.contains(NOT_PROOF), "{said}");
         assert!(said.contains("underpriced"), "only the gas limit is higher: {said}");
     }

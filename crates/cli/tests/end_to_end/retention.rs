@@ -17,7 +17,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::end_to_end::{
-    verbs::{expect_exit, ok, quorate},
+    verbs::{expect_exit, ok, run},
     world::{TestCluster, WAIT_TIMEOUT},
 };
 
@@ -34,10 +34,6 @@ fn log_folder(world: &TestCluster, service: &str) -> PathBuf {
     world.cluster.layout().root().join(service).join("audit")
 }
 
-fn run(world: &TestCluster, line: &str) -> std::process::Output {
-    quorate(world.cluster.layout().root(), &Vec::from_iter(line.split(' ')))
-}
-
 /// Returns the bytes allocated to a file or folder.
 fn disk_use(path: &Path) -> u64 {
     let inside = fs::read_dir(path).into_iter().flatten().flatten();
@@ -51,7 +47,7 @@ async fn pay(world: &mut TestCluster, name: &str) -> RequestId {
     world.client.submit(&request).await.expect("accepted");
     world.client.wait(request.id(), WAIT_TIMEOUT).await.expect("signed");
     // This publishes the entries of the payment.
-    ok(&run(world, &format!("receipt get {} --out {name}.json --json", request.id())));
+    ok(&run(world.root(), &format!("receipt get {} --out {name}.json --json", request.id())));
     let deadline = Deadline::start();
     for (service, _) in SERVICES {
         let log = Reader::open(&log_folder(world, service)).expect("a log");
@@ -115,7 +111,8 @@ async fn archived_events_are_not_logged_again(world: &mut TestCluster, copy: &Pa
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(3).await.expect("all nodes reconnect");
     pay(world, "restored").await;
-    let found = ok(&run(world, "audit search --log coordinator/audit --kind evidence --json"));
+    let found =
+        ok(&run(world.root(), "audit search --log coordinator/audit --kind evidence --json"));
     let details = &found["entries"][0]["details"];
     assert!(details["common"].as_u64() > Some(0), "{found}");
 }
@@ -147,7 +144,7 @@ async fn archived_logs_take_bounded_space_and_an_old_payment_keeps_its_receipt()
         pay(&mut world, &format!("round-{round}")).await;
         for (service, file) in SERVICES {
             let flags = format!("--config {service}/{file} --to archives/{service} --keep 100");
-            let reply = ok(&run(&world, &format!("audit archive {flags} --json")));
+            let reply = ok(&run(world.root(), &format!("audit archive {flags} --json")));
             let first = reply["first"].as_u64().expect("an index");
             let kept = disk_use(&log_folder(&world, service));
             let archived = disk_use(&root.join("archives").join(service));
@@ -160,19 +157,19 @@ async fn archived_logs_take_bounded_space_and_an_old_payment_keeps_its_receipt()
     }
     pay(&mut world, "new").await;
 
-    let verify = |file: &str| ok(&run(&world, &format!("receipt verify {file} --json")));
-    let said = expect_exit(&run(&world, &format!("receipt get {old} --out again.json")), 3);
+    let verify = |file: &str| ok(&run(world.root(), &format!("receipt verify {file} --json")));
+    let said = expect_exit(&run(world.root(), &format!("receipt get {old} --out again.json")), 3);
     assert!(said.contains("archived"), "{said}");
     let logs = SERVICES.map(|(service, _)| format!("--log archives/{service}")).join(" ");
-    ok(&run(&world, &format!("receipt get {old} --out again.json {logs} --json")));
+    ok(&run(world.root(), &format!("receipt get {old} --out again.json {logs} --json")));
     for receipt in ["old.json", "again.json"].map(verify) {
         assert_eq!(receipt["verified"], true);
         assert_eq!(receipt["release"]["party"], "coordinator");
     }
     for ((service, _), witness) in SERVICES.into_iter().zip([1, 2, 3, 1]) {
         let line = format!("audit verify --log {service}/audit --against node-{witness}/audit");
-        expect_exit(&run(&world, &line), 11);
-        let report = ok(&run(&world, &format!("{line} --archive archives/{service} --json")));
+        expect_exit(&run(world.root(), &line), 11);
+        let report = ok(&run(world.root(), &format!("{line} --archive archives/{service} --json")));
         assert_eq!(report["warnings"], Value::Array(Vec::new()));
     }
     archived_events_are_not_logged_again(&mut world, &copy).await;

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::end_to_end::{
     opaque::unattended_wallet,
     readings::faulty::install_first,
+    verbs::text_of,
     world::{PAYEE, TestCluster, WALLET, start_cluster_with},
 };
 
@@ -43,18 +44,11 @@ impl Drop for GateProcess {
 }
 
 fn command(world: &TestCluster, line: &str) -> Command {
-    let (layout, mut command) = (world.cluster.layout(), crate::end_to_end::world::command());
+    let layout = world.cluster.layout();
+    let mut command = crate::end_to_end::world::command();
     command.current_dir(layout.root()).arg("--cluster").arg(layout.cluster());
     command.args(line.split_whitespace());
     command
-}
-
-/// Runs the CLI, asserts its exit code, and returns standard output and standard error.
-fn run(world: &TestCluster, line: &str, code: i32) -> String {
-    let output = command(world, line).output().expect("the command runs");
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
-    text
 }
 
 fn write(world: &TestCluster, name: &str, text: &str) {
@@ -88,10 +82,10 @@ async fn cluster_with_gate(address: SocketAddr) -> TestCluster {
     let next = draft::successor(policy.as_bytes()).expect("a successor");
     write(&world, "two.toml", &(next + &gate));
     for name in ["alice", "bob"] {
-        run(&world, &format!("policy sign two.toml {}", signer(&world, name)), 0);
+        text_of(world.root(), &format!("policy sign two.toml {}", signer(&world, name)), 0);
     }
     let statements = "--statement two.alice.statement --statement two.bob.statement";
-    run(&world, &format!("policy activate two.toml {statements}"), 0);
+    text_of(world.root(), &format!("policy activate two.toml {statements}"), 0);
     world
 }
 
@@ -124,8 +118,11 @@ async fn a_first_payment_waits_for_approval_and_the_replay_lists_it() {
 
     let first = submit(&mut world, "first").await;
     world.wait_for_status(&first, |status| status.why().contains(&reason)).await;
-    let shown =
-        run(&world, &format!("approve {} --yes {}", first.id(), signer(&world, "alice")), 0);
+    let shown = text_of(
+        world.root(),
+        &format!("approve {} --yes {}", first.id(), signer(&world, "alice")),
+        0,
+    );
     assert!(shown.contains(&reason), "{shown}");
     world.wait_for_status(&first, is_released).await;
     let second = submit(&mut world, "second").await;
@@ -158,15 +155,16 @@ async fn a_first_payment_waits_for_approval_and_the_replay_lists_it() {
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{body}: {response}");
     }
 
-    let replay: Value = serde_json::from_str(&run(&world, "--json risk replay", 0)).expect("JSON");
+    let replay: Value =
+        serde_json::from_str(&text_of(world.root(), "--json risk replay", 0)).expect("JSON");
     assert_eq!((&replay["payments"], &replay["rules"]["first_payment"]), (&json!(3), &json!(1)));
     assert_eq!(replay["flagged"].as_array().map(Vec::len), Some(1));
     assert_eq!(replay["flagged"][0]["request"], id);
     assert_eq!(replay["flagged"][0]["reasons"][0]["reason"], reason);
     write(&world, "rules.toml", "min_payments = 1\n[near_threshold]\nfactor = 1\n");
-    let report = run(&world, "risk replay --rules rules.toml --wallet hot", 0);
+    let report = text_of(world.root(), "risk replay --rules rules.toml --wallet hot", 0);
     let near = "3 requests within 24h are just under the approval threshold of 0.001 ";
     assert!(report.contains(near) && report.contains("2 of 3 payments"), "{report}");
     write(&world, "rules.toml", "[large]\nfactor = 0\n");
-    assert!(run(&world, "risk replay --rules rules.toml", 3).contains("large.factor"));
+    assert!(text_of(world.root(), "risk replay --rules rules.toml", 3).contains("large.factor"));
 }

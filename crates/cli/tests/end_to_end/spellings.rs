@@ -5,7 +5,7 @@ use std::{fs, process::Stdio};
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    orders::run,
+    orders::run_documented,
     world::{self, start_cluster},
 };
 
@@ -72,7 +72,7 @@ async fn key_operations_are_listed_and_signed_as_proposals() {
     cluster.create_key("hot").await.expect("a key");
     let dir = cluster.layout().root();
     let check = |line: &str, code: i32| {
-        let (ended, reply, said) = run(dir, &Vec::from_iter(line.split(' ')));
+        let (ended, reply, said) = run_documented(dir, line);
         assert_eq!(ended, code, "{line}: {reply}\n{said}");
         (reply, said)
     };

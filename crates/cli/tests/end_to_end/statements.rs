@@ -27,7 +27,7 @@ use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{ok, run},
     world::{PAYEE, TestCluster, WALLET, start_cluster_with},
 };
 
@@ -145,7 +145,7 @@ impl BookedCluster {
     }
 
     fn run(&self, line: &str) -> Output {
-        quorate(self.world.cluster.layout().root(), &Vec::from_iter(line.split_whitespace()))
+        run(self.world.root(), line)
     }
 
     #[track_caller]

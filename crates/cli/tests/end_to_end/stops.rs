@@ -1,12 +1,11 @@
 //! A subcommand reports success for a stop only where it is in force.
 
-use std::time::{Duration, Instant};
-
 use serde_json::json;
 
 use crate::end_to_end::{
-    offline::{by, run},
-    world::{TestCluster, WAIT_TIMEOUT},
+    offline::by,
+    verbs::{json_of, run_ok},
+    world::{TestCluster, poll},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -14,34 +13,34 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
     let root = &world.cluster.layout().root().to_owned();
     let (send, on_host) = ("freeze --statement used", "node order --config node-1/node.toml");
-    run(root, &format!("freeze {} --out used", by("alice")), 0);
+    run_ok(root, &format!("freeze {} --out used", by("alice")));
     for _ in 0..2 {
-        assert_eq!(run(root, send, 0)["lacking"], json!([]));
+        assert_eq!(run_ok(root, send)["lacking"], json!([]));
     }
     let on_host = format!("{on_host} --statement used");
-    assert_eq!(run(root, &on_host, 0)["outcomes"], json!(["in_force"]));
+    assert_eq!(run_ok(root, &on_host)["outcomes"], json!(["in_force"]));
     for name in ["alice", "bob"] {
-        run(root, &format!("unfreeze {} --freeze used --out {name}.lift", by(name)), 0);
+        run_ok(root, &format!("unfreeze {} --freeze used --out {name}.lift", by(name)));
     }
-    run(root, "unfreeze --statement alice.lift --statement bob.lift", 0);
-    assert!(run(root, send, 8).to_string().contains("sign a new one"));
-    assert_eq!(run(root, &on_host, 4)["outcomes"], json!(["ended"]));
+    run_ok(root, "unfreeze --statement alice.lift --statement bob.lift");
+    assert!(json_of(root, send, 8).to_string().contains("sign a new one"));
+    assert_eq!(json_of(root, &on_host, 4)["outcomes"], json!(["ended"]));
 
     world.cluster.crash_node(3).expect("the process was running");
     let suspend = format!("suspend backend key {}", by("alice"));
     for _ in 0..2 {
-        assert_eq!(run(root, &suspend, 0)["lacking"], json!([3]));
+        assert_eq!(run_ok(root, &suspend)["lacking"], json!([3]));
     }
     world.cluster.crash_node(2).expect("the process was running");
-    let failure = run(root, &format!("freeze {}", by("alice")), 6).to_string();
+    let failure = json_of(root, &format!("freeze {}", by("alice")), 6).to_string();
     assert!(failure.contains("at node 1,") && failure.contains("node 2 lacks it"), "{failure}");
 
     let signer = |name| by(name).replace("--key", "--signing-key") + " --yes";
-    let order = run(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
+    let order = json_of(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
     let order = order["order"].as_str().expect("an id");
-    let failure = run(root, &format!("order sign {order} {}", signer("bob")), 9).to_string();
+    let failure = json_of(root, &format!("order sign {order} {}", signer("bob")), 9).to_string();
     assert!(failure.contains("nodes 2, 3 lack the retirement"), "{failure}");
-    assert_eq!(run(root, "key show hot", 0)["state"], "retired");
+    assert_eq!(run_ok(root, "key show hot")["state"], "retired");
 
     // A coordinator that has lost the operation learns the key's state from the nodes.
     let cluster = &mut world.cluster;
@@ -49,18 +48,16 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
         cluster.start_node(node).expect("it starts");
     }
     cluster.connected(3).await.expect("all nodes reconnect");
-    let order = run(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
+    let order = json_of(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
     let order = order["order"].as_str().expect("an id");
-    run(root, &format!("order sign {order} {}", signer("bob")), 0);
+    run_ok(root, &format!("order sign {order} {}", signer("bob")));
     cluster.crash_coordinator().expect("the process was running");
     cluster.lose_coordinator_store().expect("deleted");
     cluster.start_coordinator().expect("it starts");
     cluster.connected(3).await.expect("all nodes reconnect");
-    let (operator, started) = (cluster.client("operator").await.expect("a client"), Instant::now());
-    while !operator.key("hot").await.is_ok_and(|key| key.state == "retired") {
-        assert!(started.elapsed() < WAIT_TIMEOUT, "{:?}", operator.key("hot").await);
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    let operator = cluster.client("operator").await.expect("a client");
+    let state = async || operator.key("hot").await.ok().map(|key| key.state);
+    poll(state, |state| state.as_deref() == Some("retired")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,14 +67,14 @@ async fn a_new_suspension_is_delivered_if_the_nodes_refuse_the_stored_one() {
     for node in 1..=3 {
         cluster.crash_node(node).expect("the process was running");
     }
-    run(root, &format!("suspend backend key {}", by("bob")), 6);
-    run(root, &format!("suspend bob key {} --out bob.stop", by("alice")), 0);
+    json_of(root, &format!("suspend backend key {}", by("bob")), 6);
+    run_ok(root, &format!("suspend bob key {} --out bob.stop", by("alice")));
     cluster.crash_coordinator().expect("the process was running");
     for node in 1..=3 {
         cluster.start_node(node).expect("it starts");
-        run(root, &format!("node order --config node-{node}/node.toml --statement bob.stop"), 0);
+        run_ok(root, &format!("node order --config node-{node}/node.toml --statement bob.stop"));
     }
     cluster.start_coordinator().expect("it starts");
     cluster.connected(3).await.expect("all nodes reconnect");
-    assert_eq!(run(root, &format!("suspend backend key {}", by("alice")), 0)["lacking"], json!([]));
+    assert_eq!(run_ok(root, &format!("suspend backend key {}", by("alice")))["lacking"], json!([]));
 }

@@ -1,27 +1,22 @@
 //! A signer notices keys that the author of a policy has substituted.
 
-use std::{
-    fs,
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{fs, path::Path};
 
 use cli::sample::{Sample, SampleWallet};
-use quorate_client::keys::confirmed_by;
 use quorate_policy::{credential::CredentialKey, passkey::SoftwareAuthenticator};
 use serde_json::Value;
 
 use crate::end_to_end::{
-    verbs::quorate,
-    world::{PAYEE, WAIT_TIMEOUT, WALLET, start_cluster},
+    verbs::run,
+    world::{PAYEE, WALLET, start_cluster, until_confirmed},
 };
 
 const BOB: &str = "--person bob --credential key --signing-key people/bob.key --yes --json";
 
 /// Has bob run a command on this text, and returns its exit code and its reply.
-fn run(dir: &Path, command: &str, text: &str) -> (Option<i32>, String) {
+fn run_on_policy(dir: &Path, command: &str, text: &str) -> (Option<i32>, String) {
     fs::write(dir.join("first.toml"), text).expect("written");
-    let output = quorate(dir, &Vec::from_iter(format!("{command} {BOB}").split(' ')));
+    let output = run(dir, &format!("{command} {BOB}"));
     let reply: Value = serde_json::from_slice(&output.stdout).expect("one object");
     (output.status.code(), reply.to_string())
 }
@@ -40,16 +35,11 @@ async fn substituted_keys_in_a_first_policy_are_refused_or_named() {
     };
     let sign = |flags: &str, text: &str| {
         let (exit, reply) =
-            run(root, &format!("policy sign first.toml --out consent{flags}"), text);
+            run_on_policy(root, &format!("policy sign first.toml --out consent{flags}"), text);
         assert_eq!(exit, Some(0), "{reply}");
         reply
     };
-    // The nodes' confirmations reach the coordinator with their next status.
-    let (client, begun) = (cluster.client("operator").await.expect("a client"), Instant::now());
-    while confirmed_by(client.cluster(), &client.key(WALLET).await.expect("the key")).len() < 3 {
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "the nodes have not confirmed the key");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    until_confirmed(&cluster, WALLET, 3).await;
     let reply = sign("", &honest.render());
     assert!(!reply.contains("first governor") && !reply.contains("new key"), "{reply}");
 
@@ -75,7 +65,7 @@ async fn substituted_keys_in_a_first_policy_are_refused_or_named() {
         (edited(&|it| it.people.truncate(2)) + &machine, "a machine or service"),
     ] {
         for command in ["policy sign first.toml --out refused", "proposal open first.toml"] {
-            let (exit, reply) = run(root, command, &text);
+            let (exit, reply) = run_on_policy(root, command, &text);
             assert!(exit == Some(3) && reply.contains(problem), "{reply}");
         }
         assert!(!root.join("refused").exists());
@@ -100,8 +90,7 @@ async fn substituted_keys_in_a_first_policy_are_refused_or_named() {
         "09".repeat(32)
     );
     fs::write(root.join("draft.toml"), honest.render()).expect("written");
-    let limits = ["--daily-limit", "9 SOL", "--approve-above", "1 SOL"];
-    let reply = quorate(root, &Vec::from_iter(add.split(' ').chain(limits))).stdout;
+    let reply = run(root, &format!("{add} --daily-limit 9~SOL --approve-above 1~SOL")).stdout;
     let reply = String::from_utf8_lossy(&reply);
     assert!(reply.contains("wallet cold has the new key"), "{reply}");
 

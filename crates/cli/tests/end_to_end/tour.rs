@@ -11,15 +11,12 @@ use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate, run_ok};
 
 #[test]
 fn bench_measures_a_cluster_of_its_own() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let told = ok(&quorate(
-        home.path(),
-        &["bench", "--local", "--json", "--requests", "20", "--concurrency", "4"],
-    ));
+    let told = run_ok(home.path(), "bench --local --requests 20 --concurrency 4");
     assert_eq!((&told["signed"], &told["failed"]), (&20.into(), &0.into()));
     assert!(told["latency_ms"]["p50"].as_f64().is_some_and(|ms| ms > 0.0));
     assert!(told["mean_ms"]["total"].as_f64().is_some_and(|ms| ms > 0.0));
@@ -37,7 +34,7 @@ fn bench_pays_over_http() {
 #[test]
 fn evidence_blames_only_a_node_that_equivocated() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    ok(&quorate(home.path(), &["cluster", "init", "--json", "--dir", "."]));
+    run_ok(home.path(), "cluster init --dir .");
     let mut rng = UnwrapErr(getrandom::SysRng);
     let identities: Vec<_> = (0..3).map(|_| IdentityKey::generate(&mut rng)).collect();
     let mut members = Vec::new();

@@ -23,6 +23,48 @@ pub(crate) fn quorate(dir: &Path, args: &[&str]) -> Output {
         .expect("it runs")
 }
 
+/// Splits a command line at whitespace. `~` stands for a space inside an argument.
+pub(crate) fn words(line: &str) -> Vec<String> {
+    line.split_whitespace().map(|word| word.replace('~', " ")).collect()
+}
+
+/// Runs a command line in `dir`; see [`words`].
+pub(crate) fn run(dir: &Path, line: &str) -> Output {
+    quorate(dir, &Vec::from_iter(words(line).iter().map(String::as_str)))
+}
+
+/// Runs a command line with `--json`.
+pub(crate) fn run_json(dir: &Path, line: &str) -> Output {
+    run(dir, &format!("{line} --json"))
+}
+
+/// Runs a command line that must succeed, and returns its JSON reply.
+#[track_caller]
+pub(crate) fn run_ok(dir: &Path, line: &str) -> Value {
+    ok(&run_json(dir, line))
+}
+
+/// Runs a command line, asserts its exit code, and returns its JSON reply.
+#[track_caller]
+pub(crate) fn json_of(dir: &Path, line: &str, code: i32) -> Value {
+    let output = run_json(dir, line);
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    serde_json::from_slice(&output.stdout).expect("JSON")
+}
+
+/// Runs a command line, asserts its exit code, and returns standard output and standard error.
+#[track_caller]
+pub(crate) fn text_of(dir: &Path, line: &str, code: i32) -> String {
+    let output = run(dir, line);
+    assert_eq!(output.status.code(), Some(code), "{line}: {}", printed(&output));
+    printed(&output)
+}
+
+/// Returns standard output, followed by standard error.
+pub(crate) fn printed(output: &Output) -> String {
+    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+}
+
 fn json(output: &Output) -> Value {
     let text = String::from_utf8(output.stdout.clone()).expect("text");
     assert_eq!(text.lines().count(), 1, "one object: {text}");
@@ -31,21 +73,14 @@ fn json(output: &Output) -> Value {
 
 #[track_caller]
 pub(crate) fn ok(output: &Output) -> Value {
-    assert!(
-        output.status.success(),
-        "{:?}\n{}{}",
-        output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{:?}\n{}", output.status, printed(output));
     json(output)
 }
 
 /// Asserts a command's exit code and returns its standard output and standard error.
 #[track_caller]
 pub(crate) fn expect_exit(output: &Output, code: i32) -> String {
-    let said = [&output.stdout[..], &output.stderr].concat();
-    let said = String::from_utf8_lossy(&said).into_owned();
+    let said = printed(output);
     assert_eq!(output.status.code(), Some(code), "{said}");
     said
 }
@@ -78,7 +113,7 @@ pub(crate) fn run_on_terminal(dir: &Path, line: &str, keys: &str) -> Output {
 fn init_cluster(home: &Path) -> PathBuf {
     let dir = home.join("c");
     let path = dir.to_str().expect("a UTF-8 path");
-    ok(&quorate(home, &["cluster", "init", "--json", "--dir", path, "--listen", "127.0.0.1:1"]));
+    run_ok(home, &format!("cluster init --dir {path} --listen 127.0.0.1:1"));
     dir
 }
 
@@ -119,7 +154,7 @@ async fn a_payment_from_the_command_line() {
         )
     };
     // Pair setups exist only once there is an ECDSA key, so there is nothing to renew.
-    let pairs = ok(&quorate(&dir, &["pair", "list", "--json"]));
+    let pairs = run_ok(&dir, "pair list");
     assert_eq!(pairs["pairs"].as_array().map(Vec::len), Some(0));
     // A running node accepts its operator's confirmation that the clock is right.
     let clock = ["node", "clock", "--config", "node-1/node.toml", "--json"];
@@ -161,23 +196,20 @@ async fn a_payment_from_the_command_line() {
     );
     ok(&approve("bob", &["--yes"]));
 
-    let done = ok(&quorate(&dir, &["request", "status", &id, "--wait", "30", "--json"]));
+    let done = run_ok(&dir, &format!("request status {id} --wait 30"));
     assert_eq!(done["state"], "released");
     // Resubmitting the saved bytes returns the same payment.
-    let again = ok(&quorate(
-        &dir,
-        &["request", "submit", "--intent", "payout-7.intent", "--json", "--wait", "30"],
-    ));
+    let again = run_ok(&dir, "request submit --intent payout-7.intent --wait 30");
     assert_eq!(again["signed_tx"], done["signed_tx"]);
 
-    let listed = ok(&quorate(&dir, &["request", "list", "--json"]));
+    let listed = run_ok(&dir, "request list");
     assert_eq!(listed["requests"].as_array().map(Vec::len), Some(1));
-    let status = ok(&quorate(&dir, &["cluster", "status", "--json"]));
+    let status = run_ok(&dir, "cluster status");
     assert_eq!(status["nodes"].as_array().map(Vec::len), Some(3));
-    let key = ok(&quorate(&dir, &["key", "show", "hot", "--json"]));
+    let key = run_ok(&dir, "key show hot");
     assert_eq!(key["state"], "active");
-    let policy = ok(&quorate(&dir, &["policy", "show", "--json"]));
-    let linted = ok(&quorate(&dir, &["policy", "lint", "policy.toml", "--json"]));
+    let policy = run_ok(&dir, "policy show");
+    let linted = run_ok(&dir, "policy lint policy.toml");
     assert_eq!(policy["hash"], linted["hash"]);
 
     // Only the initiator can cancel a request.
@@ -251,21 +283,10 @@ async fn a_payment_from_the_command_line() {
     remedies_are_the_same(&dir, waiting, 5);
     for person in ["alice", "bob"] {
         let (key, out) = (format!("people/{person}.key"), format!("{person}.unfreeze"));
-        ok(&quorate(
+        run_ok(
             &dir,
-            &[
-                "unfreeze",
-                "--json",
-                "--person",
-                person,
-                "--credential",
-                "key",
-                "--key",
-                &key,
-                "--out",
-                &out,
-            ],
-        ));
+            &format!("unfreeze --person {person} --credential key --key {key} --out {out}"),
+        );
     }
     let alone = quorate(&dir, &["unfreeze", "--statement", "alice.unfreeze"]);
     let said = expect_exit(&alone, 5);
@@ -355,7 +376,7 @@ async fn a_node_directory_is_self_contained() {
     let (mut cluster, home) = start_cluster().await;
     let dir = cluster.layout().root().to_owned();
     // Services on one host read the shared files; the command also updates each service's copies.
-    ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
+    run_ok(&dir, "cert crl --days 120");
     for folder in ["node-1", "node-2", "coordinator"] {
         for (copy, common) in
             [("cluster.toml", "cluster.toml"), ("ca.pem", "ca/ca.pem"), ("crl.pem", "ca/crl.pem")]
@@ -377,7 +398,7 @@ async fn a_node_directory_is_self_contained() {
     assert!(copied.expect("cp runs").success());
     std::fs::rename(dir.join("node-1"), dir.join("gone")).expect("moved away");
     for file in ["node-1/node.toml", "coordinator/coordinator.toml"] {
-        ok(&quorate(&host, &["check-config", file, "--json"]));
+        run_ok(&host, &format!("check-config {file}"));
     }
     let node = Process::start(
         Path::new(QUORATE),
@@ -406,7 +427,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
         ("policy.toml", None),
     ] {
         let path = dir.join(file);
-        ok(&quorate(&dir, &["check-config", file, "--json"]));
+        run_ok(&dir, &format!("check-config {file}"));
         let good = std::fs::read_to_string(&path).expect("the file");
         std::fs::write(&path, format!("colour = \"red\"\nshape = 3\n{good}")).expect("written");
         let refused = quorate(&dir, &["check-config", file]);

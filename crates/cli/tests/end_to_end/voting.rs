@@ -8,12 +8,12 @@ use std::{
 
 use cli::sample::SampleWallet;
 use quorate_policy::document::PolicyHash;
-use quorate_testkit::wait::Deadline;
+use quorate_proto::v1::NodeInfo;
 
 use crate::end_to_end::{
-    offline::{by, run},
-    verbs::quorate,
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster},
+    offline::by,
+    verbs::{json_of, run, run_ok},
+    world::{PAYEE, TestCluster, WALLET, poll, start_cluster, until_nodes},
 };
 
 const DELAY: Duration = Duration::from_secs(15);
@@ -39,14 +39,14 @@ async fn cluster_with_delay(delay: Duration) -> TestCluster {
 /// Drafts and signs the next version with this daily limit. Returns its hash, and the command that
 /// submits it.
 fn draft(root: &Path, file: &str, daily: u64, people: &[&str]) -> (PolicyHash, String) {
-    run(root, &format!("policy edit {file} --no-editor"), 0);
+    run_ok(root, &format!("policy edit {file} --no-editor"));
     let text = fs::read_to_string(root.join(file)).expect("a draft");
     let text = text.replace(&DAILY.to_string(), &daily.to_string());
     fs::write(root.join(file), &text).expect("written");
 
     let mut line = format!("policy activate {file}");
     for person in people {
-        run(root, &format!("policy sign {file} {} --yes --out {file}.{person}", by(person)), 0);
+        run_ok(root, &format!("policy sign {file} {} --yes --out {file}.{person}", by(person)));
         line += &format!(" --statement {file}.{person}");
     }
     (PolicyHash::of(text.as_bytes()), line)
@@ -54,15 +54,11 @@ fn draft(root: &Path, file: &str, daily: u64, people: &[&str]) -> (PolicyHash, S
 
 /// Waits until this many nodes have a policy in force.
 async fn followed_by(world: &TestCluster, count: usize, policy: PolicyHash) {
-    let deadline = Deadline::start();
-    loop {
-        let nodes = world.client.cluster_info().await.expect("a status").nodes;
+    let follow = |nodes: &[NodeInfo]| {
         let states = nodes.iter().filter_map(|node| node.status.as_ref()?.policy.as_ref());
-        if states.filter(|state| state.hash == policy.as_bytes()[..]).count() == count {
-            return;
-        }
-        deadline.pause(&format!("{nodes:?}")).await;
-    }
+        states.filter(|state| state.hash == policy.as_bytes()[..]).count() == count
+    };
+    until_nodes(&world.client, follow).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -71,19 +67,19 @@ async fn nodes_that_are_down_across_a_delay_do_not_undo_its_veto() {
     let root = &world.cluster.layout().root().to_owned();
     let (_, loosen) = draft(root, "loose.toml", DAILY * 10, &["alice", "bob"]);
     let (tightening, veto) = draft(root, "veto.toml", DAILY - 1, &["carol"]);
-    run(root, &loosen, 0);
+    run_ok(root, &loosen);
     let accepted = Instant::now();
     for node in [2, 3] {
         world.cluster.crash_node(node).expect("the process was running");
     }
 
-    assert!(run(root, &veto, 6).to_string().contains("node 2 lacks it"));
-    assert!(run(root, &loosen, 8).to_string().contains("was vetoed"));
+    assert!(json_of(root, &veto, 6).to_string().contains("node 2 lacks it"));
+    assert!(json_of(root, &loosen, 8).to_string().contains("was vetoed"));
     tokio::time::sleep(DELAY.saturating_sub(accepted.elapsed())).await;
     world.cluster.start_node(2).expect("it starts");
     followed_by(&world, 2, tightening).await;
-    run(root, &veto, 0);
-    assert!(run(root, &loosen, 8).to_string().contains("has taken effect"));
+    run_ok(root, &veto);
+    assert!(json_of(root, &loosen, 8).to_string().contains("has taken effect"));
 
     // The coordinator plays no part in keeping it.
     let cluster = &mut world.cluster;
@@ -101,7 +97,7 @@ async fn a_loosening_waits_for_a_quorum_and_then_takes_effect_by_itself() {
     let mut world = cluster_with_delay(DELAY).await;
     let root = &world.cluster.layout().root().to_owned();
     let (loosening, loosen) = draft(root, "loose.toml", DAILY * 10, &["alice", "bob"]);
-    run(root, &loosen, 0);
+    run_ok(root, &loosen);
     for node in [2, 3] {
         world.cluster.crash_node(node).expect("the process was running");
     }
@@ -109,7 +105,7 @@ async fn a_loosening_waits_for_a_quorum_and_then_takes_effect_by_itself() {
     tokio::time::sleep(DELAY + Duration::from_secs(2)).await;
     assert_eq!(world.client.policy(0).await.expect("a policy").version, 1);
     followed_by(&world, 0, loosening).await;
-    let shown = run(root, "policy show", 0);
+    let shown = run_ok(root, "policy show");
     assert_eq!(shown["waiting"][0]["missing"][0], "the votes of 2 quota holders");
 
     world.cluster.start_node(3).expect("it starts");
@@ -122,13 +118,13 @@ async fn a_proposal_without_a_certificate_is_not_reported_as_in_force() {
     let mut world = cluster_with_delay(Duration::ZERO).await;
     let root = &world.cluster.layout().root().to_owned();
     let (loosening, _) = draft(root, "loose.toml", DAILY * 10, &[]);
-    run(root, &format!("proposal open loose.toml {} --yes", by("alice")), 0);
+    run_ok(root, &format!("proposal open loose.toml {} --yes", by("alice")));
     for node in [2, 3] {
         world.cluster.crash_node(node).expect("the process was running");
     }
 
     let line = format!("proposal sign {loosening} {} --yes", by("bob"));
-    let output = quorate(root, &Vec::from_iter(line.split(' ')));
+    let output = run(root, &line);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("is installed") && text.contains("with the votes of 2"), "{output:?}");
 }
@@ -143,21 +139,16 @@ async fn the_status_shows_each_document_of_a_split_vote() {
     let cluster = &mut world.cluster;
     cluster.crash_node(3).expect("the process was running");
     cluster.crash_node(1).expect("the process was running");
-    run(root, &activate, 0);
+    run_ok(root, &activate);
     cluster.crash_coordinator().expect("the process was running");
     cluster.start_node(1).expect("it starts");
     let order = on_host.replace("policy activate", "node order");
-    run(root, &format!("{order} --config node-1/node.toml --yes"), 0);
+    run_ok(root, &format!("{order} --config node-1/node.toml --yes"));
     cluster.start_coordinator().expect("it starts");
     cluster.connected(2).await.expect("two nodes connect");
 
-    let started = Instant::now();
-    loop {
-        let status = run(root, "cluster status", 0).to_string();
-        if [first, second].iter().all(|hash| status.contains(&format!("{hash}; another node"))) {
-            return;
-        }
-        assert!(started.elapsed() < WAIT_TIMEOUT, "{status}");
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+    let shows_both = |status: &String| {
+        [first, second].iter().all(|hash| status.contains(&format!("{hash}; another node")))
+    };
+    poll(async || run_ok(root, "cluster status").to_string(), shows_both).await;
 }

@@ -1,6 +1,6 @@
 //! A cluster of real processes, with one key and one wallet, for one test.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fmt::Debug, fs, path::Path, time::Duration};
 
 use cli::{
     local::{Key, LocalCluster},
@@ -9,8 +9,9 @@ use cli::{
     verbs::request::transfer,
 };
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
-use quorate_client::{Client, Order, Prepared, Released, Status};
+use quorate_client::{Client, Order, Prepared, Released, Status, keys::confirmed_by};
 use quorate_core::identity::ExchangeKey;
+use quorate_proto::v1::NodeInfo;
 use quorate_testkit::wait::Deadline;
 
 /// The binary under test. Only a debug build lets tests set its clock ahead.
@@ -37,6 +38,37 @@ pub(crate) fn command() -> std::process::Command {
     command
 }
 
+/// Returns the first observation that satisfies `holds`. A timeout prints the last one.
+pub(crate) async fn poll<T: Debug>(
+    mut observe: impl AsyncFnMut() -> T,
+    holds: impl Fn(&T) -> bool,
+) -> T {
+    let deadline = Deadline::start();
+    loop {
+        let observed = observe().await;
+        if holds(&observed) {
+            return observed;
+        }
+        deadline.pause(&format!("{observed:?}")).await;
+    }
+}
+
+/// Like [`poll`], for an observation that blocks.
+#[track_caller]
+pub(crate) fn poll_blocking<T: Debug>(
+    mut observe: impl FnMut() -> T,
+    holds: impl Fn(&T) -> bool,
+) -> T {
+    let deadline = Deadline::start();
+    loop {
+        let observed = observe();
+        if holds(&observed) {
+            return observed;
+        }
+        deadline.pause_blocking(&format!("{observed:?}"));
+    }
+}
+
 /// The files of a new cluster, none of whose services runs yet.
 pub(crate) fn stopped_cluster() -> (LocalCluster, tempfile::TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -57,6 +89,19 @@ pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile:
     cluster.configure_nodes(&limits).expect("the configuration");
     cluster.start().await.expect("all services come up");
     (cluster, dir)
+}
+
+/// Waits until at least `count` nodes have confirmed a key, which they do in their next status.
+pub(crate) async fn until_confirmed(cluster: &LocalCluster, name: &str, count: usize) {
+    let client = cluster.client("operator").await.expect("a client");
+    let key = async || client.key(name).await.expect("the key");
+    poll(key, |key| confirmed_by(client.cluster(), key).len() >= count).await;
+}
+
+/// Waits until the coordinator's view of the nodes satisfies `holds`.
+pub(crate) async fn until_nodes(client: &Client, holds: impl Fn(&[NodeInfo]) -> bool) {
+    let nodes = async || client.cluster_info().await.expect("the cluster").nodes;
+    poll(nodes, |nodes| holds(nodes)).await;
 }
 
 /// Restarts all nodes after the same edit of each one's configuration.
@@ -118,6 +163,11 @@ impl TestCluster {
         Self { cluster, key, client, initiator, payments: 0, _dir: dir }
     }
 
+    /// The cluster's directory.
+    pub(crate) fn root(&self) -> &Path {
+        self.cluster.layout().root()
+    }
+
     /// Builds a transfer that differs from all earlier ones of this cluster.
     pub(crate) fn raw(&mut self, lamports: u64) -> Vec<u8> {
         self.payments += 1;
@@ -133,20 +183,33 @@ impl TestCluster {
         self.client.prepare(&order, &self.initiator).await.expect("a valid request")
     }
 
+    /// Makes a payment, which must be signed.
+    pub(crate) async fn pay(&mut self, name: &str, lamports: u64) {
+        let prepared = self.order(name, lamports).await;
+        self.client.submit(&prepared).await.expect("accepted");
+        let end = self.client.wait(prepared.id(), WAIT_TIMEOUT).await;
+        self.assert_signed(&end.expect("signed"));
+    }
+
+    /// Repeats a payment under new idempotency keys until one is signed.
+    pub(crate) async fn pay_eventually(&mut self) {
+        let attempt = async || {
+            let name = format!("attempt-{}", self.payments);
+            let prepared = self.order(&name, 7).await;
+            self.client.submit(&prepared).await?;
+            self.client.wait(prepared.id(), WAIT_TIMEOUT).await
+        };
+        let end = poll(attempt, Result::is_ok).await;
+        self.assert_signed(&end.expect("signed"));
+    }
+
     /// Waits until the status of a request satisfies `holds`.
     pub(crate) async fn wait_for_status(
         &self,
         request: &Prepared,
         holds: impl Fn(&Status) -> bool,
     ) -> Status {
-        let deadline = Deadline::start();
-        loop {
-            let status = self.client.status(request.id()).await.expect("a status");
-            if holds(&status) {
-                return status;
-            }
-            deadline.pause(&format!("{}: {}", status.state, status.why())).await;
-        }
+        poll(async || self.client.status(request.id()).await.expect("a status"), holds).await
     }
 
     /// Verifies independently that the transaction is signed by the wallet.

@@ -2,17 +2,14 @@
 
 use std::{path::Path, time::Instant};
 
-use cli::{
-    internal::{ChainCluster, find_anvil},
-    local::LocalCluster,
-};
+use cli::internal::{ChainCluster, find_anvil};
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Transfer, TransferState, TransferStatus};
 use quorate_testkit::{size::quick_or_full, skip, wait::Deadline};
 use tokio::task::JoinSet;
 
 use super::budget;
-use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT};
+use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT, stopped_cluster};
 
 /// Returns the number of transfers that fit the budget.
 pub(crate) fn fitting() -> u8 {
@@ -30,7 +27,8 @@ pub(crate) async fn send_all(
     let started = Instant::now();
     let mut submissions = JoinSet::new();
     for transfer in transfers {
-        let (client, key) = (client.clone(), key.clone());
+        let client = client.clone();
+        let key = key.clone();
         submissions.spawn(async move {
             // Repeating a transfer is safe, and a busy machine may time out.
             let deadline = Deadline::start();
@@ -69,11 +67,10 @@ async fn concurrent_ethereum_transfers_fill_a_budget_and_the_rest_wait_for_appro
     let Some(anvil) = find_anvil() else {
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
     };
-    let (dir, executable) = (tempfile::tempdir().expect("a directory"), Path::new(QUORATE));
-    let cluster = LocalCluster::create(executable, &dir.path().join("c"), false).expect("files");
+    let (cluster, _dir) = stopped_cluster();
     let prices = "\n[prices]\nETH = \"6,000 USD\"\nUSDC = \"1 USD\"\n";
     let edit = |text: String| text + &budget(&format!("{}00 USD", fitting()), "24h") + prices;
-    let chain = ChainCluster::start_with(executable, &anvil, cluster, edit).await;
+    let chain = ChainCluster::start_with(Path::new(QUORATE), &anvil, cluster, edit).await;
     let chain = chain.expect("all services");
 
     let withdrawal = |number| ChainCluster::withdrawal("100 USDC", number, &format!("wd-{number}"));

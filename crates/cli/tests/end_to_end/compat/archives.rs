@@ -13,7 +13,6 @@ use std::{
 };
 
 use cli::transactions::{TRANSFER_GAS, ethereum};
-use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};
 
 use self::releases::{
@@ -23,7 +22,7 @@ use self::releases::{
 use super::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
     verbs::{expect_exit, ok},
-    world::QUORATE,
+    world::{QUORATE, poll_blocking},
 };
 
 const INITIATOR: &str = "--initiator backend --initiator-key client/initiator.key";
@@ -115,14 +114,10 @@ impl ArchivedCluster {
     /// Repeats a command until it succeeds with an output that satisfies `holds`.
     #[track_caller]
     fn until(&self, line: &str, holds: impl Fn(&Value) -> bool) {
-        let deadline = Deadline::start();
-        loop {
-            let output = self.try_run(line);
-            if output.status.success() && holds(&ok(&output)) {
-                return;
-            }
-            deadline.pause_blocking(&format!("{line}: {output:?}"));
-        }
+        poll_blocking(
+            || self.try_run(line),
+            |output| output.status.success() && holds(&ok(output)),
+        );
     }
 
     fn start(&mut self, services: &[&'static str]) {

@@ -13,7 +13,7 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_testkit::archives;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose};
 
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::run_ok;
 
 pub(super) const SERVICES: [&str; 4] = ["coordinator", "node-1", "node-2", "node-3"];
 
@@ -51,7 +51,7 @@ fn move_to_free_address(root: &Path) {
 /// Replaces all that expires: the CA's certificate, those that it issued, and the revocation list.
 fn renew_certificates(root: &Path) {
     // This build must be able to sign with the CA as it was archived.
-    ok(&quorate(root, &["cert", "crl", "--json"]));
+    run_ok(root, "cert crl");
 
     // No subcommand extends the CA's ten years. The default parameters are valid until 4096.
     let key = fs::read_to_string(root.join("ca/ca.key")).expect("a file");
@@ -63,6 +63,6 @@ fn renew_certificates(root: &Path) {
     fs::write(root.join("ca/ca.pem"), certificate.pem()).expect("written");
 
     // The second command also copies the CA's certificate into the services' directories.
-    ok(&quorate(root, &["cert", "rotate", "all", "--json"]));
-    ok(&quorate(root, &["cert", "crl", "--json"]));
+    run_ok(root, "cert rotate all");
+    run_ok(root, "cert crl");
 }

@@ -9,7 +9,7 @@ use super::{
     DraftFile, add_usdc, add_wallet,
     spellings::{SECTIONS, policy},
 };
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::run_ok;
 
 const BUDGET: &str = r#"
 [[budget]]
@@ -30,10 +30,6 @@ fn with_groups(extra: &str) -> String {
         .edit("schema = 1", "schema = 3")
         .edit("\"alice\"\ngroups = [", "\"alice\"\ngroups = [\"cfo\", ")
         .edit("\"carol\"\ngroups = [", "\"carol\"\ngroups = [\"traders\", ")
-}
-
-fn run(draft: &DraftFile, line: &str) -> std::process::Output {
-    quorate(draft.0.path(), &Vec::from_iter(line.split(' ').chain(["--json"])))
 }
 
 #[test]
@@ -93,7 +89,7 @@ fn lint_compares_ceilings_with_the_latest_prices() {
     let draft = DraftFile::new(&with_groups(BUDGET));
     let about_ceilings = |rows: &str| {
         draft.write("prices.csv", &format!("date,asset,price\n{rows}\n"));
-        let reply = ok(&run(&draft, "policy lint draft.toml --prices prices.csv"));
+        let reply = run_ok(draft.0.path(), "policy lint draft.toml --prices prices.csv");
         let findings = reply["findings"].as_array().expect("findings").iter();
         let messages = findings.filter_map(|finding| finding["message"].as_str());
         messages.filter(|message| message.contains("ceiling")).collect::<String>()
@@ -116,7 +112,7 @@ fn a_draft_without_keys_is_explained() {
          wallet = [{ id = 'hot', chain = 'solana:mainnet', kinds = ['transfer'], max_fee = '9000' }]\n\
          rule = [{ id = 'pay', effect = 'allow', match = { initiator = 'backend' } }]\n",
     );
-    let reply = ok(&run(&draft, "policy explain draft.toml"));
+    let reply = run_ok(draft.0.path(), "policy explain draft.toml");
     assert_eq!(
         reply["entries"][0]["text"],
         "backend may pay any asset from any wallet to any address"

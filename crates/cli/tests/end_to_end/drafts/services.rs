@@ -1,8 +1,7 @@
 //! `relayer init` and `relayer add`, and the wallets of an exchange.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
+use std::{fs, os::unix::fs::PermissionsExt as _};
 
-use quorate_client::keys::confirmed_by;
 use quorate_policy::{
     chain::{Asset, Kind},
     document::{Destinations, Document, Effect, Scope},
@@ -14,7 +13,6 @@ use quorate_policy::{
 };
 use quorate_relayer::internal::Config;
 use quorate_testkit::edit::EditText as _;
-use quorate_testkit::wait::Deadline;
 use serde_json::Value;
 
 use super::{
@@ -22,19 +20,14 @@ use super::{
     spellings::{KEY_ID, SECTIONS, policy, public_key},
 };
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::start_cluster,
+    verbs::{quorate, run_json, run_ok},
+    world::{start_cluster, until_confirmed},
 };
 
 /// EIP-55's first example.
 const TOKEN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 const LOCAL_ENDPOINT: &str = "--endpoint ethereum:31337=http://127.0.0.1:1";
 const ETH: u64 = 10_u64.pow(18);
-
-fn run(dir: &Path, line: &str) -> std::process::Output {
-    let words = Vec::from_iter(line.split(' ').map(|word| word.replace('~', " ")));
-    quorate(dir, &Vec::from_iter(words.iter().map(String::as_str).chain(["--json"])))
-}
 
 fn add_wallet(name: &str, path: u8, chain: &str, symbol: &str) -> String {
     format!(
@@ -76,7 +69,7 @@ fn add_sweeper(draft: &DraftFile, to: &str) {
 /// Sets a service up, and returns the command that adds it to the policy.
 fn init(draft: &DraftFile, dir: &str, flags: &str) -> String {
     let line = format!("relayer init --cluster-id c-01 --dir {dir} --out {dir}.request {flags}");
-    ok(&run(draft.0.path(), &line));
+    run_ok(draft.0.path(), &line);
     format!("relayer add {dir}/policy-fragment.toml")
 }
 
@@ -165,7 +158,7 @@ fn adding_a_relayer_states_the_cost_of_having_no_observers() {
     let notes = draft.change(&add)["notes"].to_string();
     assert!(notes.contains("has no observers") && notes.contains("stays unknown"), "{notes}");
 
-    let findings = ok(&run(draft.0.path(), "policy lint draft.toml"))["findings"].to_string();
+    let findings = run_ok(draft.0.path(), "policy lint draft.toml")["findings"].to_string();
     assert!(findings.contains("relayer relayer has no observers"), "{findings}");
 }
 
@@ -282,21 +275,16 @@ async fn a_sweeper_has_the_limit_of_its_wallet_and_cannot_stake() {
     let first = Document::parse(cluster.made().sample.render().as_bytes()).expect("a policy");
     let id = first.cluster_id().to_string();
     fs::write(root.join("draft.toml"), policy(SECTIONS).replace("c-01", &id)).expect("written");
-    let change = |line: &str| ok(&run(root, &format!("{line} --draft draft.toml")));
-    let client = cluster.client("operator").await.expect("a client");
+    let change = |line: &str| run_ok(root, &format!("{line} --draft draft.toml"));
     for (name, scheme, chain, symbol) in
         [("btc", "bip340", "bitcoin:regtest", "BTC"), ("sol", "ed25519", "solana:mainnet", "SOL")]
     {
-        ok(&run(root, &format!("key create {name} --scheme {scheme}")));
-        // The nodes' confirmations reach the coordinator with their next status.
-        let deadline = Deadline::start();
-        while confirmed_by(client.cluster(), &client.key(name).await.expect("the key")).len() < 3 {
-            deadline.pause("the nodes have not confirmed the key").await;
-        }
+        run_ok(root, &format!("key create {name} --scheme {scheme}"));
+        until_confirmed(&cluster, name, 3).await;
         change(&add_wallet(name, 1, chain, symbol).replace(KEY_ID, name));
     }
     let flags = "--dir s --out s.request --role sweeper --over 1~SOL";
-    ok(&run(root, &format!("relayer init --cluster-id {id} {flags}")));
+    run_ok(root, &format!("relayer init --cluster-id {id} {flags}"));
     let add = "relayer add s/policy-fragment.toml";
     let notes = change(add)["notes"].to_string();
     assert!(notes.contains("at most 9 BTC") && notes.contains("at most 9 SOL"), "{notes}");
@@ -363,10 +351,9 @@ fn a_machine_key_comes_with_advice_for_other_services() {
 #[test]
 fn a_service_enrols_by_request_and_keeps_its_secrets_in_private_files() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let run = |line: &str| run(home.path(), line);
     let text = |name: &str| fs::read_to_string(home.path().join(name)).expect(name);
     let field = |value: &Value, name: &str| value[name].as_str().expect(name).to_owned();
-    let id = field(&ok(&run("cluster init --dir custody")), "cluster_id");
+    let id = field(&run_ok(home.path(), "cluster init --dir custody"), "cluster_id");
     fs::write(home.path().join("a.url"), "\u{feff}http://127.0.0.1:2/SECRET\r\n").expect("written");
     let init = format!(
         "relayer init --role watcher --cluster-id {id} --dir w {LOCAL_ENDPOINT} --endpoint ethereum:31337=@a.url --endpoint bitcoin:regtest=http://rpc:SECRET%40@127.0.0.1:3 --webhook http://127.0.0.1:4/hook"
@@ -378,12 +365,12 @@ fn a_service_enrols_by_request_and_keeps_its_secrets_in_private_files() {
         ("--over 1~ETH", "takes no --over"),
         ("--start-block 5", "one chain"),
     ] {
-        let refused = run(&format!("{init} {flags}"));
+        let refused = run_json(home.path(), &format!("{init} {flags}"));
         let said = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
         assert!(said.contains(message) && !said.contains("SECRET"), "{said}");
         assert!(refused.status.code() == Some(2) && !home.path().join("w").exists(), "{flags}");
     }
-    let made = ok(&run(&init));
+    let made = run_ok(home.path(), &init);
     assert!(field(&made, "webhook_key").starts_with("whpk_"));
     assert!(!(made.to_string() + &text("w/watcher.toml")).contains("SECRET"));
     assert_eq!(text("w/ethereum-31337-2.url"), "http://127.0.0.1:2/SECRET");
@@ -395,8 +382,11 @@ fn a_service_enrols_by_request_and_keeps_its_secrets_in_private_files() {
 
     let code = field(&made, "code");
     let sign = format!("cert sign watcher.request --client watcher --code {code} --dir custody");
-    let fingerprint = field(&ok(&run(&sign)), "fingerprint");
-    ok(&run(&format!("setup accept watcher.certificate --dir w --fingerprint {fingerprint}")));
+    let fingerprint = field(&run_ok(home.path(), &sign), "fingerprint");
+    run_ok(
+        home.path(),
+        &format!("setup accept watcher.certificate --dir w --fingerprint {fingerprint}"),
+    );
     let config = home.path().join("w/watcher.toml");
     let (config, problems) = Config::examine_text(&config, &text("w/watcher.toml"));
     let config = config.filter(|_| problems.is_empty()).expect("a valid configuration");
@@ -405,10 +395,10 @@ fn a_service_enrols_by_request_and_keeps_its_secrets_in_private_files() {
     assert!(config.watch.is_some() && files.iter().all(|file| file.is_file()));
 
     let local = "relayer init --role sweeper --ca custody --over 1~ETH";
-    ok(&run(local));
+    run_ok(home.path(), local);
     let keys = || [text("w/watcher.key"), text("custody/clients/sweeper/sweeper.key")];
     let before = keys();
-    assert!(!run(&format!("{init} --out new.request")).status.success());
-    assert!(!run(local).status.success());
+    assert!(!run_json(home.path(), &format!("{init} --out new.request")).status.success());
+    assert!(!run_json(home.path(), local).status.success());
     assert_eq!(keys(), before);
 }

@@ -2,7 +2,8 @@
 
 use quorate_proto::v1::PolicyInfo;
 
-use super::{LyingCoordinator, long_lived_cluster, start_with_wallet, text, until_verdict};
+use super::{LyingCoordinator, long_lived_cluster, start_with_wallet, until_verdict};
+use crate::end_to_end::verbs::text_of;
 
 const BY_WALLET: [&str; 2] = ["key address --wallet hot", "wallet list"];
 const REFUSED: [&str; 2] = ["a policy that the nodes do not have in force", "repeat the command"];
@@ -28,8 +29,7 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     };
     let expect = |commands: [&str; 2], code: i32, parts: [&str; 2]| {
         for command in commands {
-            let (exit, output) = text(root, &format!("{command} --json --cluster lying.toml"));
-            assert_eq!(exit, Some(code), "{command}: {output}");
+            let output = text_of(root, &format!("{command} --json --cluster lying.toml"), code);
             assert!(parts.iter().all(|part| output.contains(part)), "{command}: {output}");
         }
     };

@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
 use super::contains;
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{assert_output, ok, run_json, text_of};
 
 const FOUNDERS: &str = "n1.request n2.request n3.request main.request alice.request bob.request";
 const QUORUMS: &str = "--threshold 2 --genesis-min 2";
@@ -53,8 +53,7 @@ impl Ceremony {
     }
 
     fn output(&self, line: &str) -> std::process::Output {
-        let words: Vec<&str> = line.split_whitespace().chain(["--json"]).collect();
-        quorate(self.home.path(), &words)
+        run_json(self.home.path(), line)
     }
 
     #[track_caller]
@@ -69,10 +68,7 @@ impl Ceremony {
 
     #[track_caller]
     fn refused(&self, line: &str, code: i32, words: &str) {
-        let output = self.output(line);
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-        assert_eq!(output.status.code(), Some(code), "{line}: {said}");
-        assert!(said.contains(words), "{line}: {said}");
+        assert_output(&self.output(line), code, words);
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -334,12 +330,7 @@ fn later_nodes_renewals_and_pin_changes_use_requests() {
 #[test]
 fn signers_are_warned_of_later_outages() {
     let it = Ceremony::assembled();
-    let printed = |line: &str| {
-        let output = quorate(it.home.path(), &line.split_whitespace().collect::<Vec<_>>());
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
-        assert!(output.status.success(), "{line}: {text}");
-        text
-    };
+    let printed = |line: &str| text_of(it.home.path(), line, 0);
     let (sign, warning) =
         ("cert sign n1.request --service node-1 --dir ca", "list expires earlier");
     assert!(!printed(sign).contains(warning));

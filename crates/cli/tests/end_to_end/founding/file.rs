@@ -244,7 +244,8 @@ fn a_profile_of_another_cluster_is_kept() {
 fn every_answer_is_required_and_none_is_shown_before_its_prompt() {
     let it = Founding::new();
     ok(&it.found(REQUESTS, &it.recovery_key));
-    let (fingerprint, key) = (it.sha256(FILE), &it.recovery_key);
+    let fingerprint = it.sha256(FILE);
+    let key = &it.recovery_key;
     for (flags, missing) in [
         (format!("--fingerprint {fingerprint} --recovery-key {key}"), "--hosts"),
         (format!("--hosts 3 --recovery-key {key}"), "--fingerprint"),

@@ -6,11 +6,12 @@
 use std::{fs, path::Path};
 
 use cli::internal::{Anvil, find_anvil};
-use quorate_testkit::{skip, wait::Deadline};
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use super::{Founders, commands, contains, files};
+use crate::end_to_end::world::poll_blocking;
 
 const HOSTS: &[&str] = &["north", "south", "east", "west", "fifth", "sixth", "vault"];
 const RECIPIENT: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -109,15 +110,11 @@ impl Readers {
 
     /// Repeats a command on north until its JSON meets a condition.
     fn wait_until(&mut self, line: &str, is_met: impl Fn(&Value) -> bool) {
-        let deadline = Deadline::start();
-        loop {
+        let reply = || {
             self.founders.assert_services_run();
-            let reply = self.founders.query("north", line);
-            if is_met(&reply) {
-                return;
-            }
-            deadline.pause_blocking(&format!("{line}: {reply}"));
-        }
+            self.founders.query("north", line)
+        };
+        poll_blocking(reply, is_met);
     }
 
     fn wait_until_fit(&mut self) {

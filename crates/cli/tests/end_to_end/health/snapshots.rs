@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use quorate_testkit::wait::Deadline;
 use serde_json::Value;
 
-use super::{Checks, LIMITS, pay};
+use super::{Checks, LIMITS};
 use crate::end_to_end::{
     verbs::quorate,
-    world::{TestCluster, stopped_cluster},
+    world::{TestCluster, poll, stopped_cluster},
 };
 
 /// Pays after a pause, which makes the signers ask their peers.
 async fn pay_after_pause(world: &mut TestCluster, name: &str) {
     tokio::time::sleep(Duration::from_millis(1_100)).await;
-    pay(world, name).await;
+    world.pay(name, 1_000).await;
 }
 
 /// Waits until exactly these nodes have a warning that names the setting.
@@ -22,14 +21,10 @@ async fn until_warned(checks: &Checks, expected: [bool; 3]) {
     let is_warned = |node: &Value| {
         node["snapshot_warning"].as_str().is_some_and(|text| text.contains("snapshots.patience"))
     };
-    let deadline = Deadline::start();
-    loop {
-        let status = checks.run("cluster status");
-        if status["nodes"].as_array().expect("a list").iter().map(is_warned).eq(expected) {
-            break;
-        }
-        deadline.pause(&format!("expected {expected:?} in {status}")).await;
-    }
+    let is_expected = |status: &Value| {
+        status["nodes"].as_array().expect("a list").iter().map(is_warned).eq(expected)
+    };
+    poll(async || checks.run("cluster status"), is_expected).await;
 
     let text = quorate(&checks.root, &["cluster", "status"]).stdout;
     let lines = String::from_utf8_lossy(&text).matches("snapshots.patience").count();
@@ -44,7 +39,7 @@ async fn a_snapshot_check_that_timed_out_is_reported_until_one_succeeds() {
     cluster.configure_coordinator("[signing]\nanswer_timeout = \"30s\"\n").expect("written");
     cluster.start().await.expect("all services come up");
     let mut world = TestCluster::of(cluster, dir, LIMITS).await;
-    pay(&mut world, "all-answer").await;
+    world.pay("all-answer", 1_000).await;
     until_warned(&checks, [false; 3]).await;
 
     world.cluster.crash_node(3).expect("the process was running");

@@ -3,15 +3,14 @@
 use cli::internal::{ChainCluster, find_anvil};
 use quorate_client::{RequestId, TransferState};
 use quorate_testkit::skip;
-use quorate_testkit::wait::Deadline;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{Duration, sleep};
 
 use super::Checks;
 use crate::end_to_end::{
-    offline::run,
-    world::{QUORATE, stopped_cluster},
+    verbs::json_of,
+    world::{QUORATE, poll, stopped_cluster},
 };
 
 /// Starts a cluster in which only large payments are strict.
@@ -39,10 +38,8 @@ async fn send(chain: &ChainCluster, key: &str, state: TransferState) -> RequestI
 }
 
 async fn until_stalled(checks: &Checks, wallets: &[&str]) {
-    let deadline = Deadline::start();
-    while checks.run("cluster status")["stalled_wallets"] != json!(wallets) {
-        deadline.pause(&format!("expected {wallets:?}")).await;
-    }
+    let status = async || checks.run("cluster status");
+    poll(status, |status| status["stalled_wallets"] == json!(wallets)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,7 +79,7 @@ async fn a_wallet_is_stalled_until_its_oldest_transfer_is_mined() {
     chain.relayer.start().expect("it starts");
     chain.wait_for(second, TransferState::Sent).await.expect("broadcast");
     sleep(Duration::from_secs(3)).await;
-    let problems = run(&checks.root, "cluster status --nagios", 1)["problems"].to_string();
+    let problems = json_of(&checks.root, "cluster status --nagios", 1)["problems"].to_string();
     assert!(problems.contains("wallet eth-hot is not being mined"), "{problems}");
 
     // The queue advances, although its next transfer cannot be paid.

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use super::{Supervised, mode};
 use crate::end_to_end::{
-    verbs::{assert_output, ok},
+    verbs::{assert_output, ok, words},
     world::command,
 };
 
@@ -66,7 +66,7 @@ impl Host {
 
     fn run(&self, line: &str) -> Output {
         command()
-            .args(line.split_whitespace().map(|word| word.replace('~', " ")))
+            .args(words(line))
             .arg("--json")
             .current_dir(self.path(""))
             .env("PATH", self.path("bin"))

@@ -5,8 +5,8 @@ use std::{fs, path::Path, process::Output};
 use cli::people::write_secret;
 use quorate_testkit::archives;
 
-use super::{python, python_command, run};
-use crate::end_to_end::verbs::{assert_output, expect_exit, ok};
+use super::{python, python_command};
+use crate::end_to_end::verbs::{assert_output, expect_exit, ok, run_json, run_ok};
 
 const PASSPHRASE: &str = "p\u{e4}ssword one two";
 
@@ -24,13 +24,13 @@ fn put(dir: &Path, name: &str, bytes: impl AsRef<[u8]>) {
 }
 
 fn split(dir: &Path, options: &str) -> String {
-    let made = ok(&run(dir, &format!("backup split --recovery-key recovery.key {options}")));
+    let made = run_ok(dir, &format!("backup split --recovery-key recovery.key {options}"));
     made["split"].as_str().expect("an id").to_owned()
 }
 
 fn join(dir: &Path, pages: &str) -> Output {
     let _absent = fs::remove_file(dir.join("joined.key"));
-    run(dir, &format!("backup join {pages} --out joined.key"))
+    run_json(dir, &format!("backup join {pages} --out joined.key"))
 }
 
 /// Asserts that the pages give the key in `recovery.key`, and returns the output.
@@ -111,7 +111,7 @@ fn pages_of_different_splits_are_named_and_spare_pages_are_tried() {
 fn the_search_among_many_pages_is_bounded_and_follows_their_headings() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();
-    ok(&run(dir, "backup keygen --out recovery.key"));
+    run_ok(dir, "backup keygen --out recovery.key");
     let pages = |folder: &str, count: u16| {
         String::from_iter((1..=count).map(|number| format!(" {folder}/part-{number}.txt")))
     };
@@ -133,19 +133,19 @@ fn pages_and_key_files_are_read_in_any_encoding() {
     }
 
     put(dir, "saved", utf16(&read(dir, "recovery.key")));
-    ok(&run(dir, "backup split --recovery-key saved --parts 2 --needed 2 --out again"));
+    run_ok(dir, "backup split --recovery-key saved --parts 2 --needed 2 --out again");
     assert_joins(dir, "again/part-1.txt again/part-2.txt");
 
-    let code = |file: &str| ok(&run(dir, &format!("approver code {file}")))["check_code"].clone();
+    let code = |file: &str| run_ok(dir, &format!("approver code {file}"))["check_code"].clone();
     put(dir, "saved", utf16(&read(dir, "relayer.key").to_uppercase()));
     assert_eq!(code("saved"), code("relayer.key"));
 
     let backup = "backups/hot-e1.1-node1-20270101T064741.117Z.backup";
     put(dir, "saved", utf16(&read(dir, backup).replace('\n', "\r\n")));
-    ok(&run(dir, "backup verify saved --offline --cluster custody/cluster.toml"));
+    run_ok(dir, "backup verify saved --offline --cluster custody/cluster.toml");
 
     put(dir, "custody/node-1/saved.toml", utf16(&read(dir, "custody/node-1/node.toml")));
-    ok(&run(dir, "node seal list --config custody/node-1/saved.toml"));
+    run_ok(dir, "node seal list --config custody/node-1/saved.toml");
 }
 
 #[test]
@@ -155,16 +155,16 @@ fn a_passphrase_opens_its_key_in_any_encoding() {
     let dir = dir.path();
     let open = |out: &str| {
         let key = "--recovery-key wrapped.key --passphrase-file saved";
-        run(dir, &format!("backup split {key} --parts 2 --needed 2 --out {out}"))
+        run_json(dir, &format!("backup split {key} --parts 2 --needed 2 --out {out}"))
     };
     put(dir, "saved", "\u{feff}\r\n");
     let keygen = "backup keygen --out wrapped.key --passphrase-file saved";
-    assert_output(&run(dir, keygen), 3, "holds no passphrase");
+    assert_output(&run_json(dir, keygen), 3, "holds no passphrase");
 
     let big_endian =
         "\u{feff}pa\u{308}ssword one two\r\n".encode_utf16().flat_map(u16::to_be_bytes);
     put(dir, "saved", Vec::from_iter(big_endian));
-    let made = ok(&run(dir, keygen));
+    let made = run_ok(dir, keygen);
     for (number, passphrase) in saved_passphrases().into_iter().enumerate() {
         put(dir, "saved", passphrase);
         assert_eq!(ok(&open(&number.to_string()))["recovery_key"], made["recovery_key"]);
@@ -205,10 +205,7 @@ fn the_script_reads_the_same_files_as_the_cli() {
     expect_exit(&script("--recovery-key saved"), 0);
 
     put(dir, "saved", PASSPHRASE);
-    ok(&run(
-        dir,
-        "backup join new/part-1.txt new/part-2.txt --out wrapped --passphrase-file saved",
-    ));
+    run_ok(dir, "backup join new/part-1.txt new/part-2.txt --out wrapped --passphrase-file saved");
     for passphrase in saved_passphrases() {
         put(dir, "saved", passphrase);
         expect_exit(&script("--recovery-key wrapped --passphrase-file saved"), 0);

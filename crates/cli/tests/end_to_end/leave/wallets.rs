@@ -8,8 +8,8 @@ use quorate_proto::v1::Records;
 use quorate_testkit::archives;
 use serde_json::json;
 
-use super::{assert_refused, run};
-use crate::end_to_end::verbs::{assert_output, ok};
+use super::assert_refused;
+use crate::end_to_end::verbs::{assert_output, ok, run_json, run_ok};
 
 const SOURCE: &str = "backups --recovery-key recovery.key";
 
@@ -39,7 +39,7 @@ fn a_wallet_is_recovered_at_the_addresses_that_received_its_funds() {
     fs::write(dir.join("backups/cut.records"), b"\x0a\xff").expect("written");
 
     // The archive's books have these two addresses.
-    let output = run(dir, &format!("backup recover {SOURCE} --wallet eth --out eth"));
+    let output = run_json(dir, &format!("backup recover {SOURCE} --wallet eth --out eth"));
     assert_output(&output, 0, "skipped backups/cut.records");
     let found = ok(&output);
     assert_eq!(found["address"], "0xcD6c1E2e6BBf12Ac7413595AEDCBB56FBAb067a2");
@@ -55,7 +55,7 @@ fn a_wallet_is_recovered_at_the_addresses_that_received_its_funds() {
                    backups/hot-e1.1-node2-20270101T064741.973Z.backup";
     let line =
         format!("backup recover {backups} --recovery-key recovery.key --wallet hot --dry-run");
-    assert_eq!(ok(&run(dir, &line))["address"], "9pwoEekFY8TkxnTmbWjLCJuGu9giCsRXAmqB8jJj2Eok");
+    assert_eq!(run_ok(dir, &line)["address"], "9pwoEekFY8TkxnTmbWjLCJuGu9giCsRXAmqB8jJj2Eok");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn only_a_policy_that_a_node_of_the_backups_applied_names_wallets() {
             record.document = text.into();
         }
     });
-    let output = run(dir, &format!("backup recover {eth} --children m/2/0-9 --dry-run"));
+    let output = run_json(dir, &format!("backup recover {eth} --children m/2/0-9 --dry-run"));
     assert!(!output.status.success());
     assert!(String::from_utf8_lossy(&output.stderr).contains("skipped a policy version"));
 

@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use super::{approvers::Approver, expect_exit};
 use crate::end_to_end::{
     transfer_commands::{Backend, text},
-    verbs::{ok, quorate},
+    verbs::{quorate, run_ok},
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -160,8 +160,8 @@ async fn pay(cluster: &LocalCluster, name: &str, wallet: &str, raw: Vec<u8>) -> 
 /// Fetches a receipt with a client's certificate, and returns it with its verified additions.
 fn receipt(cluster: &LocalCluster, name: &str, id: &str) -> (Value, Value) {
     let (dir, file) = (cluster.layout().root(), format!("{name}.json"));
-    ok(&quorate(dir, &["receipt", "get", id, "--out", &file, "--json"]));
-    let told = ok(&quorate(dir, &["receipt", "verify", &file, "--json"]));
+    run_ok(dir, &format!("receipt get {id} --out {file}"));
+    let told = run_ok(dir, &format!("receipt verify {file}"));
     let bytes = fs::read(dir.join(&file)).expect("a receipt");
     if let Some(keep) = std::env::var_os("QUORATE_KEEP_RECEIPTS") {
         fs::write(Path::new(&keep).join(file), &bytes).expect("a copy");
