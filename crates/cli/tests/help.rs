@@ -167,6 +167,7 @@ fn every_example_parses() {
     }
     collect(&command(), &mut examples);
     assert!(examples.len() > 30, "examples were found: {}", examples.len());
+    let mut parser = command();
     for example in examples {
         let example = example.replace("--policy 9c41…", &format!("--policy {:064}", 0));
         // Every second piece is inside double quotes, and is one word.
@@ -175,7 +176,7 @@ fn every_example_parses() {
             0 => piece.split_whitespace().collect(),
             _ => vec![piece],
         });
-        if let Err(error) = command().try_get_matches_from(words) {
+        if let Err(error) = parser.try_get_matches_from_mut(words) {
             panic!("`{example}`: {error}");
         }
     }

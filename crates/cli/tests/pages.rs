@@ -109,9 +109,9 @@ fn pieces(page: &str) -> (Vec<String>, Vec<String>) {
 }
 
 /// Returns the number of commands on a page and an error for each invalid one.
-fn problems(page: &str) -> (usize, Vec<String>) {
+fn problems(parser: &mut clap::Command, page: &str) -> (usize, Vec<String>) {
     let (blocks, quoted) = pieces(page);
-    let (mut count, mut parser) = (0, command());
+    let mut count = 0;
     let mut problems = Vec::new();
     let mut look = |text: &str, whole: bool| {
         for words in commands(text) {
@@ -140,9 +140,11 @@ fn problems(page: &str) -> (usize, Vec<String>) {
 
 #[test]
 fn every_documented_command_parses() {
-    let (mut all, mut wrong) = (0, Vec::new());
+    let mut parser = command();
+    let mut all = 0;
+    let mut wrong = Vec::new();
     for (path, page) in pages() {
-        let (count, problems) = problems(&page);
+        let (count, problems) = problems(&mut parser, &page);
         all += count;
         wrong.extend(problems.iter().map(|problem| format!("{}: {problem}", path.display())));
     }
@@ -152,15 +154,16 @@ fn every_documented_command_parses() {
 
 #[test]
 fn a_wrong_command_is_found() {
+    let mut parser = command();
     for page in [
         "```sh\nfor n in 1 2; do quorate node statuss; done\n```",
         "```sh\nx=$(quorate order list --all | awk 1)\n```",
         "```sh\nquorate backup create \\\n  --out backups\n```",
         "Run `quorate cert refresh all` then.",
     ] {
-        assert_eq!(problems(page).1.len(), 1, "{page}");
+        assert_eq!(problems(&mut parser, page).1.len(), 1, "{page}");
     }
-    assert_eq!(problems("```sh\nquorate node status | grep x\n```").1.len(), 0);
+    assert_eq!(problems(&mut parser, "```sh\nquorate node status | grep x\n```").1.len(), 0);
 }
 
 /// An operator copies these blocks during an incident. Whatever only a rehearsal needs belongs in a

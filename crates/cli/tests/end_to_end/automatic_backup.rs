@@ -103,7 +103,7 @@ async fn two_nodes_lost_after_a_refresh_sign_again_from_their_automatic_backups(
     world.cluster.connected(3).await.expect("both nodes reconnect");
     for node in [2, 3] {
         let line = format!("node recover backups --policy {policy} --config node-{node}/node.toml");
-        eventually("the node recovers", || run(&root, &line).status.success()).await;
+        poll(async || run(&root, &line), |recovered| recovered.status.success()).await;
     }
 
     // Any two signers include a restored node.

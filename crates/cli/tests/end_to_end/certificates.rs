@@ -17,7 +17,7 @@ use crate::end_to_end::{
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
 };
 
-/// Delay before a payment is resubmitted.
+/// The pause before each submission. Without it, the payments would keep a processor busy.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which services reload their TLS files, plus a margin.
 const RELOAD_WAIT: Duration = Duration::from_millis(2500);
@@ -62,6 +62,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
                     }
                 }
                 paid.fetch_add(1, Ordering::Relaxed);
+                tokio::time::sleep(PAUSE).await;
             }
             Ok::<(), Error>(())
         })

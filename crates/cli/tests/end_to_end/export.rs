@@ -6,13 +6,12 @@ use std::path::Path;
 
 use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
 use cli::{people, sample};
-use quorate_testkit::wait::eventually;
 use serde_json::Value;
 
 use crate::end_to_end::{
     leave::assert_refused,
     verbs::{ok, printed, quorate, run_ok},
-    world::stopped_cluster,
+    world::{poll, shrink_pools, stopped_cluster},
 };
 
 /// Configures two export operators for a node and writes their keys to `root`.
@@ -60,6 +59,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     for node in 1..=2 {
         configure_operators(&root, node);
     }
+    shrink_pools(&cluster);
     cluster.start().await.expect("all services come up");
     let key = cluster.create_key_of("eth", "ecdsa").await.expect("a key");
     let mut policy = cluster.made().sample.clone();
@@ -116,7 +116,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
 
     let sign = run(&["order", "sign", &order], &signing(&people[1]));
     assert_eq!(ok(&sign)["state"], "running");
-    eventually("node 1 releases its share", || fetch("one.export").status.success()).await;
+    poll(async || fetch("one.export"), |fetched| fetched.status.success()).await;
     let open = |file: &str, out: &str| {
         let verb = ["key", "export-open", file, "--recovery-key", "recovery.key"];
         quorate(&root, &[&verb[..], &["--out", out, "--json"]].concat())

@@ -24,7 +24,7 @@ use quorate_testkit::skip;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::end_to_end::world::{QUORATE, poll_blocking};
+use crate::end_to_end::world::{QUORATE, poll_blocking, set_pool_entries};
 
 /// Stands in for `systemctl`. It records its arguments, and the test starts the units.
 const SYSTEMCTL: &str = "#!/bin/sh\necho \"$*\" >>\"$HOME/../systemctl.calls\"\n";
@@ -372,6 +372,10 @@ impl Founders {
         self.stop(unit);
         let (role, name) = unit.trim_start_matches("quorate-").split_once('@').expect("a unit");
         let config = format!("/etc/quorate/{role}-{name}/{role}.toml");
+        if role == "node" {
+            // Five nodes form ten signer sets, and refill the pool of each at every start.
+            set_pool_entries(&self.path(host, &format!("etc/node-{name}/node.toml")), 2);
+        }
         let stop_on_eof = if role == "relayer" { "" } else { "--stop-on-eof" };
         let line = format!("exec quorate {role} run {stop_on_eof} --config {config}");
         let log = File::options().create(true).append(true).open(self.log_path(host, unit));

@@ -8,7 +8,7 @@ use bitcoin::{Address, KnownHrp};
 use quorate_client::keys::path;
 
 use crate::end_to_end::verbs::{ok, quorate, run_ok};
-use crate::end_to_end::world::{reconfigure_nodes, stopped_cluster};
+use crate::end_to_end::world::{reconfigure_nodes, start_cluster};
 
 /// The first test vector of BIP 39.
 const WORDS: &str =
@@ -17,8 +17,7 @@ const PATH: &str = "m/44'/60'/0'/0";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_imported_where_every_operator_has_allowed_it() {
-    let (mut cluster, _dir) = stopped_cluster();
-    cluster.start().await.expect("all services come up");
+    let (mut cluster, _dir) = start_cluster().await;
     let root = cluster.layout().root().to_owned();
     let words = root.join("words.txt");
     fs::write(&words, WORDS).expect("a file");

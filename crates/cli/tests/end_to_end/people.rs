@@ -2,12 +2,12 @@
 
 use std::{fs, path::Path, process::Output};
 
-use quorate_testkit::{edit::EditText as _, wait::eventually};
+use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
     verbs::{assert_output, ok, quorate, run_json, run_ok, run_on_terminal},
-    world::TestCluster,
+    world::{TestCluster, poll},
 };
 
 const SIGN: &str =
@@ -59,7 +59,7 @@ async fn an_approver_joins_and_leaves() {
     run_ok(&tablet, "policy show");
     run_ok(&laptop, "policy show");
     run_ok(dir, "cert revoke dora");
-    eventually("she is refused", || !run_json(&tablet, "policy show").status.success()).await;
+    poll(async || run_json(&tablet, "policy show"), |shown| !shown.status.success()).await;
     assert!(!run_json(&laptop, "policy show").status.success(), "the earlier one is refused too");
     let payroll = dir.join("clients/payroll");
     run_ok(&payroll, "policy show");

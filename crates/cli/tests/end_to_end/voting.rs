@@ -16,7 +16,8 @@ use crate::end_to_end::{
     world::{PAYEE, TestCluster, WALLET, poll, start_cluster, until_nodes},
 };
 
-const DELAY: Duration = Duration::from_secs(15);
+/// Only one run of the CLI must fit into it. The coordinator has shorter timeouts of its own.
+const DELAY: Duration = Duration::from_secs(8);
 const DAILY: u64 = 7_000_001;
 
 /// Starts a cluster whose loosenings wait for this time.

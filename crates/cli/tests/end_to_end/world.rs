@@ -1,6 +1,11 @@
 //! A cluster of real processes, with one key and one wallet, for one test.
 
-use std::{fmt::Debug, fs, path::Path, time::Duration};
+use std::{
+    fmt::Debug,
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use cli::{
     local::{Key, LocalCluster},
@@ -45,10 +50,12 @@ pub(crate) async fn poll<T: Debug>(
 ) -> T {
     let deadline = Deadline::start();
     loop {
+        let started = Instant::now();
         let observed = observe().await;
         if holds(&observed) {
             return observed;
         }
+        tokio::time::sleep(rest_after(started)).await;
         deadline.pause(&format!("{observed:?}")).await;
     }
 }
@@ -61,12 +68,20 @@ pub(crate) fn poll_blocking<T: Debug>(
 ) -> T {
     let deadline = Deadline::start();
     loop {
+        let started = Instant::now();
         let observed = observe();
         if holds(&observed) {
             return observed;
         }
+        std::thread::sleep(rest_after(started));
         deadline.pause_blocking(&format!("{observed:?}"));
     }
+}
+
+/// The further pause after an observation. It keeps a costly one, such as a run of the CLI, to a
+/// small share of a processor.
+fn rest_after(started: Instant) -> Duration {
+    (started.elapsed() * 8).min(Duration::from_secs(1))
 }
 
 /// The files of a new cluster, none of whose services runs yet.
@@ -74,6 +89,22 @@ pub(crate) fn stopped_cluster() -> (LocalCluster, tempfile::TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
     (cluster.expect("a cluster"), dir)
+}
+
+/// Gives every node pools of [`POOL_ENTRIES`] from its next start.
+pub(crate) fn shrink_pools(cluster: &LocalCluster) {
+    for index in cluster.indexes() {
+        set_pool_entries(&cluster.layout().node_config(index), POOL_ENTRIES);
+    }
+}
+
+/// Sets the size of a node's ECDSA pools, unless its configuration already has limits.
+pub(crate) fn set_pool_entries(config: &Path, entries: u32) {
+    let text = fs::read_to_string(config).expect("a configuration");
+    if !text.contains("[limits]") {
+        let text = format!("{text}\n[limits]\npool_entries = {entries}\n");
+        fs::write(config, text).expect("written");
+    }
 }
 
 /// A running cluster without keys.
@@ -85,8 +116,7 @@ pub(crate) async fn start_cluster() -> (LocalCluster, tempfile::TempDir) {
 pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
     let (mut cluster, dir) = stopped_cluster();
     cluster.configure_coordinator(tables).expect("the configuration");
-    let limits = format!("[limits]\npool_entries = {POOL_ENTRIES}\n");
-    cluster.configure_nodes(&limits).expect("the configuration");
+    shrink_pools(&cluster);
     cluster.start().await.expect("all services come up");
     (cluster, dir)
 }

@@ -9,7 +9,7 @@ use quorate_testkit::{size::quick_or_full, skip, wait::Deadline};
 use tokio::task::JoinSet;
 
 use super::budget;
-use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT, stopped_cluster};
+use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT, shrink_pools, stopped_cluster};
 
 /// Returns the number of transfers that fit the budget.
 pub(crate) fn fitting() -> u8 {
@@ -68,6 +68,7 @@ async fn concurrent_ethereum_transfers_fill_a_budget_and_the_rest_wait_for_appro
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
     };
     let (cluster, _dir) = stopped_cluster();
+    shrink_pools(&cluster);
     let prices = "\n[prices]\nETH = \"6,000 USD\"\nUSDC = \"1 USD\"\n";
     let edit = |text: String| text + &budget(&format!("{}00 USD", fitting()), "24h") + prices;
     let chain = ChainCluster::start_with(Path::new(QUORATE), &anvil, cluster, edit).await;

@@ -13,7 +13,10 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_testkit::archives;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose};
 
-use crate::end_to_end::verbs::run_ok;
+use crate::end_to_end::{
+    verbs::run_ok,
+    world::{POOL_ENTRIES, set_pool_entries},
+};
 
 pub(super) const SERVICES: [&str; 4] = ["coordinator", "node-1", "node-2", "node-3"];
 
@@ -27,6 +30,9 @@ pub(super) fn unpack_cluster(release: &str, dir: &Path) -> PathBuf {
 
     move_to_free_address(&root);
     renew_certificates(&root);
+    for node in &SERVICES[1..] {
+        set_pool_entries(&root.join(node).join("node.toml"), POOL_ENTRIES);
+    }
 
     let config = root.join("coordinator/coordinator.toml");
     let text = fs::read_to_string(&config).expect("a file");

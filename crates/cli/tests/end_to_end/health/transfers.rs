@@ -10,7 +10,7 @@ use tokio::time::{Duration, sleep};
 use super::Checks;
 use crate::end_to_end::{
     verbs::json_of,
-    world::{QUORATE, poll, stopped_cluster},
+    world::{QUORATE, poll, shrink_pools, stopped_cluster},
 };
 
 /// Starts a cluster in which only large payments are strict.
@@ -20,6 +20,7 @@ async fn start() -> Option<(ChainCluster, Checks, TempDir)> {
         return None;
     };
     let (cluster, dir) = stopped_cluster();
+    shrink_pools(&cluster);
     let checks = Checks::enable(&cluster);
     let strict = |policy: String| {
         policy
