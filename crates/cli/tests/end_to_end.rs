@@ -20,6 +20,7 @@ mod block_list_files;
 mod books;
 mod budgets;
 mod certificates;
+mod chain_services;
 mod chains;
 mod cold;
 mod commits;

@@ -21,7 +21,7 @@ use self::{
 use crate::end_to_end::{
     providers::deployment::{Deployment, KeyOrigin},
     relayer::proxy::Profile,
-    verbs::quorate,
+    verbs::run_json,
 };
 
 /// Waits until the first provider refuses another call of the watcher.
@@ -45,10 +45,8 @@ async fn run_behind(seed: u64, profile: Profile) -> Option<Exchange> {
 
 /// Runs `watcher check`. Returns whether it passes, and its report of a capability.
 fn check_capability(deployment: &Deployment, name: &str) -> (bool, Value) {
-    let (dir, config) = (deployment.watcher.process.dir(), deployment.watcher.process.config());
-    let config = config.to_str().expect("a path");
-    let output = quorate(dir, &["watcher", "check", "--config", config, "--json"]);
-
+    let dir = deployment.watcher.process.dir();
+    let output = run_json(dir, "watcher check --config relayer.toml");
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let checks = report["checks"].as_array().expect("checks").iter();
     let mut capabilities = checks.filter_map(|it| it["capabilities"].as_array()).flatten();

@@ -20,7 +20,7 @@ use self::{
 };
 use crate::end_to_end::{
     relayer::proxy::{BOMB_BYTES, Profile},
-    verbs::{ok, quorate},
+    verbs::{ok, run_json},
 };
 
 /// The chain's settings; anvil mines a block every second.
@@ -95,8 +95,8 @@ async fn grant_old_allowance(deployment: &Deployment) -> u64 {
 
 fn list_allowances(deployment: &Deployment, from_block: u64) -> Output {
     let url = &deployment.providers[0].watcher.url;
-    let line = format!("allowance list --wallet hot --rpc {url} --from-block {from_block} --json");
-    quorate(deployment.cluster.layout().root(), &Vec::from_iter(line.split(' ')))
+    let line = format!("allowance list --wallet hot --rpc {url} --from-block {from_block}");
+    run_json(deployment.cluster.layout().root(), &line)
 }
 
 fn finds_the_allowance(deployment: &Deployment, from_block: u64) {

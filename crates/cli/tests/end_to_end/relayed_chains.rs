@@ -9,14 +9,7 @@ pub(crate) mod solana;
 mod tron;
 mod watcher;
 
-use std::{
-    env,
-    fmt::Write as _,
-    fs,
-    os::unix::fs::PermissionsExt as _,
-    path::{Path, PathBuf},
-    time::Instant,
-};
+use std::{fmt::Write as _, fs, path::PathBuf};
 
 use cli::{
     internal::{LocalRelayer, install_policy},
@@ -25,14 +18,15 @@ use cli::{
 };
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Transfer, TransferState, TransferStatus};
-use quorate_policy::chain::Chain;
-use quorate_testkit::skip;
 
 use self::server::Server;
-use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT, start_cluster};
+use crate::end_to_end::{
+    chain_services::{create_observer, create_relayer},
+    world::{WAIT_TIMEOUT, poll, start_cluster},
+};
 
-/// Debian's wrapper in `/usr/bin` writes to the home directory.
-pub(crate) const LITECOIND: &str = "/usr/lib/litecoin/litecoind";
+/// Further keys of a relayer's entry in the policy, with which an observer can end a round.
+const OBSERVED: &str = "observers = 1\ncancellations = { count = 30, window = \"1d\" }\n";
 
 /// The initiator of all transfers.
 struct Backend {
@@ -56,6 +50,26 @@ fn transfer(wallet: &str, amount: &str, recipient: &str, name: &str) -> Transfer
 }
 
 impl Backend {
+    /// Creates a relayer with these keys in its entry, and installs the sample policy with that
+    /// entry and these tables. The relayer is neither configured nor started.
+    async fn with_relayer(
+        cluster: &LocalCluster,
+        relayer_keys: &str,
+        tables: &str,
+    ) -> (Self, LocalRelayer) {
+        let relayer = create_relayer(cluster);
+        let policy = format!(
+            "{}{tables}[[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\n{relayer_keys}\n",
+            cluster.made().sample.render(),
+            relayer.public_key()
+        );
+        install_policy(cluster, &policy).await.expect("the policy");
+
+        let client = cluster.client("client").await.expect("a client");
+        let key = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
+        (Self { client, key, relayer_log: relayer.log() }, relayer)
+    }
+
     async fn address(&self, wallet: &str) -> String {
         self.client.wallet(wallet).await.expect("a wallet").address
     }
@@ -88,15 +102,9 @@ impl Backend {
     }
 
     async fn has_balance(&self, wallet: &str, asset: &str, amount: u64) {
-        let started = Instant::now();
-        loop {
-            let all = self.client.balances(wallet).await.expect("balances");
-            if all.iter().any(|it| it.asset == asset && it.amount == amount.to_string()) {
-                return;
-            }
-            assert!(started.elapsed() < WAIT_TIMEOUT, "not {amount} of {asset}: {all:?}");
-            server::pause().await;
-        }
+        let amount = amount.to_string();
+        let balances = async || self.client.balances(wallet).await.expect("balances");
+        poll(balances, |all| all.iter().any(|it| it.asset == asset && it.amount == amount)).await;
     }
 }
 
@@ -129,77 +137,38 @@ impl TestWallet<'_> {
     }
 }
 
-fn chain_tables(name: &str, id: &str, server: &Server, settings: &str) -> String {
-    format!(
-        "[chain.{name}]\nid = \"{id}\"\npoll_interval = \"200ms\"\n{settings}\n\
-         [endpoint.{name}]\nchain = \"{name}\"\nurl = \"{}\"\ncalls_per_second = 1000\n",
-        server.url()
-    )
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn each_transfer_is_paid_once_on_bitcoin_solana_and_tron() {
-    let Some(python) = env::var_os("QUORATE_PYTHON") else {
-        return skip::report("python", "set QUORATE_PYTHON to a Python with solders and tronpy");
-    };
-    if !Path::new(LITECOIND).exists() {
-        return skip::report("litecoind", "install Debian's package litecoind");
-    }
-    let (cluster, dir) = start_cluster().await;
-    let litecoind = Server::bitcoin(&dir.path().join("bitcoin")).await;
-    let solana = Server::python(&python, "solana_rpc.py");
-    let tron = Chain::parse(tron::CHAIN).is_ok().then(|| Server::python(&python, "tron_api.py"));
+    let Some(litecoind) = Server::bitcoin().await else { return };
+    let Some(solana) = Server::solana() else { return };
+    let Some(tron) = Server::tron() else { return };
+    let (cluster, _dir) = start_cluster().await;
 
     let mut wallets = Vec::from(bitcoin::wallets());
-    wallets.push(solana::wallet());
-    let mut tables = chain_tables("solana", solana::CHAIN, &solana, "");
-    if let Some(tron) = &tron {
-        wallets.push(tron::wallet());
-        tables += &chain_tables("tron", tron::CHAIN, tron, "");
-    }
-    let password = dir.path().join("rpc-password");
-    fs::write(&password, server::CREDENTIALS).expect("a file");
-    fs::set_permissions(&password, fs::Permissions::from_mode(0o600)).expect("a private file");
-    tables += &chain_tables("bitcoin", bitcoin::CHAIN, &litecoind, bitcoin::SETTINGS);
-    tables += &format!("basic_auth_file = \"{}\"\n", password.display());
-
-    let executable = Path::new(QUORATE);
-    let mut relayer = LocalRelayer::create(executable, &cluster, "relayer-1").expect("a relayer");
-    let mut observer =
-        LocalRelayer::observer(executable, &cluster, "observer-1").expect("an observer");
-    let mut policy = cluster.made().sample.render();
+    wallets.extend([solana::wallet(), tron::wallet()]);
+    let (mut observer, mut policy) = create_observer(&cluster);
     for wallet in &wallets {
         policy += &wallet.policy(&cluster).await;
     }
     let ids: Vec<&str> = wallets.iter().map(|wallet| wallet.id).collect();
-    policy += &format!(
-        "[[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\nwallets = {ids:?}\nobservers = 1\n\
-         cancellations = {{ count = 30, window = \"1d\" }}\n\
-         [[observer]]\nid = \"observer-1\"\nkey = \"{}\"\n",
-        relayer.public_key(),
-        observer.public_key()
-    );
-    install_policy(&cluster, &policy).await.expect("the policy");
-    let backend = Backend {
-        client: cluster.client("client").await.expect("a client"),
-        key: people::read_key(&cluster.layout().initiator_key()).expect("the initiator"),
-        relayer_log: relayer.log(),
-    };
+    let relayer_keys = format!("{OBSERVED}wallets = {ids:?}");
+    let (backend, mut relayer) = Backend::with_relayer(&cluster, &relayer_keys, &policy).await;
     bitcoin::fund(&backend, &litecoind).await;
+
+    // The pauses between an account's polls double up to `replace_after`.
+    let short_pauses = "replace_after = \"1s\"";
+    let tables = litecoind.tables(bitcoin::SETTINGS)
+        + &solana.tables(short_pauses)
+        + &tron.tables(short_pauses);
     for service in [&mut relayer, &mut observer] {
         service.configure(&tables).expect("a configuration");
         service.start().expect("a process");
     }
 
     // The relayer is killed during the Bitcoin payments, whatever the others are doing then.
-    let on_tron = async {
-        if let Some(tron) = &tron {
-            tron::pay(&backend, tron).await;
-        }
-    };
     tokio::join!(
         Box::pin(bitcoin::pay(&backend, &litecoind, &mut relayer)),
         Box::pin(solana::pay(&backend, &solana)),
-        Box::pin(on_tron),
+        Box::pin(tron::pay(&backend, &tron)),
     );
 }

@@ -7,21 +7,21 @@ mod solana;
 mod stale_books;
 mod tron;
 
-use std::{fs, path::Path, process::Output, time::Duration};
+use std::{fs, process::Output, time::Duration};
 
 use cli::{
     internal::{LocalRelayer, install_policy},
     local::LocalCluster,
-    people,
     sample::INITIATOR,
 };
 use quorate_client::{Client, RequestId, TransferState, TransferStatus, transfer::TransferQuery};
 use serde_json::Value;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    chain_services::{TOP_UP, block_address, create_gas_station, create_relayer},
+    verbs::{ok, quorate, run_ok},
     watched::Watched,
-    world::{QUORATE, start_cluster_with},
+    world::start_cluster_with,
 };
 
 /// On a busy machine, a debug build needs longer than the default timeouts for 200 inputs.
@@ -46,7 +46,7 @@ struct Fixture {
     cluster: LocalCluster,
     client: Client,
     main: String,
-    dir: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Fixture {
@@ -60,17 +60,14 @@ impl Fixture {
         let (cluster, dir) = start_cluster_with(COORDINATOR).await;
         let key = cluster.create_key_of("deposits", scheme).await.expect("a key");
         let main = key.public.address(chain, &"m/0".parse().expect("a path")).expect("an address");
-        let relayer = LocalRelayer::create(Path::new(QUORATE), &cluster, "relayer").expect("files");
-        let (watcher, gas_key) =
-            (Watched::create(&cluster).await, people::generate_key().expect("a key"));
-        people::write_key(&relayer.dir().join("gas.key"), &gas_key).expect("written");
+        let relayer = create_relayer(&cluster);
+        let watcher = Watched::create(&cluster).await;
         let kinds = tokens.map_or_else(String::new, |(kind, _)| format!(", '{kind}'"));
         let mut policy = format!(
             "[[wallet]]\nid = 'deposits'\nkey_id = '{}'\npath = 'm/0'\nchildren = 'm/0/0/0-299'\n\
              chain = '{chain}'\nkinds = ['transfer'{kinds}]\nmax_fee = '{max_fee}'\n\
-             [[relayer]]\nid = 'relayer'\nkey = '{}'\nwallets = ['deposits']\n\
+             [[relayer]]\nid = 'relayer-1'\nkey = '{}'\nwallets = ['deposits']\n\
              cancellations = {{ count = 100, window = '1d' }}\n\
-             [[machine]]\nid = 'gas'\nkey = '{}'\ntop_ups_only = true\n\
              [[rule]]\nid = 'sweeps'\neffect = 'allow'\n\
              match = {{ wallet = 'deposits', to = ['{main}'], initiator = '{INITIATOR}' }}\n\
              [[rule]]\nid = 'gas'\neffect = 'allow'\n\
@@ -78,7 +75,6 @@ impl Fixture {
              limits = [{{ scope = 'tx', asset = 'native', max = '{top_up_limit}' }}, {{ scope = 'wallet', window = '1d', count = 5000 }}]\n",
             hex::encode(key.id),
             relayer.public_key(),
-            hex::encode(gas_key.verifying_key().to_bytes()),
         );
         for (asset, name) in tokens.iter().flat_map(|(_, tokens)| *tokens) {
             policy += &format!(
@@ -90,17 +86,17 @@ impl Fixture {
                 "[[asset]]\nchain = '{chain}'\nasset = 'native'\nname = 'ETH'\ndecimals = 18\n"
             );
         }
+        policy += &create_gas_station(&relayer);
         policy += more_tables;
         let policy =
             cluster.made().sample.render() + &watcher.guardian() + &policy.replace('\'', "\"");
         install_policy(&cluster, &policy).await.expect("the policy");
         let client = cluster.client("client").await.expect("a client");
-        Self { relayer, watcher, cluster, client, main, dir }
+        Self { relayer, watcher, cluster, client, main, _dir: dir }
     }
 
     fn start_relayer(&mut self, tables: &str) {
-        let top_up = "[top_up]\ninitiator = \"gas\"\nkey = \"gas.key\"\n";
-        self.relayer.configure(&format!("{tables}{top_up}")).expect("written");
+        self.relayer.configure(&format!("{tables}{TOP_UP}")).expect("written");
         self.relayer.start().expect("a process");
     }
 
@@ -149,18 +145,13 @@ impl Fixture {
     }
 
     fn block(&self, address: &str) {
-        let root = self.cluster.layout().root();
-        fs::write(root.join("list.txt"), address).expect("written");
-        let import = "blocklist import list.txt --name sanctions --source test --date 2026-11-30 \
-            --guardian watcher-1 --key watcher-1/relayer.key --json";
-        ok(&quorate(root, &Vec::from_iter(import.split_whitespace())));
+        block_address(&self.cluster, address);
     }
 
     /// Waits until `transfer balances` shows that the deposit addresses hold an amount.
     async fn books_show(&self, asset: &str, condition: impl Fn(u128) -> bool) {
         let is_booked = async || {
-            let shown =
-                ok(&quorate(self.cluster.layout().root(), &["transfer", "balances", "--json"]));
+            let shown = run_ok(self.cluster.layout().root(), "transfer balances");
             let mut totals = shown["totals"].as_array().expect("totals").iter();
             totals.any(|it| it["asset"] == asset && condition(number(&it["at_deposit_addresses"])))
         };
@@ -203,11 +194,4 @@ impl Fixture {
 
 fn number(text: &Value) -> u128 {
     text.as_str().expect("a string").parse().expect("a number")
-}
-
-fn chain_tables(chain: &str, url: &str, settings: &str) -> String {
-    format!(
-        "[chain.test]\nid = \"{chain}\"\npoll_interval = \"200ms\"\n{settings}\n\
-         [endpoint.test]\nchain = \"test\"\nurl = \"{url}\"\ncalls_per_second = 1000\n"
-    )
 }

@@ -1,12 +1,7 @@
 //! A token and a wallet that the policy gains after the books have opened.
 
-use std::fs;
-
 use alloy_primitives::U256;
-use cli::internal::install_policy;
 use quorate_client::books::RowKind;
-use quorate_policy::document::PolicyHash;
-use quorate_testkit::edit::EditText as _;
 use serde_json::json;
 
 use super::{
@@ -15,9 +10,12 @@ use super::{
     expected::{COIN, ExpectedRow},
     generator::asset,
 };
-use crate::end_to_end::providers::{
-    chain::{EVM_PAYER, LOCAL},
-    deployment::{Deployment, KeyOrigin},
+use crate::end_to_end::{
+    chain_services::install_second_policy,
+    providers::{
+        chain::{EVM_PAYER, LOCAL},
+        deployment::{Deployment, KeyOrigin},
+    },
 };
 
 const AMOUNT: u64 = 600;
@@ -31,12 +29,8 @@ async fn install_additions(deployment: &Deployment) {
          chain = '{LOCAL}'\nkinds = ['transfer']\nmax_fee = '1'\n",
         asset(SPAM)
     );
-
-    let first = fs::read_to_string(deployment.cluster.layout().policy()).expect("the policy");
-    let hash = hex::encode(PolicyHash::of(first.as_bytes()).as_bytes());
-    let second = first.edit("version = 1\n", &format!("version = 2\nprev_hash = \"{hash}\"\n"))
-        + &additions.replace('\'', "\"");
-    install_policy(&deployment.cluster, &second).await.expect("the policy");
+    let additions = additions.replace('\'', "\"");
+    install_second_policy(&deployment.cluster, |policy| policy + &additions).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

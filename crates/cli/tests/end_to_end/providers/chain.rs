@@ -1,17 +1,11 @@
 //! The chain behind the proxies, with one token.
 
-use std::{env, path::Path};
-
 use alloy_primitives::Address;
-use cli::{
-    internal::{Anvil, find_anvil},
-    transactions::erc20_transfer,
-};
+use cli::{internal::Anvil, transactions::erc20_transfer};
 use quorate_policy::chain::Chain;
-use quorate_testkit::skip;
 use serde_json::{Value, json};
 
-use crate::end_to_end::relayed_chains::server::Server;
+use crate::end_to_end::{chain_services::start_anvil, relayed_chains::server::Server};
 
 pub(crate) const LOCAL: &str = "ethereum:31337";
 pub(crate) const ETHEREUM: &str = "ethereum:1";
@@ -30,24 +24,16 @@ pub(crate) enum TestChain {
 
 impl TestChain {
     /// Returns `None` if the test has to be skipped.
-    pub(crate) async fn start(id: &str, dir: &Path) -> Option<Self> {
+    pub(crate) async fn start(id: &str) -> Option<Self> {
         if let Chain::Ethereum(number) = Chain::parse(id).expect("a chain id") {
-            let Some(executable) = find_anvil() else {
-                skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
-                return None;
-            };
-            let anvil = Anvil::start(&executable, &dir.join("anvil.log")).await.expect("anvil");
+            let anvil = start_anvil().await?;
             anvil.call("anvil_setChainId", json!([number])).await.expect("anvil");
             anvil.call("anvil_autoImpersonateAccount", json!([true])).await.expect("anvil");
             anvil.install_token(ERC20).await.expect("anvil");
             anvil.set_mining(true).await.expect("anvil");
             return Some(Self::Evm(anvil).with_payer(EVM_PAYER).await);
         }
-        let Some(python) = env::var_os("QUORATE_PYTHON") else {
-            skip::report("python", "set QUORATE_PYTHON to a Python with tronpy");
-            return None;
-        };
-        let server = Server::python(&python, "tron_api.py");
+        let server = Server::tron()?;
         server.post("test/set", &json!({"block_seconds": 3}));
         Some(Self::Tron(server).with_payer(TRON_PAYER).await)
     }

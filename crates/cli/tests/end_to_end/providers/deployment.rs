@@ -1,6 +1,6 @@
 //! A cluster whose relayer and watcher reach their chain only through proxies.
 
-use std::{collections::BTreeSet, env, fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, env, fs, time::Duration};
 
 use alloy_primitives::{Address, keccak256};
 use bitcoin::{
@@ -24,9 +24,10 @@ use serde_json::{Value, json};
 
 use super::chain::TestChain;
 use crate::end_to_end::{
+    chain_services::{TOP_UP, create_gas_station, create_relayer},
     relayer::proxy::{Profile, Proxy},
     watched::{LEAKED, Watched, import_leaked_key},
-    world::{QUORATE, start_cluster_with},
+    world::start_cluster_with,
 };
 
 /// The longest wait for one transfer, which may be queued behind all others.
@@ -80,7 +81,7 @@ pub(crate) struct Deployment {
     pub(crate) watcher_tables: String,
     chain_id: &'static str,
     initiator: SigningKey,
-    _dirs: [tempfile::TempDir; 2],
+    _dir: tempfile::TempDir,
 }
 
 impl Deployment {
@@ -96,9 +97,8 @@ impl Deployment {
         origin: KeyOrigin,
         edit: impl FnOnce(String) -> String,
     ) -> Option<Self> {
-        let chain_dir = tempfile::tempdir().expect("a directory");
-        let chain = TestChain::start(chain_id, chain_dir.path()).await?;
-        let (mut cluster, cluster_dir) = start_cluster_with(COORDINATOR).await;
+        let chain = TestChain::start(chain_id).await?;
+        let (mut cluster, dir) = start_cluster_with(COORDINATOR).await;
         let key = match origin {
             KeyOrigin::Generated => {
                 cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key").public
@@ -117,8 +117,7 @@ impl Deployment {
             providers.push(Provider { relayer, watcher });
         }
         let deployment = Self {
-            relayer: LocalRelayer::create(Path::new(QUORATE), &cluster, "relayer-1")
-                .expect("files"),
+            relayer: create_relayer(&cluster),
             watcher: Watched::create(&cluster).await,
             client: cluster.client("client").await.expect("a client"),
             customers: DepositAddresses::new(key, chain_id, "m/9/*").expect("a range"),
@@ -130,7 +129,7 @@ impl Deployment {
             sweeps: sweep_count(10),
             fee_cap: String::new(),
             watcher_tables: String::new(),
-            _dirs: [chain_dir, cluster_dir],
+            _dir: dir,
         };
         let policy = edit(deployment.policy(&key_id)).replace('\'', "\"");
         install_policy(&deployment.cluster, &policy).await.expect("the policy");
@@ -141,10 +140,10 @@ impl Deployment {
 
     /// Creates the gas station's key, and returns the policy with single quotes.
     fn policy(&self, key_id: &str) -> String {
-        let gas_key = people::generate_key().expect("a key");
-        people::write_key(&self.relayer.dir().join("gas.key"), &gas_key).expect("written");
-        let (chain, (standard, token)) = (self.chain_id, self.chain.token());
+        let chain = self.chain_id;
+        let (standard, token) = self.chain.token();
         let mut text = self.cluster.made().sample.render() + &self.watcher.guardian();
+        text += &create_gas_station(&self.relayer);
         for (id, paths) in
             [("hot", "path = 'm/0'"), ("deposits", "path = 'm/1'\nchildren = 'm/2/*'")]
         {
@@ -159,11 +158,9 @@ impl Deployment {
         text + &format!(
             "[[asset]]\nchain = '{chain}'\nasset = '{standard}:{token}'\nname = 'USDT'\ndecimals = 6\n\
              [[relayer]]\nid = 'relayer-1'\nkey = '{}'\nwallets = ['hot', 'deposits']\n\
-             [[machine]]\nid = 'gas'\nkey = '{}'\ntop_ups_only = true\n\
              [[rule]]\nid = 'gas'\neffect = 'allow'\n\
              match = {{ wallet = 'deposits', kind = 'transfer', to = 'allowlist', initiator = 'gas' }}\n",
-            self.relayer.public_key(),
-            hex::encode(gas_key.verifying_key().to_bytes())
+            self.relayer.public_key()
         )
     }
 
@@ -183,8 +180,7 @@ impl Deployment {
             }
             text
         };
-        let top_up = "[top_up]\ninitiator = \"gas\"\nkey = \"gas.key\"\n";
-        self.relayer.configure(&(tables(|it| &it.relayer) + top_up)).expect("written");
+        self.relayer.configure(&(tables(|it| &it.relayer) + TOP_UP)).expect("written");
         self.relayer.start().expect("a process");
         let watch = format!("patience = \"1h\"\nlookahead = {}\n", self.sweeps);
         self.watcher.start(&(watch + &tables(|it| &it.watcher) + &self.watcher_tables)).await;

@@ -1,34 +1,28 @@
 //! A proof of reserves on an EVM chain, Bitcoin and Solana.
 
 use std::{
-    env,
     ffi::OsStr,
     fmt::Write as _,
     fs,
-    os::unix::fs::PermissionsExt as _,
     path::Path,
     process::{Command, Output},
 };
 
 use bitcoin::{Address, address::NetworkUnchecked};
-use cli::{
-    internal::{Anvil, LocalRelayer, find_anvil, install_policy},
-    local::LocalCluster,
-    people, sample,
-};
+use cli::{internal::Anvil, local::LocalCluster, sample};
 use quorate_client::TransferState;
-use quorate_testkit::edit::EditText as _;
-use quorate_testkit::skip;
+use quorate_testkit::{edit::EditText as _, files::write_private};
 use serde_json::{Value, json};
 
 use super::{
-    Backend, LITECOIND, TestWallet, chain_tables,
-    server::{CREDENTIALS, Server},
+    Backend, OBSERVED, TestWallet,
+    server::{Server, python},
     transfer,
 };
 use crate::end_to_end::{
+    chain_services::{create_observer, start_anvil},
     verbs::{ok, quorate},
-    world::{QUORATE, start_cluster},
+    world::start_cluster,
 };
 
 const CHALLENGE: &str = "audit 2027-Q1 \"7f3a9c\"";
@@ -41,8 +35,8 @@ const TOKEN_PROGRAM: &str = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA";
 const PAYEE: &str = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080";
 const ENDPOINTS: [&str; 2] = ["--endpoints", "endpoints.toml"];
 
-/// Returns a policy in which `sol` needs an approval for a message, and `mute` has no rule for one.
-async fn policy(cluster: &LocalCluster, relayer: &LocalRelayer, observer: &LocalRelayer) -> String {
+/// Returns tables in which `sol` needs an approval for a message, and `mute` has no rule for one.
+async fn policy(cluster: &LocalCluster) -> String {
     let paying = TestWallet {
         id: "p2wpkh",
         scheme: "ecdsa",
@@ -50,8 +44,7 @@ async fn policy(cluster: &LocalCluster, relayer: &LocalRelayer, observer: &Local
         max_fee: "10000",
         tokens: None,
     };
-    let mut text = cluster.made().sample.render();
-    text += &paying.policy(cluster).await.edit("kinds = [", "kinds = [\"message\", ");
+    let mut text = paying.policy(cluster).await.edit("kinds = [", "kinds = [\"message\", ");
     let wallets = [
         ("eth", "ecdsa", EVM),
         ("taproot", "bip340", BITCOIN),
@@ -80,12 +73,7 @@ async fn policy(cluster: &LocalCluster, relayer: &LocalRelayer, observer: &Local
     }
     text + &format!(
         "[[asset]]\nchain = \"{EVM}\"\nasset = \"erc20:{ERC20}\"\nname = \"TOKEN\"\ndecimals = 6\n\
-         [[asset]]\nchain = \"{SOLANA}\"\nasset = \"spl:{MINT}\"\nname = \"USDC\"\ndecimals = 6\n\
-         [[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\nwallets = [\"p2wpkh\"]\nobservers = 1\n\
-         cancellations = {{ count = 30, window = \"1d\" }}\n\
-         [[observer]]\nid = \"observer-1\"\nkey = \"{}\"\n",
-        relayer.public_key(),
-        observer.public_key()
+         [[asset]]\nchain = \"{SOLANA}\"\nasset = \"spl:{MINT}\"\nname = \"USDC\"\ndecimals = 6\n"
     )
 }
 
@@ -248,51 +236,26 @@ fn assert_totals(result: &Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proof_of_reserves_verifies_and_a_changed_one_does_not() {
-    let Some(python) = env::var_os("QUORATE_PYTHON") else {
-        return skip::report(
-            "python",
-            "set QUORATE_PYTHON to a Python with solders, embit and eth-account",
-        );
-    };
-    if !Path::new(LITECOIND).exists() {
-        return skip::report("litecoind", "install Debian's package litecoind");
-    }
-    let Some(anvil) = find_anvil() else {
-        return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
-    };
-    let (cluster, scratch) = start_cluster().await;
-    let anvil = Anvil::start(&anvil, &scratch.path().join("anvil.log")).await.expect("anvil");
-    let litecoind = Server::bitcoin(&scratch.path().join("bitcoin")).await;
-    let solana = Server::python(&python, "solana_rpc.py");
-    let executable = Path::new(QUORATE);
-    let mut relayer = LocalRelayer::create(executable, &cluster, "relayer-1").expect("a relayer");
-    let mut observer =
-        LocalRelayer::observer(executable, &cluster, "observer-1").expect("an observer");
-    install_policy(&cluster, &policy(&cluster, &relayer, &observer).await)
-        .await
-        .expect("the policy");
-    let backend = Backend {
-        client: cluster.client("client").await.expect("a client"),
-        key: people::read_key(&cluster.layout().initiator_key()).expect("the initiator"),
-        relayer_log: relayer.log(),
-    };
+    let Some(python) = python() else { return };
+    let Some(litecoind) = Server::bitcoin().await else { return };
+    let Some(solana) = Server::solana() else { return };
+    let Some(anvil) = start_anvil().await else { return };
+    let (cluster, _dir) = start_cluster().await;
+    let (mut observer, entry) = create_observer(&cluster);
+    let policy = policy(&cluster).await + &entry;
+    let relayer_keys = format!("{OBSERVED}wallets = [\"p2wpkh\"]");
+    let (backend, mut relayer) = Backend::with_relayer(&cluster, &relayer_keys, &policy).await;
     fund(&backend, &anvil, &litecoind, &solana).await;
 
-    let password = scratch.path().join("rpc-password");
-    let bitcoin_tables = chain_tables("bitcoin", BITCOIN, &litecoind, "min_fee_rate = 2")
-        + &format!("basic_auth_file = \"{}\"\n", password.display());
+    let bitcoin_tables = litecoind.tables("min_fee_rate = 2");
     let tables = format!(
         "{bitcoin_tables}{}[chain.evm]\nid = \"{EVM}\"\n[endpoint.evm]\nchain = \"evm\"\nurl = \"{}\"\n",
-        chain_tables("solana", SOLANA, &solana, ""),
+        solana.tables(""),
         anvil.url()
     );
     let verifier = tempfile::tempdir().expect("a directory");
-    let (prover, verifier) = (cluster.layout().root(), verifier.path());
-    let write_private = |path: &Path, text: &str| {
-        fs::write(path, text).expect("a file");
-        fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("a private file");
-    };
-    write_private(&password, CREDENTIALS);
+    let verifier = verifier.path();
+    let prover = cluster.layout().root();
     write_private(&prover.join("endpoints.toml"), &tables);
     write_private(&verifier.join("endpoints.toml"), &tables);
 

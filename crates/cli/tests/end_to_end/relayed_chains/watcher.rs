@@ -1,8 +1,6 @@
 //! The watcher on Bitcoin, Solana and Tron: payments of the cluster raise nothing, and a leaked key
 //! freezes it.
 
-use std::{env, fs, os::unix::fs::PermissionsExt as _, path::Path};
-
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use bitcoin::{
     Amount, OutPoint, Transaction, TxIn, TxOut, Witness,
@@ -12,28 +10,22 @@ use bitcoin::{
     sighash::{EcdsaSighashType, SighashCache},
     transaction::Version,
 };
-use cli::{
-    internal::{LocalRelayer, install_policy},
-    local::LocalCluster,
-    people, sample,
-};
+use cli::{internal::LocalRelayer, local::LocalCluster, sample};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Ask, Error, Order, TransferState};
 use quorate_policy::{chain::Address, solana};
-use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use super::{
-    Backend, LITECOIND,
+    Backend,
     bitcoin::{descriptor, mine, payee, scan, script},
-    chain_tables,
-    server::{self, Server},
+    server::Server,
     transfer, tron,
 };
 use crate::end_to_end::{
-    verbs::quorate,
+    verbs::run_json,
     watched::{LEAKED, Watched, import_leaked_key},
-    world::{QUORATE, WAIT_TIMEOUT, start_cluster},
+    world::{WAIT_TIMEOUT, start_cluster},
 };
 
 /// Imports the leaked key as the wallet `old`, and creates its relayer and watcher.
@@ -51,31 +43,24 @@ async fn import(
         }
         _ => (String::new(), ["old"].as_slice()),
     };
-    let relayer = LocalRelayer::create(Path::new(QUORATE), cluster, "relayer-1").expect("files");
     let watched = Watched::create(cluster).await;
     let policy = format!(
-        "{}{}{more}[[wallet]]\nid = \"old\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\n\
+        "{}{more}[[wallet]]\nid = \"old\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\n\
          max_fee = \"100000\"\n[[rule]]\nid = \"old\"\neffect = \"allow\"\n\
-         match = {{ wallet = \"old\", to = \"any\", initiator = \"{}\" }}\n\
-         [[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\nwallets = {wallets:?}\n",
-        cluster.made().sample.render(),
+         match = {{ wallet = \"old\", to = \"any\", initiator = \"{}\" }}\n",
         watched.guardian(),
-        sample::INITIATOR,
-        relayer.public_key()
+        sample::INITIATOR
     );
-    install_policy(cluster, &policy).await.expect("the policy");
+    let relayer_keys = format!("wallets = {wallets:?}");
+    let (backend, relayer) = Backend::with_relayer(cluster, &relayer_keys, &policy).await;
     relayer.configure(tables).expect("a configuration");
-    let key = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
-    (Backend { client: watched.client.clone(), key, relayer_log: relayer.log() }, relayer, watched)
+    (backend, relayer, watched)
 }
 
 /// Asserts that the endpoints with which these services work also pass their checks.
 fn endpoints_pass_the_check(services: [&LocalRelayer; 2]) {
     for service in services {
-        let config = service.config();
-        let config = config.to_str().expect("a path");
-        let output = quorate(service.dir(), &["relayer", "check", "--config", config, "--json"]);
-
+        let output = run_json(service.dir(), "relayer check --config relayer.toml");
         let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         let endpoint = &report["checks"][0];
         assert!(endpoint["ok"] == true && endpoint["capabilities"].is_array(), "{report:#}");
@@ -124,17 +109,10 @@ fn steal_coin(node: &Server, address: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: starts a cluster and a chain node"]
 async fn a_leaked_bitcoin_key_freezes() {
-    if !Path::new(LITECOIND).exists() {
-        return skip::report("litecoind", "install Debian's package litecoind");
-    }
-    let (mut cluster, dir) = start_cluster().await;
-    let node = Server::bitcoin(&dir.path().join("bitcoin")).await;
-    let password = dir.path().join("rpc-password");
-    fs::write(&password, server::CREDENTIALS).expect("a file");
-    fs::set_permissions(&password, fs::Permissions::from_mode(0o600)).expect("a private file");
+    let Some(node) = Server::bitcoin().await else { return };
+    let (mut cluster, _dir) = start_cluster().await;
     let chain = super::bitcoin::CHAIN;
-    let tables = chain_tables("bitcoin", chain, &node, "confirmations = 3\nmin_fee_rate = 2")
-        + &format!("basic_auth_file = \"{}\"\n", password.display());
+    let tables = node.tables("confirmations = 3\nmin_fee_rate = 2");
     let (backend, mut relayer, mut watched) = import(&mut cluster, "ecdsa", chain, &tables).await;
     // The coins are older than the watcher.
     let address = backend.address("old").await;
@@ -170,12 +148,10 @@ async fn a_leaked_bitcoin_key_freezes() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: starts a cluster and a chain node"]
 async fn a_leaked_solana_key_freezes() {
-    let Some(python) = env::var_os("QUORATE_PYTHON") else {
-        return skip::report("python", "set QUORATE_PYTHON to a Python with solders");
-    };
+    let Some(node) = Server::solana() else { return };
     let (mut cluster, _dir) = start_cluster().await;
-    let (node, chain) = (Server::python(&python, "solana_rpc.py"), super::solana::CHAIN);
-    let tables = chain_tables("solana", chain, &node, "");
+    let chain = super::solana::CHAIN;
+    let tables = node.tables("");
     let (backend, mut relayer, mut watched) = import(&mut cluster, "ed25519", chain, &tables).await;
     watched.start(&tables).await;
     endpoints_pass_the_check([&relayer, &watched.process]);
@@ -235,12 +211,10 @@ async fn a_leaked_solana_key_freezes() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: starts a cluster and imports a key"]
 async fn a_leaked_tron_key_freezes() {
-    let Some(python) = env::var_os("QUORATE_PYTHON") else {
-        return skip::report("python", "set QUORATE_PYTHON to a Python with tronpy");
-    };
+    let Some(node) = Server::tron() else { return };
     let (mut cluster, _dir) = start_cluster().await;
-    let (node, chain) = (Server::python(&python, "tron_api.py"), tron::CHAIN);
-    let tables = chain_tables("tron", chain, &node, "");
+    let chain = tron::CHAIN;
+    let tables = node.tables("");
     let (backend, mut relayer, mut watched) = import(&mut cluster, "ecdsa", chain, &tables).await;
     watched.start(&tables).await;
     endpoints_pass_the_check([&relayer, &watched.process]);

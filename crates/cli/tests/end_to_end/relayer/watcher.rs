@@ -7,15 +7,13 @@ use std::{fs, path::Path};
 use alloy_primitives::keccak256;
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use cli::{
-    internal::{ChainCluster, install_policy},
-    local::LocalCluster,
+    internal::ChainCluster,
     sample::INITIATOR,
     transactions::{TRANSFER_GAS, erc20_approve_all, erc20_transfer, ethereum},
 };
 use quorate_client::{Error, Order, TransferState};
 use quorate_policy::{
     chain::{Address, Chain},
-    document::PolicyHash,
     transaction::assemble,
 };
 use quorate_testkit::edit::EditText as _;
@@ -27,9 +25,9 @@ use super::{
     proxy::{Profile, Proxy},
 };
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    chain_services::{block_address, install_second_policy, start_chain_cluster},
     watched::{LEAKED, Watched, import_leaked_key},
-    world::{QUORATE, WAIT_TIMEOUT},
+    world::{WAIT_TIMEOUT, stopped_cluster},
 };
 
 const CHAIN_ID: u64 = 31_337;
@@ -68,19 +66,13 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn start(anvil: &Path) -> Self {
-        let (dir, executable) = (tempfile::tempdir().expect("a directory"), Path::new(QUORATE));
-        let cluster =
-            LocalCluster::create(executable, &dir.path().join("c"), false).expect("files");
+    async fn start() -> Option<Self> {
+        let (cluster, dir) = stopped_cluster();
         let edit = |text: String| text.edit("delay = \"24h\"", "delay = \"0s\"");
-        let mut chain =
-            ChainCluster::start_with(executable, anvil, cluster, edit).await.expect("services");
+        let mut chain = start_chain_cluster(cluster, edit).await?;
         let key = import_leaked_key(&mut chain.cluster, "ecdsa").await;
         let mut watched = Watched::create(&chain.cluster).await;
-        let first = fs::read_to_string(chain.cluster.layout().policy()).expect("the policy");
-        let hash = hex::encode(PolicyHash::of(first.as_bytes()).as_bytes());
-        let second = first.edit("version = 1\n", &format!("version = 2\nprev_hash = \"{hash}\"\n"))
-            + &watched.guardian()
+        let additions = watched.guardian()
             + &format!(
                 "[[wallet]]\nid = \"old\"\nkey_id = \"{key}\"\nchain = \"ethereum:{CHAIN_ID}\"\n\
                  kinds = [\"transfer\", \"erc20_approve\"]\nmax_fee = \"0.01 ETH\"\n\
@@ -90,16 +82,11 @@ impl Fixture {
                  match = {{ wallet = \"old\", to = \"any\", asset = \"native\", amount_over = \"1 ETH\" }}\n",
                 cli::sample::GROUP
             );
-        install_policy(&chain.cluster, &second).await.expect("the policy");
+        install_second_policy(&chain.cluster, |policy| policy + &additions).await;
         let old = chain.client.wallet("old").await.expect("the wallet").address;
         chain.anvil.set_coins(&old, 100 * ETHER).await.expect("anvil");
         chain.anvil.set_tokens(&chain.token, &old, 500 * USDC).await.expect("anvil");
-
-        let root = chain.cluster.layout().root();
-        fs::write(root.join("list.txt"), text([0xbb; 20])).expect("a file");
-        let import = "blocklist import list.txt --name sanctions --source test --date 2026-11-30 \
-            --guardian watcher-1 --key watcher-1/relayer.key --json";
-        ok(&quorate(root, &Vec::from_iter(import.split_whitespace())));
+        block_address(&chain.cluster, &text([0xbb; 20]));
 
         let proxy = Proxy::start(chain.anvil.url()).await;
         let tables = format!(
@@ -110,7 +97,7 @@ impl Fixture {
             proxy.url
         );
         watched.start(&tables).await;
-        Self { chain, watched, proxy, old, tables, _dir: dir }
+        Some(Self { chain, watched, proxy, old, tables, _dir: dir })
     }
 
     async fn rpc(&self, method: &str, params: Value) -> Value {
@@ -346,8 +333,7 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thefts_freeze_within_a_block_and_ordinary_traffic_raises_nothing() {
-    let Some(anvil) = super::anvil() else { return };
-    let mut fixture = Fixture::start(&anvil).await;
+    let Some(mut fixture) = Fixture::start().await else { return };
     fixture.ordinary_transfers_and_a_reorg_raise_nothing().await;
     // From here on, only the test mines, and it mines no block after a theft's.
     fixture.deposits_are_confirmed_marked_and_reverted().await;

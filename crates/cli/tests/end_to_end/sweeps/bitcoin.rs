@@ -1,7 +1,5 @@
 //! Consolidations, as litecoind or Bitcoin Knots and the signer nodes accept them.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
-
 use bitcoin::{
     Amount, Block, OutPoint, Script, Transaction, TxIn, TxOut, Witness,
     absolute::LockTime,
@@ -10,15 +8,13 @@ use bitcoin::{
     transaction::Version,
 };
 use quorate_client::TransferState;
-use quorate_testkit::skip;
 use quorate_testkit::wait::eventually;
 use serde_json::{Value, json};
 
-use super::{Fixture, WalletSpec, chain_tables};
+use super::{Fixture, WalletSpec};
 use crate::end_to_end::relayed_chains::{
-    LITECOIND,
     bitcoin::{CHAIN, balance, descriptor, mempool, mine, mine_empty, script},
-    server::{CREDENTIALS, Server},
+    server::Server,
 };
 
 /// A witness script that anybody can satisfy.
@@ -63,14 +59,10 @@ impl Customers {
 
 /// Returns `None` if the test has to be skipped.
 async fn start(scheme: &str) -> Option<(Fixture, Customers)> {
-    if !Path::new(LITECOIND).exists() {
-        skip::report("litecoind", "install Debian's package litecoind");
-        return None;
-    }
+    let node = Server::bitcoin().await?;
     let spec =
         WalletSpec { chain: CHAIN, scheme, max_fee: "500000", tokens: None, top_up_limit: 1 };
     let mut fixture = Fixture::create(&spec).await;
-    let node = Server::bitcoin(&fixture.dir.path().join("bitcoin")).await;
     let open = format!("raw({})", Script::from_bytes(&OPEN_SCRIPT).to_p2wsh().to_hex_string());
     let coinbase = |hash: &Value| {
         let text = node.call("getblock", &json!([hash, 0]));
@@ -80,13 +72,9 @@ async fn start(scheme: &str) -> Option<(Fixture, Customers)> {
     let hashes = node.call("generatetodescriptor", &json!([4, open]));
     let coins = hashes.as_array().expect("hashes").iter().map(coinbase).collect();
     mine(&node, 100);
-    let password = fixture.dir.path().join("rpc-password");
-    fs::write(&password, CREDENTIALS).expect("a file");
-    fs::set_permissions(&password, fs::Permissions::from_mode(0o600)).expect("a private file");
     let settings =
         "confirmations = 2\nreplace_after = \"1s\"\nbatch_wait = \"1s\"\nmin_fee_rate = 2";
-    let tables = chain_tables(CHAIN, &node.url(), settings)
-        + &format!("basic_auth_file = \"{}\"\n", password.display());
+    let tables = node.tables(settings);
     fixture.start_relayer(&tables);
     fixture.start_watcher(&tables).await;
     Some((fixture, Customers { node, coins }))

@@ -5,8 +5,9 @@ use cli::sample::INITIATOR;
 use quorate_client::{Transfer, TransferState};
 use serde_json::{Value, json};
 
-use super::{Fixture, WalletSpec, chain_tables, number};
+use super::{Fixture, WalletSpec, number};
 use crate::end_to_end::{
+    chain_services::chain_tables,
     providers::chain::{ERC20, EVM_PAYER, LOCAL, TestChain},
     verbs::{ok, quorate},
 };
@@ -26,8 +27,7 @@ pub(super) async fn create(top_up_limit: u64) -> Option<(Fixture, TestChain, Str
 /// Like [`create`], with more tables in the policy.
 async fn create_with(top_up_limit: u64, more_tables: &str) -> Option<(Fixture, TestChain, String)> {
     let tokens = [(&*format!("erc20:{ERC20}"), "USDC"), (&*format!("erc20:{TAXED}"), "TAX")];
-    let dir = tempfile::tempdir().expect("a directory");
-    let chain = TestChain::start(LOCAL, dir.path()).await?;
+    let chain = TestChain::start(LOCAL).await?;
     let (max_fee, tokens) = (&MAX_FEE.to_string(), Some(("erc20_transfer", &tokens[..])));
     let spec = WalletSpec { chain: LOCAL, scheme: "ecdsa", max_fee, tokens, top_up_limit };
     let fixture = Fixture::create_with(&spec, more_tables).await;

@@ -6,7 +6,7 @@ use quorate_client::books::RowKind;
 use serde_json::{Value, json};
 
 use super::{
-    Fixture, chain_tables,
+    Fixture,
     evm::{ETHER, TAXED, USDC, create},
 };
 use crate::end_to_end::{
@@ -14,6 +14,7 @@ use crate::end_to_end::{
         contracts::frozen_token,
         expected::{COIN, VerifiedRows},
     },
+    chain_services::chain_tables,
     providers::chain::{ERC20, EVM_PAYER, LOCAL, TestChain},
     relayer::proxy::{Profile, Proxy},
 };

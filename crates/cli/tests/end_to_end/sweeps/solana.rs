@@ -1,12 +1,9 @@
 //! Sweeps on Solana's own runtime.
 
-use std::env;
-
 use quorate_policy::chain::Address;
-use quorate_testkit::skip;
 use serde_json::json;
 
-use super::{Fixture, WalletSpec, chain_tables, number};
+use super::{Fixture, WalletSpec, number};
 use crate::end_to_end::relayed_chains::{
     server::Server,
     solana::{CHAIN, TOKENS},
@@ -19,9 +16,7 @@ const RESERVE: u64 = 2 * 890_880;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: starts a relayer and a watcher"]
 async fn coins_and_a_token_with_a_fee_are_swept() {
-    let Some(python) = env::var_os("QUORATE_PYTHON") else {
-        return skip::report("python", "set QUORATE_PYTHON to a Python with solders");
-    };
+    let Some(chain) = Server::solana() else { return };
     let (name, mint, program) = TOKENS[1];
     let mint = Address::from_bytes([mint; 32]).to_string();
     let tokens = [(&*format!("spl:{mint}"), name)];
@@ -33,9 +28,8 @@ async fn coins_and_a_token_with_a_fee_are_swept() {
         tokens,
         top_up_limit: SOL / 100,
     };
-    let (mut fixture, chain) =
-        (Fixture::create(&spec).await, Server::python(&python, "solana_rpc.py"));
-    let tables = chain_tables(CHAIN, &chain.url(), "");
+    let mut fixture = Fixture::create(&spec).await;
+    let tables = chain.tables("");
     chain.call("testAirdrop", &json!([fixture.main, SOL]));
     let holder = fixture.address(1).await;
     chain.call("testSetTokens", &json!([holder, mint, program, 100_000_000, false]));

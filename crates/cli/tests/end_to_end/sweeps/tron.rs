@@ -2,16 +2,18 @@
 
 use serde_json::json;
 
-use super::{Fixture, WalletSpec, chain_tables};
-use crate::end_to_end::providers::chain::{TRON, TRON_PAYER_SECRET, TestChain};
+use super::{Fixture, WalletSpec};
+use crate::end_to_end::{
+    chain_services::chain_tables,
+    providers::chain::{TRON, TRON_PAYER_SECRET, TestChain},
+};
 
 const TRX: u64 = 1_000_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: waits for solidified blocks"]
 async fn coins_and_tokens_are_swept() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let Some(chain) = TestChain::start(TRON, dir.path()).await else { return };
+    let Some(chain) = TestChain::start(TRON).await else { return };
     chain.call("test/set", json!({"block_seconds": 0.2})).await;
     let usdt = format!("trc20:{}", chain.token().1);
     let tokens = [(usdt.as_str(), "USDT")];

@@ -1,31 +1,21 @@
 //! Coins from before the books, a coinbase deposit, payments within the wallet, and the time of
 //! the next scan.
 
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt as _,
-    path::Path,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::time::{Duration, UNIX_EPOCH};
 
 use bitcoin::{
     Amount, Block, OutPoint, Transaction, TxIn, TxOut, Witness,
     consensus::encode::{deserialize_hex, serialize_hex},
 };
 use quorate_client::{TransferState, books::RowKind};
-use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use super::create_services;
 use crate::end_to_end::{
     books::expected::{COIN, ExpectedBooks, ExpectedRow},
     relayed_chains::{
-        LITECOIND,
-        bitcoin::{
-            CHAIN, OPEN_PAYEE, OPEN_SCRIPT, balance, descriptor, mine, payee, script, wallets,
-        },
-        chain_tables,
-        server::{CREDENTIALS, Server},
+        bitcoin::{OPEN_PAYEE, OPEN_SCRIPT, balance, descriptor, mine, payee, script, wallets},
+        server::Server,
         transfer,
     },
     world::start_cluster,
@@ -33,19 +23,7 @@ use crate::end_to_end::{
 
 const BTC: u64 = 100_000_000;
 const HOUR_SECONDS: u64 = 3_600;
-
-/// Returns a running node, and the tables of the services that use it.
-async fn start_node(dir: &Path) -> (Server, String) {
-    let node = Server::bitcoin(&dir.join("bitcoin")).await;
-    let password = dir.join("rpc-password");
-    fs::write(&password, CREDENTIALS).expect("a file");
-    fs::set_permissions(&password, fs::Permissions::from_mode(0o600)).expect("a private file");
-
-    let settings = "confirmations = 2\nbatch_wait = \"1s\"\nmin_fee_rate = 2";
-    let tables = chain_tables("bitcoin", CHAIN, &node, settings)
-        + &format!("basic_auth_file = \"{}\"\n", password.display());
-    (node, tables)
-}
+const SETTINGS: &str = "confirmations = 2\nbatch_wait = \"1s\"\nmin_fee_rate = 2";
 
 fn height(node: &Server) -> u64 {
     node.call("getblockcount", &json!([])).as_u64().expect("a height")
@@ -76,11 +54,9 @@ async fn while_mining<T>(node: &Server, future: impl Future<Output = T>) -> T {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: starts a cluster and waits for scans"]
 async fn add_up_and_hold_a_coinbase_output_until_it_matures() {
-    if !Path::new(LITECOIND).exists() {
-        return skip::report("litecoind", "install Debian's package litecoind");
-    }
-    let (cluster, dir) = start_cluster().await;
-    let (node, tables) = start_node(dir.path()).await;
+    let Some(node) = Server::bitcoin().await else { return };
+    let (cluster, _dir) = start_cluster().await;
+    let tables = node.tables(SETTINGS);
     let [_, wallet] = wallets();
     let (backend, mut relayer, mut watched) = create_services(&cluster, &wallet, &tables).await;
     let mut addresses = Vec::new();
@@ -171,11 +147,9 @@ async fn add_up_and_hold_a_coinbase_output_until_it_matures() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: starts a cluster and waits for scans"]
 async fn are_reconciled_again_after_12_hours_of_block_time() {
-    if !Path::new(LITECOIND).exists() {
-        return skip::report("litecoind", "install Debian's package litecoind");
-    }
-    let (cluster, dir) = start_cluster().await;
-    let (node, tables) = start_node(dir.path()).await;
+    let Some(node) = Server::bitcoin().await else { return };
+    let (cluster, _dir) = start_cluster().await;
+    let tables = node.tables(SETTINGS);
     let [_, wallet] = wallets();
     let (backend, _, mut watched) = create_services(&cluster, &wallet, &tables).await;
 

@@ -1,7 +1,5 @@
 //! Deposits of coins and tokens, tokens outside the associated account, and rent.
 
-use std::env;
-
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{TransferState, books::RowKind};
@@ -12,7 +10,6 @@ use quorate_policy::{
         build::{self, Account, Instruction, TokenTransfer},
     },
 };
-use quorate_testkit::skip;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -20,9 +17,8 @@ use super::create_services;
 use crate::end_to_end::{
     books::expected::{COIN, ExpectedBooks, ExpectedRow},
     relayed_chains::{
-        chain_tables,
         server::Server,
-        solana::{CHAIN, MARKER_LAMPORTS, SOL, TOKENS, wallet},
+        solana::{MARKER_LAMPORTS, SOL, TOKENS, wallet},
         transfer,
     },
     world::start_cluster,
@@ -83,12 +79,9 @@ fn further_token_account(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: starts a cluster and waits for reconciliation"]
 async fn add_up_with_rent_and_hold_tokens_outside_the_associated_account() {
-    let Some(python) = env::var_os("QUORATE_PYTHON") else {
-        return skip::report("python", "set QUORATE_PYTHON to a Python with solders");
-    };
+    let Some(node) = Server::solana() else { return };
     let (cluster, _dir) = start_cluster().await;
-    let node = Server::python(&python, "solana_rpc.py");
-    let tables = chain_tables("solana", CHAIN, &node, "");
+    let tables = node.tables("");
     let (backend, mut relayer, mut watched) = create_services(&cluster, &wallet(), &tables).await;
     let (main, child) = (backend.address("sol").await, backend.address("sol/7").await);
     let (_, mint, program) = TOKENS[0];
@@ -104,7 +97,7 @@ async fn add_up_with_rent_and_hold_tokens_outside_the_associated_account() {
     expected.add(ExpectedRow::new(RowKind::Opening, &main, &usdc, 100 * USDC));
     // The airdrop's slot must precede the books.
     node.call("testAwaitFinality", &json!([]));
-    let tables = chain_tables("solana", CHAIN, &node, "concurrent_blocks = 16");
+    let tables = node.tables("concurrent_blocks = 16");
     watched.start(&format!("lookahead = 10\n{tables}[books]\ncalls_per_day = 432000\n")).await;
     relayer.start().expect("a process");
     expected.are_reconciled(&watched, 0).await;

@@ -15,7 +15,7 @@ use crate::end_to_end::{
         chain::LOCAL,
         deployment::{Deployment, KeyOrigin},
     },
-    verbs::{ok, quorate},
+    verbs::run_ok,
     world::WAIT_TIMEOUT,
 };
 
@@ -71,13 +71,10 @@ fn pad_log(cluster: &LocalCluster, node: u16) {
 /// Archives the first segment of each node's log, as soon as another node has cosigned it.
 async fn archive_logs(Deployment { cluster, watcher, .. }: &Deployment) {
     for node in cluster.indexes() {
-        let line = format!(
-            "audit archive --config node-{node}/node.toml --to archive-{node} --keep 1 --json"
-        );
-        let is_archived = async || {
-            let reply = ok(&quorate(cluster.layout().root(), &Vec::from_iter(line.split(' '))));
-            reply["first"].as_u64() >= Some(SEGMENT)
-        };
+        let line =
+            format!("audit archive --config node-{node}/node.toml --to archive-{node} --keep 1");
+        let is_archived =
+            async || run_ok(cluster.layout().root(), &line)["first"].as_u64() >= Some(SEGMENT);
         watcher.until("the entries are archived", is_archived).await;
     }
 }
