@@ -8,6 +8,7 @@ use bitcoin::{
     transaction::Version,
 };
 use cli::{
+    internal::Anvil,
     local::{Key, LocalCluster},
     people,
     sample::{self, SampleAsset, SampleWallet},
@@ -16,10 +17,11 @@ use cli::{
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Order, Released, keys};
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verdicts::{Anvil, bitcoin_accepts},
+    chain_services::start_anvil,
+    verdicts::{anvil_mines, bitcoin_accepts},
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -121,14 +123,15 @@ async fn ethereum_mines_transactions_signed_before_and_after_a_node_crash() {
     assert_eq!(third.status().signers, [1, 2]);
     eprintln!("signed {:?} after a node died", started.elapsed());
 
-    if let Some(anvil) = Anvil::start() {
-        anvil.fund(&own.address);
-        anvil.token(&Address::Ethereum(TOKEN).to_string());
+    if let Some(anvil) = start_anvil().await {
+        anvil.set_coins(&own.address, (10 * ETHER).into()).await.expect("anvil");
+        // This contract returns true for every call.
+        let code = json!([Address::Ethereum(TOKEN).to_string(), "0x600160005260206000f3"]);
+        anvil.call("anvil_setCode", code).await.expect("anvil");
         for end in [&first, &second, &third] {
-            anvil.mines(end.signed_tx(), &own.address);
+            anvil_mines(&anvil, end.signed_tx(), &own.address).await;
         }
-        let payee = Address::Ethereum(PAYEE).to_string();
-        assert_eq!(anvil.balance(&payee), u128::from(ETHER / 5));
+        assert_eq!(payee_balance(&anvil).await, ETHER / 5);
     }
 }
 
@@ -145,26 +148,30 @@ async fn an_ethereum_node_mines_the_higher_fee_and_not_the_first() {
     // Both versions are valid: neither has been mined or has expired.
     let (first, bumped) = (sign("first", 20).await, sign("bumped", 40).await);
 
-    let Some(anvil) = Anvil::start() else {
+    let Some(anvil) = start_anvil().await else {
         return;
     };
-    anvil.fund(&own.address);
-    anvil.call("evm_setAutomine", &json!([false]));
-    let send = |end: &Released| {
-        let raw = format!("0x{}", hex::encode(end.signed_tx()));
-        anvil.call("eth_sendRawTransaction", &json!([raw]))
-    };
-    let first = send(&first);
-    let held = anvil.call("eth_getTransactionByHash", &json!([first]));
+    anvil.set_coins(&own.address, (10 * ETHER).into()).await.expect("anvil");
+    anvil.set_mining(false).await.expect("anvil");
+    let call = async |method: &str, params: Value| anvil.call(method, params).await.expect("anvil");
+    let raw = |end: &Released| json!([format!("0x{}", hex::encode(end.signed_tx()))]);
+
+    let first = call("eth_sendRawTransaction", raw(&first)).await;
+    let held = call("eth_getTransactionByHash", json!([first])).await;
     assert!(held["hash"] == first && held["blockNumber"].is_null(), "{held}");
-    let bumped = send(&bumped);
-    anvil.call("evm_mine", &json!([]));
-    let [lost, mined] =
-        [first, bumped].map(|hash| anvil.call("eth_getTransactionReceipt", &json!([hash])));
+    let bumped = call("eth_sendRawTransaction", raw(&bumped)).await;
+    call("evm_mine", json!([])).await;
+
+    let lost = call("eth_getTransactionReceipt", json!([first])).await;
     assert!(lost.is_null(), "{lost}");
+    let mined = call("eth_getTransactionReceipt", json!([bumped])).await;
     assert_eq!(mined["status"], "0x1", "{mined}");
-    let payee = Address::Ethereum(PAYEE).to_string();
-    assert_eq!(anvil.balance(&payee), u128::from(ETHER / 10));
+    assert_eq!(payee_balance(&anvil).await, ETHER / 10);
+}
+
+async fn payee_balance(anvil: &Anvil) -> u64 {
+    let params = json!([Address::Ethereum(PAYEE).to_string(), "latest"]);
+    anvil.number("eth_getBalance", params).await.expect("a balance").to()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,7 +12,8 @@ use quorate_testkit::wait::eventually_blocking;
 use serde_json::Value;
 
 use crate::end_to_end::{
-    verdicts::{Anvil, bitcoin_accepts},
+    chain_services::start_anvil,
+    verdicts::{anvil_mines, bitcoin_accepts},
     world::{QUORATE, poll_blocking},
 };
 
@@ -80,8 +81,8 @@ fn processes_of(dir: &Path) -> Vec<String> {
         .collect()
 }
 
-#[test]
-fn the_demo_passes_its_checks_and_its_signatures_verify() {
+#[tokio::test]
+async fn the_demo_passes_its_checks_and_its_signatures_verify() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let run = crate::end_to_end::world::command()
         .args(["demo", "--json"])
@@ -194,11 +195,11 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
     );
     assert_left_nothing(home.path());
     assert_eq!(to_mine.len(), 2);
-    if let Some(anvil) = Anvil::start() {
+    if let Some(anvil) = start_anvil().await {
         let ethereum = told["wallets"][1]["address"].as_str().expect("an address");
-        anvil.fund(ethereum);
+        anvil.set_coins(ethereum, 10_000_000_000_000_000_000).await.expect("anvil");
         for signed in to_mine {
-            anvil.mines(&signed, ethereum);
+            anvil_mines(&anvil, &signed, ethereum).await;
         }
     }
 }
