@@ -3,30 +3,23 @@
 pub(crate) mod proxy;
 mod watcher;
 
-use std::{
-    fs,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, net::SocketAddr, path::Path, time::Duration};
 
 use cli::{
-    internal::{ChainCluster, LocalRelayer, find_anvil, install_policy},
-    local::{LocalCluster, free_address, scrape},
+    internal::{ChainCluster, LocalRelayer},
+    local::{free_address, scrape},
     sample::INITIATOR,
     transactions::{TRANSFER_GAS, ethereum},
 };
 use quorate_client::{Order, RequestId, Transfer, TransferState, TransferStatus};
-use quorate_policy::document::PolicyHash;
-use quorate_testkit::edit::EditText as _;
-use quorate_testkit::skip;
-use quorate_testkit::wait::Deadline;
+use quorate_testkit::{edit::EditText as _, wait::Deadline};
 use serde_json::{Value, json};
 
 use self::proxy::{API_KEY, Profile, Proxy};
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::{QUORATE, WAIT_TIMEOUT},
+    chain_services::{create_observer, install_second_policy, start_chain_cluster},
+    verbs::{ok, run_json},
+    world::{QUORATE, WAIT_TIMEOUT, stopped_cluster},
 };
 
 const USDC: u64 = 1_000_000;
@@ -37,14 +30,6 @@ const REVERTS: &str = "0x60006000fd";
 /// tells apart by the size of the input.
 const RETURNS_FALSE: &str = "0x6024361460641b60005260206000f3";
 
-fn anvil() -> Option<PathBuf> {
-    let found = find_anvil();
-    if found.is_none() {
-        skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
-    }
-    found
-}
-
 struct Fixture {
     chain: ChainCluster,
     observer: LocalRelayer,
@@ -53,25 +38,21 @@ struct Fixture {
     tables: String,
     metrics: [SocketAddr; 2],
     customers: u8,
-    dir: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Fixture {
     /// Starts a cluster whose relayer needs two of three endpoints: anvil and two proxies.
-    async fn start(anvil: &Path) -> Self {
-        let (dir, executable) = (tempfile::tempdir().expect("a directory"), Path::new(QUORATE));
-        let cluster =
-            LocalCluster::create(executable, &dir.path().join("c"), false).expect("files");
+    async fn start() -> Option<Self> {
+        let (cluster, dir) = stopped_cluster();
         let coordinator = cluster.serve_metrics().expect("ports").coordinators[0];
-        let observer = LocalRelayer::observer(executable, &cluster, "observer-1").expect("a key");
-        let entry =
-            format!("\n[[observer]]\nid = \"observer-1\"\nkey = \"{}\"\n", observer.public_key());
+        let (observer, entry) = create_observer(&cluster);
         let edit = |text: String| {
             let text = text.edit("delay = \"24h\"", "delay = \"0s\"");
-            text.edit("retry_approvals", "observers = 1\nretry_approvals") + &entry
+            text.edit("retry_approvals", "observers = 1\nretry_approvals") + "\n" + &entry
         };
-        let started = ChainCluster::start_with(executable, anvil, cluster, edit).await;
-        let mut chain = started.expect("all services");
+        let mut chain = start_chain_cluster(cluster, edit).await?;
+
         let url = chain.anvil.url();
         let proxies = [Proxy::start(url).await, Proxy::start(url).await];
         let mut tables = "[chain.local]\nid = \"ethereum:31337\"\npoll_interval = \"100ms\"\n\
@@ -89,16 +70,8 @@ impl Fixture {
         chain.relayer.configure(&own).expect("written");
         chain.relayer.start().expect("a restart");
         let hot = chain.client.wallet("eth-hot").await.expect("the wallet").address;
-        Self {
-            chain,
-            observer,
-            proxies,
-            hot,
-            tables,
-            metrics: [metrics, coordinator],
-            customers: 0,
-            dir,
-        }
+        let metrics = [metrics, coordinator];
+        Some(Self { chain, observer, proxies, hot, tables, metrics, customers: 0, _dir: dir })
     }
 
     /// Describes a transfer to a customer who has received nothing yet.
@@ -144,8 +117,11 @@ impl Fixture {
         condition: impl Fn(&TransferStatus) -> bool + Send + Sync,
     ) -> TransferStatus {
         let status = self.chain.wait_until(id, condition).await;
-        let log = || fs::read_to_string(self.chain.relayer.log()).unwrap_or_default();
-        status.map_err(|fail| eprintln!("{}\n{fail}", log())).expect("the expected status")
+        status.map_err(|fail| eprintln!("{}\n{fail}", self.log())).expect("the expected status")
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.chain.relayer.log()).expect("the log")
     }
 
     async fn reaches(&self, id: RequestId, state: TransferState) -> TransferStatus {
@@ -158,8 +134,13 @@ impl Fixture {
 
     /// Waits until a transfer of USDC is final, and checks that its recipient has it exactly once.
     async fn is_paid_once(&self, id: RequestId) -> TransferStatus {
-        self.until(id, |it| matches!(it.state, TransferState::Included | TransferState::Final))
-            .await;
+        let is_mined = |it: &TransferStatus| {
+            matches!(it.state, TransferState::Included | TransferState::Final)
+        };
+        // Mining here saves the wait for anvil's next blocks.
+        self.until(id, |it| it.state == TransferState::Sent || is_mined(it)).await;
+        self.rpc("evm_mine", json!([])).await;
+        self.until(id, is_mined).await;
         self.rpc("anvil_mine", json!([2])).await;
         let status = self.reaches(id, TransferState::Final).await;
         let balance = self.chain.anvil.tokens(&self.chain.token, &status.recipient).await;
@@ -175,11 +156,7 @@ impl Fixture {
     }
 
     fn run(&self, subcommand: &str) -> std::process::Output {
-        let config = self.chain.relayer.config();
-        quorate(
-            self.dir.path(),
-            &["relayer", subcommand, "--config", config.to_str().expect("a path"), "--json"],
-        )
+        run_json(self.chain.relayer.dir(), &format!("relayer {subcommand} --config relayer.toml"))
     }
 
     fn check_names_a_bad_endpoint(&self) {
@@ -363,12 +340,9 @@ impl Fixture {
         let id = self.send_unmined(&transfer).await;
         let nonce = self.nonce().await;
         self.chain.relayer.crash().expect("SIGKILL");
-        let old = fs::read_to_string(self.chain.cluster.layout().policy()).expect("the policy");
-        let hash = hex::encode(PolicyHash::of(old.as_bytes()).as_bytes());
-        let new = old
-            .edit("version = 1\n", &format!("version = 2\nprev_hash = \"{hash}\"\n"))
-            .replace(&self.chain.relayer.public_key(), &second.public_key());
-        install_policy(&self.chain.cluster, &new).await.expect("a new relayer key");
+        let old_key = self.chain.relayer.public_key();
+        let replace_key = |policy: String| policy.replace(&old_key, &second.public_key());
+        install_second_policy(&self.chain.cluster, replace_key).await;
         second.start().expect("a restart");
         self.rpc("anvil_dropAllTransactions", json!([])).await;
         self.mine(true).await;
@@ -409,19 +383,24 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_transfer_is_paid_once_or_says_why_not() {
-    let Some(anvil) = anvil() else { return };
-    let mut fixture = Fixture::start(&anvil).await;
+async fn bad_endpoints_missing_funds_and_a_takeover_only_delay_transfers() {
+    let Some(mut fixture) = Fixture::start().await else { return };
     fixture.check_names_a_bad_endpoint();
     fixture.one_bad_endpoint_changes_nothing().await;
     fixture.nothing_settles_without_a_quorum().await;
     fixture.blocked_transfers_take_no_nonce().await;
+    fixture.a_second_instance_takes_over().await;
+    let log = fixture.log();
+    assert!(log.contains("over its limit") && !log.contains(API_KEY), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_transfer_is_paid_once_or_says_why_not() {
+    let Some(mut fixture) = Fixture::start().await else { return };
     fixture.a_nonce_of_a_raw_request_is_skipped_and_cancelled().await;
     fixture.a_sweep_gets_its_gas().await;
     fixture.an_unpaid_round_needs_approvers_or_observers().await;
     fixture.a_cancelled_transfer_frees_its_nonce_and_fails().await;
     fixture.an_expired_transfer_is_cancelled().await;
-    fixture.a_second_instance_takes_over().await;
-    let log = fs::read_to_string(fixture.chain.relayer.log()).expect("the log");
-    assert!(log.contains("over its limit") && !log.contains(API_KEY), "{log}");
+    assert!(!fixture.log().contains(API_KEY), "{}", fixture.log());
 }

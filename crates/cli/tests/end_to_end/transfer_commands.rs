@@ -2,22 +2,24 @@
 
 use std::{
     fs,
-    path::Path,
     process::{Command, Output},
 };
 
-use cli::internal::{ChainCluster, find_anvil};
+use cli::internal::ChainCluster;
 use ed25519_dalek::SigningKey;
 use quorate_client::TransferState;
 use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     intent::SignedIntent,
 };
-use quorate_testkit::{edit::EditText as _, skip};
+use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::end_to_end::world::{QUORATE, stopped_cluster};
+use crate::end_to_end::{
+    chain_services::start_chain_cluster,
+    world::{QUORATE, WAIT_TIMEOUT, stopped_cluster},
+};
 
 /// A cluster on a chain, and a profile of its backend.
 pub(crate) struct Backend {
@@ -31,14 +33,8 @@ impl Backend {
     }
 
     pub(crate) async fn start_with(edit_policy: impl FnOnce(String) -> String) -> Option<Self> {
-        let Some(anvil) = find_anvil() else {
-            skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
-            return None;
-        };
         let (cluster, dir) = stopped_cluster();
-        let chain =
-            ChainCluster::start_with(Path::new(QUORATE), &anvil, cluster, edit_policy).await;
-        let backend = Self { chain: chain.expect("a cluster"), dir };
+        let backend = Self { chain: start_chain_cluster(cluster, edit_policy).await?, dir };
         backend.run("login --initiator-key client/initiator.key", 0);
         Some(backend)
     }
@@ -91,8 +87,14 @@ impl Backend {
         let cluster = &mut self.chain.cluster;
         cluster.crash_coordinator().expect("the process was running");
         cluster.lose_coordinator_store().expect("deleted");
-        let root = cluster.layout().root().to_owned();
-        fs::copy(root.join("copy.db"), root.join("coordinator/coordinator.db")).expect("restored");
+        let store = cluster.layout().coordinator().join("coordinator.db");
+        fs::copy(cluster.layout().root().join("copy.db"), &store).expect("restored");
+
+        // A real copy is older than the relayer's lease, which a new journal would have to wait for.
+        let store = rusqlite::Connection::open(store).expect("the store");
+        store.execute("UPDATE relayer_lease SET until_ms = 0", []).expect("the lease ends");
+        drop(store);
+
         cluster.start_coordinator().expect("it starts");
         cluster.connected(nodes).await.expect("the nodes reconnect");
     }
@@ -121,12 +123,17 @@ pub(crate) fn send(amount: &str, customer: u8) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_transfer_commands_pay_once() {
-    let Some(mut backend) = Backend::start().await else { return };
+    let Some(backend) = Backend::start().await else { return };
     single_transfers(&backend).await;
     approvals_and_receipts(&backend).await;
-    payout_files(&backend).await;
     retry(&backend).await;
     cancel_signed(&backend).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn payout_files_pay_once_and_only_verified_closings_are_denials() {
+    let Some(mut backend) = Backend::start().await else { return };
+    payout_files(&backend).await;
     unverified_closings(&backend);
     closings(&mut backend);
     freeze(&backend);
@@ -398,8 +405,7 @@ async fn cancel_signed(backend: &Backend) {
     backend.chain.anvil.set_mining(true).await.expect("anvil");
     let id = id.parse().expect("an id");
     // The payment and the relayer's cancellation of its nonce compete for the next block.
-    let end =
-        backend.chain.client.wait_for_transfer(id, crate::end_to_end::world::WAIT_TIMEOUT).await;
+    let end = backend.chain.client.wait_for_transfer(id, WAIT_TIMEOUT).await;
     let state = end.expect("a status").state;
     assert!(["final", "unknown", "failed"].contains(&state.as_str()), "still {state}");
     let paid = if state == TransferState::Final { 4_000_000 } else { 0 };
