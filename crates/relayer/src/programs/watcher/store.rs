@@ -1,5 +1,10 @@
-//! The watcher's journal. Its functions run inside one transaction, so an event is queued exactly
-//! if its cause is stored.
+//! The watcher's journal, an SQLite database. Its functions run inside the caller's transaction, so
+//! an event is queued exactly if its cause is stored.
+//!
+//! A *follower* reads the blocks of one endpoint, and stores their *movements*: the deposits and
+//! outflows of watched addresses. The *ledger* is the branch on which a quorum of followers agrees.
+//! Its balance changes become the *rows* of the books, which are sealed into signed *pages*.
+//! *Reconciliation* compares each *holding*, one asset at one address, with the chain.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -14,6 +19,7 @@
 //! | `finality`, `pages`, `recovery` | completes rows, seals them, and takes them back |
 //! | `checks`, `passes`, `coverage`, `retries` | the state of reconciliation |
 //! | `outbox`, `stalls`, `approvals` | queued events; reported stalls; searches for allowances |
+//! | `sql` | runs statements with named parameters |
 
 pub(crate) mod addresses;
 pub(super) mod agreement;
@@ -43,14 +49,17 @@ pub(super) mod retries;
 pub(super) mod row_ids;
 pub(super) mod screening;
 pub(super) mod skip;
+mod sql;
 pub(super) mod stalls;
 #[cfg(test)]
 mod tests;
 mod votes;
 
-use rusqlite::{OptionalExtension as _, Params, Row, types::FromSql};
-
 pub(crate) use self::movement_state::MovementState;
+use self::sql::{
+    NO_VALUES, NamedValues, execute, execute_changes, exists, named, prepare, query_all, query_one,
+    query_value, query_values,
+};
 use crate::{
     chains::movement::Movement,
     programs::journal::{JournalError, storage},
@@ -68,57 +77,9 @@ pub(super) fn migrate(tx: &Tx<'_>) -> Stored<()> {
     Ok(())
 }
 
-fn execute(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<()> {
-    tx.prepare_cached(sql)?.execute(values)?;
-    Ok(())
-}
-
-/// Runs a statement, and returns whether it has changed anything.
-fn execute_changes(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<bool> {
-    Ok(tx.prepare_cached(sql)?.execute(values)? > 0)
-}
-
-/// Returns whether a query has a result.
-fn exists(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<bool> {
-    Ok(tx.prepare_cached(sql)?.exists(values)?)
-}
-
-/// Returns the first result of a query with one column.
-fn query_value<T: FromSql>(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<Option<T>> {
-    Ok(tx.prepare_cached(sql)?.query_row(values, |columns| columns.get(0)).optional()?)
-}
-
-/// Returns all results of a query with one column.
-fn query_values<T: FromSql>(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<Vec<T>> {
-    let mut statement = tx.prepare_cached(sql)?;
-    Ok(statement.query_map(values, |columns| columns.get(0))?.collect::<Result<_, _>>()?)
-}
-
-/// Returns the first result of a query with several columns.
-fn query_one<T>(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<Option<T>>
-where
-    T: for<'a> TryFrom<&'a Row<'a>, Error = rusqlite::Error>,
-{
-    Ok(tx.prepare_cached(sql)?.query_row(values, |columns| columns.try_into()).optional()?)
-}
-
-/// Returns all results of a query with several columns.
-fn query_all<T>(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<Vec<T>>
-where
-    T: for<'a> TryFrom<&'a Row<'a>, Error = rusqlite::Error>,
-{
-    let mut statement = tx.prepare_cached(sql)?;
-    Ok(statement.query_map(values, |columns| columns.try_into())?.collect::<Result<_, _>>()?)
-}
-
 /// Converts a stored height, count or time, none of which is negative.
 fn unsigned(value: i64) -> u64 {
     u64::try_from(value).unwrap_or_default()
-}
-
-/// Converts a quorum or a limit for use in a statement.
-fn sql_count(count: usize) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX)
 }
 
 fn decode_movement(body: &str) -> Stored<Movement> {

@@ -1,4 +1,12 @@
 //! The watched addresses and tokens, and the keys from which the addresses are derived.
+//!
+//! A *range* is a sequence of addresses of one wallet, such as its deposit addresses. It is stored
+//! up to its *lookahead*: a number of addresses beyond the last one with a deposit. A *wallet
+//! selector* names an address: `hot` for the main one, and `hot/7` for a deposit address.
+//!
+//! An address may have been paid before it was watched, so that a *scan* must look up its coins.
+//! Each such batch of addresses gets the next *scan number*. One number then tells which addresses
+//! an endpoint has scanned.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -6,11 +14,10 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
     internal::deposit::wallet_id,
 };
-use rusqlite::params;
 
 use super::{
-    Stored, Tx, coverage, execute, execute_changes, exists, query_all, query_one, query_value,
-    query_values, screening, unsigned,
+    NO_VALUES, Stored, Tx, coverage, execute, execute_changes, exists, named, query_all, query_one,
+    query_value, query_values, screening, unsigned,
 };
 use crate::{chains::driver::Digest, programs::journal::storage};
 
@@ -44,7 +51,7 @@ pub(crate) enum DepositAge {
     Old,
 }
 
-/// Finds or creates a range.
+/// Finds or creates a range. `is_change` marks one of Bitcoin change addresses.
 pub(crate) fn range(
     tx: &Tx<'_>,
     chain: Chain,
@@ -53,42 +60,42 @@ pub(crate) fn range(
     is_change: bool,
     lookahead: u32,
 ) -> Stored<StoredRange> {
-    let chain = chain.to_string();
-
     // The addresses that a larger lookahead adds may have been paid already.
     let upsert = "INSERT INTO address_range (chain, name, key_id, is_change, lookahead) \
-        VALUES (?1, ?2, ?3, ?4, ?5) \
-        ON CONFLICT DO UPDATE SET needs_scan = needs_scan OR ?5 > lookahead, lookahead = ?5 \
-        WHERE lookahead <> ?5";
-    execute(tx, upsert, params![chain, name, key_id, is_change, lookahead])?;
+        VALUES (:chain, :name, :key_id, :is_change, :lookahead) \
+        ON CONFLICT DO UPDATE \
+            SET needs_scan = needs_scan OR :lookahead > lookahead, lookahead = :lookahead \
+            WHERE lookahead <> :lookahead";
+    execute(tx, upsert, named![chain, name, key_id, is_change, lookahead])?;
 
-    let select = "SELECT id, derived, used FROM address_range WHERE chain = ?1 AND name = ?2";
-    let Some((id, derived, used)) = query_one(tx, select, params![chain, name])? else {
+    let select = "SELECT id, derived, used FROM address_range \
+        WHERE chain = :chain AND name = :name";
+    let Some((id, derived, used)) = query_one(tx, select, named![chain, name])? else {
         return Err(storage("an address range is missing"));
     };
     Ok(StoredRange { id, derived, used })
 }
 
-/// Returns whether a wallet has the key with which it was first seen. With `may_change`, its new
-/// key takes that place.
+/// Pins a wallet's key when it is first seen, and returns whether `key` is the pinned one. With
+/// `may_change`, `key` replaces it.
 pub(crate) fn has_pinned_key(
     tx: &Tx<'_>,
     wallet: &str,
     key: &[u8],
     may_change: bool,
 ) -> Stored<bool> {
-    let pin = "INSERT INTO wallet_key VALUES (?1, ?2) \
-        ON CONFLICT DO UPDATE SET key = ?2 WHERE ?3 AND key <> ?2";
-    execute(tx, pin, params![wallet, key, may_change])?;
+    let pin = "INSERT INTO wallet_key VALUES (:wallet, :key) \
+        ON CONFLICT DO UPDATE SET key = :key WHERE :may_change AND key <> :key";
+    execute(tx, pin, named![wallet, key, may_change])?;
 
-    let is_pinned = "SELECT key = ?2 FROM wallet_key WHERE wallet = ?1";
-    Ok(query_value(tx, is_pinned, params![wallet, key])?.unwrap_or(false))
+    let is_pinned = "SELECT key = :key FROM wallet_key WHERE wallet = :wallet";
+    Ok(query_value(tx, is_pinned, named![wallet, key])?.unwrap_or(false))
 }
 
 /// Returns the highest scan number of a chain's addresses.
 pub(crate) fn last_scan(tx: &Tx<'_>, chain: Chain) -> Stored<u64> {
-    let select = "SELECT coalesce(max(scan), 0) FROM address_range WHERE chain = ?1";
-    Ok(query_value(tx, select, [chain.to_string()])?.map_or(0, unsigned))
+    let select = "SELECT coalesce(max(scan), 0) FROM address_range WHERE chain = :chain";
+    Ok(query_value(tx, select, named![chain])?.map_or(0, unsigned))
 }
 
 /// Stores further addresses of a range, which then has `derived` of them.
@@ -99,24 +106,25 @@ pub(crate) fn add(
     derived: u32,
     addresses: &[DerivedAddress],
 ) -> Stored<()> {
-    // Addresses that need no scan get the number zero.
-    let next_scan = "UPDATE address_range SET scan = (SELECT max(scan) + 1 FROM address_range) \
-        WHERE id = ?1 AND needs_scan RETURNING scan";
-    let scan: i64 = query_value(tx, next_scan, [range])?.unwrap_or(0);
+    let scan = assign_scan_number(tx, range)?;
 
-    // A deposit address may also be a possible change address, and then takes its place.
-    let insert = "INSERT INTO address VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT DO UPDATE \
-        SET account = ?3, range_id = ?4, position = ?5 \
-        WHERE (SELECT is_change FROM address_range WHERE id = address.range_id)";
+    // An address that is stored as a possible change address may turn out to be a deposit address.
+    // It then moves to this range.
+    let insert = "INSERT INTO address \
+        VALUES (:chain, :address, :account, :range, :position, :scan) \
+        ON CONFLICT DO UPDATE SET account = :account, range_id = :range, position = :position \
+            WHERE (SELECT is_change FROM address_range WHERE id = address.range_id)";
     let chain_name = chain.to_string();
     for DerivedAddress { position, address, account } in addresses {
-        execute(tx, insert, params![chain_name, address, account, range, position, scan])?;
+        execute(tx, insert, named![chain = chain_name, address, account, range, position, scan])?;
 
         // After a recovery, the books know of deposits to addresses that are not derived yet.
-        let booked = "SELECT 1 FROM entry WHERE chain = ?1 AND address = ?2";
-        if exists(tx, booked, [&chain_name, address])? {
+        let booked = "SELECT 1 FROM entry WHERE chain = :chain AND address = :address";
+        if exists(tx, booked, named![chain = chain_name, address])? {
             mark_used(tx, chain, address, DepositAge::Old)?;
         }
+
+        // A range's first address, such as the main one, is what a sender of dust would imitate.
         if *position == 0 {
             screening::add_recipient(tx, chain, address)?;
         }
@@ -124,27 +132,36 @@ pub(crate) fn add(
 
     let first = addresses.first().map_or(derived, |address| address.position);
     coverage::start_positions(tx, chain, range, first..derived)?;
-    execute(tx, "UPDATE address_range SET derived = ?2 WHERE id = ?1", params![range, derived])
+    let update = "UPDATE address_range SET derived = :derived WHERE id = :range";
+    execute(tx, update, named![range, derived])
 }
 
-/// Records that a range has all the addresses that `used` calls for, so later ones need no scan.
-/// Does nothing if `used` has risen meanwhile, because an old coin may have raised it.
+/// Returns the scan number for a range's next addresses: a new one, or zero if they need no scan.
+fn assign_scan_number(tx: &Tx<'_>, range: i64) -> Stored<i64> {
+    let assign = "UPDATE address_range SET scan = (SELECT max(scan) + 1 FROM address_range) \
+        WHERE id = :range AND needs_scan RETURNING scan";
+    Ok(query_value(tx, assign, named![range])?.unwrap_or(0))
+}
+
+/// Records that a range is stored up to its lookahead beyond `used`, so later addresses need no
+/// scan. Does nothing if `used` has risen meanwhile, because an old coin may have raised it.
 pub(crate) fn complete(tx: &Tx<'_>, range: i64, used: u32) -> Stored<()> {
-    let update = "UPDATE address_range SET needs_scan = 0 WHERE id = ?1 AND used = ?2";
-    execute(tx, update, params![range, used])
+    let update = "UPDATE address_range SET needs_scan = 0 WHERE id = :range AND used = :used";
+    execute(tx, update, named![range, used])
 }
 
 /// Records that the next addresses of a range may have been paid already, as when a policy adds
 /// them.
 pub(crate) fn require_scan(tx: &Tx<'_>, range: i64) -> Stored<()> {
-    execute(tx, "UPDATE address_range SET needs_scan = 1 WHERE id = ?1 AND NOT needs_scan", [range])
+    let update = "UPDATE address_range SET needs_scan = 1 WHERE id = :range AND NOT needs_scan";
+    execute(tx, update, named![range])
 }
 
 /// Stores the ignored wallets. Those that are watched again are scanned again, because they may
 /// have been paid meanwhile.
 pub(crate) fn set_ignored(tx: &Tx<'_>, wallets: &BTreeSet<String>) -> Stored<()> {
     let ignored_before: Vec<String> =
-        query_values(tx, "DELETE FROM ignored_wallet RETURNING wallet", [])?;
+        query_values(tx, "DELETE FROM ignored_wallet RETURNING wallet", NO_VALUES)?;
     for wallet in &ignored_before {
         if !wallets.contains(wallet) {
             rescan_wallet(tx, wallet)?;
@@ -152,7 +169,7 @@ pub(crate) fn set_ignored(tx: &Tx<'_>, wallets: &BTreeSet<String>) -> Stored<()>
     }
 
     for wallet in wallets {
-        execute(tx, "INSERT INTO ignored_wallet VALUES (?1)", [wallet])?;
+        execute(tx, "INSERT INTO ignored_wallet VALUES (:wallet)", named![wallet])?;
     }
     Ok(())
 }
@@ -160,14 +177,15 @@ pub(crate) fn set_ignored(tx: &Tx<'_>, wallets: &BTreeSet<String>) -> Stored<()>
 /// Gives all addresses of a wallet, and their ranges, a new scan number.
 fn rescan_wallet(tx: &Tx<'_>, wallet: &str) -> Stored<()> {
     let next_scan = "SELECT coalesce(max(scan), 0) + 1 FROM address_range";
-    let scan: i64 = query_value(tx, next_scan, [])?.unwrap_or(0);
+    let scan: i64 = query_value(tx, next_scan, NO_VALUES)?.unwrap_or(0);
 
-    let of_addresses = "UPDATE address SET scan = ?2 WHERE instr(account || '/', ?1 || '/') = 1";
-    execute(tx, of_addresses, params![wallet, scan])?;
+    // With a slash appended, both `hot` and `hot/7` start with `hot/`.
+    let of_addresses = "UPDATE address SET scan = :scan WHERE instr(account || '/', :prefix) = 1";
+    execute(tx, of_addresses, named![scan, prefix = format!("{wallet}/")])?;
 
-    let of_ranges = "UPDATE address_range SET scan = ?1 \
-        WHERE id IN (SELECT range_id FROM address WHERE scan = ?1)";
-    execute(tx, of_ranges, [scan])
+    let of_ranges = "UPDATE address_range SET scan = :scan \
+        WHERE id IN (SELECT range_id FROM address WHERE scan = :scan)";
+    execute(tx, of_ranges, named![scan])
 }
 
 /// Returns the wallet selector of each watched address.
@@ -176,8 +194,8 @@ pub(crate) fn load(
     chain: Chain,
     ignored_wallets: &BTreeSet<String>,
 ) -> Stored<HashMap<Address, String>> {
-    let select = "SELECT address, account FROM address WHERE chain = ?1";
-    let stored: Vec<(String, String)> = query_all(tx, select, [chain.to_string()])?;
+    let select = "SELECT address, account FROM address WHERE chain = :chain";
+    let stored: Vec<(String, String)> = query_all(tx, select, named![chain])?;
 
     let mut accounts = HashMap::new();
     for (address, account) in stored {
@@ -190,10 +208,10 @@ pub(crate) fn load(
 
 /// Returns each wallet's highest watched deposit index.
 pub(super) fn highest_children(tx: &Tx<'_>, chain: Chain) -> Stored<BTreeMap<String, u32>> {
-    let select =
-        "SELECT wallet, highest FROM watched_range WHERE chain = ?1 ORDER BY wallet LIMIT ?2";
+    let select = "SELECT wallet, highest FROM watched_range WHERE chain = :chain \
+        ORDER BY wallet LIMIT :limit";
     let highest: Vec<(String, u32)> =
-        query_all(tx, select, params![chain.to_string(), MAX_PAGED_RANGES])?;
+        query_all(tx, select, named![chain, limit = MAX_PAGED_RANGES])?;
     Ok(BTreeMap::from_iter(highest))
 }
 
@@ -204,30 +222,31 @@ pub(crate) fn set_highest_child(
     wallet: &str,
     highest: u32,
 ) -> Stored<()> {
-    let upsert = "INSERT INTO watched_range VALUES (?1, ?2, ?3) \
-        ON CONFLICT DO UPDATE SET highest = ?3 WHERE highest <> ?3";
-    execute(tx, upsert, params![chain.to_string(), wallet, highest])
+    let upsert = "INSERT INTO watched_range VALUES (:chain, :wallet, :highest) \
+        ON CONFLICT DO UPDATE SET highest = :highest WHERE highest <> :highest";
+    execute(tx, upsert, named![chain, wallet, highest])
 }
 
 /// Records a deposit to an address, so that the addresses beyond it are watched too.
 pub(crate) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, age: DepositAge) -> Stored<()> {
+    let is_old = age == DepositAge::Old;
     let update = "UPDATE address_range \
-        SET used = max(used, position + 1), needs_scan = needs_scan OR ?3 \
-        FROM address WHERE address.chain = ?1 AND address = ?2 AND id = range_id";
-    execute(tx, update, params![chain.to_string(), address, age == DepositAge::Old])
+        SET used = max(used, paid.position + 1), needs_scan = needs_scan OR :is_old \
+        FROM address AS paid \
+        WHERE paid.chain = :chain AND paid.address = :address AND address_range.id = paid.range_id";
+    execute(tx, update, named![chain, address, is_old])
 }
 
 /// Adds tokens, and returns all that were ever added.
 pub(crate) fn tokens(tx: &Tx<'_>, chain: Chain, new: &BTreeSet<Asset>) -> Stored<BTreeSet<Asset>> {
-    let chain_name = chain.to_string();
     for &token in new {
-        let insert = "INSERT OR IGNORE INTO token VALUES (?1, ?2)";
-        if execute_changes(tx, insert, params![chain_name, token.to_string()])? {
+        let insert = "INSERT OR IGNORE INTO token VALUES (:chain, :token)";
+        if execute_changes(tx, insert, named![chain, token = token.to_string()])? {
             coverage::start_token(tx, chain, token)?;
         }
     }
 
-    let stored: Vec<String> =
-        query_values(tx, "SELECT asset FROM token WHERE chain = ?1", [chain_name])?;
+    let select = "SELECT asset FROM token WHERE chain = :chain";
+    let stored: Vec<String> = query_values(tx, select, named![chain])?;
     stored.iter().map(|token| Asset::parse(token).map_err(storage)).collect()
 }

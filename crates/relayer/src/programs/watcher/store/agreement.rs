@@ -1,10 +1,14 @@
-//! Moves the ledger along the branch on which the endpoints agree.
+//! Moves the ledger: the branch on which a quorum of endpoints agrees, and whose blocks are booked.
 //!
-//! A block is booked once the vote on each of its postings is decided. It is final once a quorum
-//! has it as final and its outflows are decided. Until then, a reorg removes it with its rows.
+//! A *posting* is a balance change that an endpoint reports, and each such report is a vote. A
+//! block is booked once the vote on each of its postings is decided. It is final once a quorum has
+//! it as final and its outflows are decided. Until then, a reorg removes it with its rows.
+//!
+//! A block can also change a *holding*, one asset at one address, without a posting. So booking it
+//! schedules *checks*, which compare holdings with the chain. A check is a *mention* if the block
+//! may contain such a hidden change.
 
 use quorate_policy::chain::{Address, Asset, Chain};
-use rusqlite::params;
 
 use super::{
     Stored, Tx, breaches, checks,
@@ -12,12 +16,12 @@ use super::{
     execute, finality,
     holdings::Holding,
     ledger::{self, LedgerBlock, LedgerExtent, UNKNOWN_HASH},
-    passes,
+    named, passes,
     postings::{Posting, PostingSource},
     query_value, unsigned,
     votes::{self, BlockHeader, BlockVote, PostingVotes, VoteOutcome},
 };
-use crate::{chains::directory::Directory, programs::journal::integer};
+use crate::chains::directory::Directory;
 
 /// The most blocks that one call books, and that it makes final. It bounds a transaction's time.
 const MAX_STEPS: usize = 256;
@@ -60,19 +64,21 @@ fn orphaned_tip(tx: &Tx<'_>, directory: &Directory) -> Stored<Option<u64>> {
     Ok(Some(extent.tip))
 }
 
-/// Removes the tip, with the rows and the passes that depend on it.
+/// Removes the tip, with the rows and the reconciliation progress that depend on it.
 fn remove_tip(tx: &Tx<'_>, chain: Chain, tip: u64) -> Stored<()> {
-    let chain_name = chain.to_string();
-    let delete = "DELETE FROM ledger_block WHERE chain = ?1 AND height >= ?2";
-    execute(tx, delete, params![chain_name, integer(tip)])?;
+    let delete = "DELETE FROM ledger_block WHERE chain = :chain AND height >= :tip";
+    execute(tx, delete, named![chain, tip])?;
 
-    let rewind = "UPDATE ledger SET tip = \
-        max(final, coalesce((SELECT max(height) FROM ledger_block WHERE chain = ?1), 0)) \
-        WHERE chain = ?1 RETURNING tip";
-    let parent = query_value(tx, rewind, [chain_name])?.map_or(0, unsigned);
+    let select = "SELECT coalesce(max(height), 0) FROM ledger_block WHERE chain = :chain";
+    let newest_stored: i64 = query_value(tx, select, named![chain])?.unwrap_or(0);
 
-    entries::discard(tx, chain, EntryState::Provisional, parent)?;
-    passes::rewind(tx, chain, parent)
+    // The last final block is not stored if it was skipped, and the tip never falls below it.
+    let rewind = "UPDATE ledger SET tip = max(final, :newest_stored) WHERE chain = :chain \
+        RETURNING tip";
+    let new_tip = query_value(tx, rewind, named![chain, newest_stored])?.map_or(0, unsigned);
+
+    entries::discard(tx, chain, EntryState::Provisional, new_tip)?;
+    passes::rewind(tx, chain, new_tip)
 }
 
 /// Books the next block if all votes on it are decided. Returns whether it did.
@@ -121,8 +127,8 @@ fn may_follow_tip(
     Ok(tip_hash.as_ref() == Some(&header.parent))
 }
 
-/// Makes a block the tip. The first block opens the books, and one that is no child of the old tip
-/// is a breach of finality.
+/// Makes a block the tip. The first block opens the books. A later one that is no child of the old
+/// tip shows a *breach*: the chain has replaced a final block.
 fn append_block(
     tx: &Tx<'_>,
     chain: Chain,
@@ -155,7 +161,7 @@ fn append_block(
     Ok(block)
 }
 
-/// Books a posting if its vote is carried. Its holding is compared with the chain in any case.
+/// Books a posting if a quorum reports it. Its holding gets a check in any case.
 fn book_posting(
     tx: &Tx<'_>,
     directory: &Directory,
@@ -172,15 +178,16 @@ fn book_posting(
 
     let Some(holding) = posting.holding() else { return Ok(()) };
     if outcome == VoteOutcome::Expired {
-        // A posting that lacked only time must not end in an opening balance.
+        // The posting may be real. Without a mention, reconciliation could take its amount for a
+        // balance from before the books.
         checks::add_mention(tx, chain, holding, block.height)
     } else {
         checks::add(tx, chain, holding, block.height)
     }
 }
 
-/// Has the coins of the addresses that a block names read. A mention only causes a reading, so one
-/// endpoint's report suffices.
+/// Schedules a check of the coin at each address that a block's transactions name. A check books
+/// nothing by itself, so one endpoint's report suffices.
 fn check_mentions(tx: &Tx<'_>, chain: Chain, vote: &BlockVote, height: u64) -> Stored<()> {
     for address in vote.mentions() {
         let Ok(address) = Address::parse(address) else { continue };
@@ -189,8 +196,9 @@ fn check_mentions(tx: &Tx<'_>, chain: Chain, vote: &BlockVote, height: u64) -> S
     Ok(())
 }
 
-/// Has every asset of the addresses in a block's unreadable transactions read. Without a quorum
-/// the readings are deferred and merged, so that one endpoint cannot use up the budget of calls.
+/// Schedules a check of every asset at the addresses in a block's unreadable transactions. Without
+/// a quorum the checks are deferred and merged, so that one endpoint cannot use up the budget of
+/// RPC calls.
 fn check_unread_addresses(
     tx: &Tx<'_>,
     directory: &Directory,
@@ -231,17 +239,20 @@ fn next_final_height(tx: &Tx<'_>, directory: &Directory) -> Stored<Option<u64>> 
 
 /// Makes a block final, and forgets its reports and the hashes that have become too old.
 fn make_final(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
-    let chain = chain.to_string();
-    let block = params![chain, integer(height)];
-    execute(tx, "UPDATE ledger SET final = ?2 WHERE chain = ?1", block)?;
+    let block = named![chain, height];
+    execute(tx, "UPDATE ledger SET final = :height WHERE chain = :chain", block)?;
 
     let forget = "DELETE FROM reported_block \
-        WHERE follower IN (SELECT id FROM follower WHERE chain = ?1) AND height <= ?2";
+        WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height <= :height";
     execute(tx, forget, block)?;
 
-    // The hashes before a breach stay, so that no search takes another block for a booked one.
-    let expire = "DELETE FROM ledger_block WHERE chain = ?1 AND height < ?2 \
-        AND height >= (SELECT coalesce(max(height), 0) FROM finality_breach WHERE chain = ?1)";
+    // The hashes before a breach stay, so that reconciliation can tell a booked block from the one
+    // that has replaced it.
+    let select = "SELECT coalesce(max(height), 0) FROM finality_breach WHERE chain = :chain";
+    let last_breach: i64 = query_value(tx, select, named![chain])?.unwrap_or(0);
+
     let oldest = height.saturating_sub(RETAINED_BLOCKS);
-    execute(tx, expire, params![chain, integer(oldest)])
+    let expire = "DELETE FROM ledger_block \
+        WHERE chain = :chain AND height >= :last_breach AND height < :oldest";
+    execute(tx, expire, named![chain, last_breach, oldest])
 }

@@ -1,14 +1,18 @@
 //! Each endpoint's view of its chain: blocks, the movements in them, finality and reorgs.
+//!
+//! A *follower* reads the blocks of one endpoint, and its *tip* is the last one that it has read. A
+//! *movement* is a deposit or an outflow of a watched address, and is stored once. A *sighting*
+//! records that one follower has a movement in a block. A block's *postings* are its balance
+//! changes, on which the followers vote for the books.
 
-use rusqlite::params;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    MovementState, Stored, Tx,
+    MovementState, NO_VALUES, Stored, Tx,
     addresses::{self, DepositAge},
     agreement, claims, deposits, execute, exists,
     followers::{self, FollowerContext},
-    outbox,
+    named, outbox,
     postings::{self, Posting},
     query_all, query_one, query_value, query_values, unsigned, votes,
 };
@@ -17,10 +21,7 @@ use crate::{
         driver::Digest,
         movement::{Block, FinalityBasis, Head, Movement, MovementKind},
     },
-    programs::{
-        journal::{integer, storage},
-        watcher::events,
-    },
+    programs::{journal::storage, watcher::events},
 };
 
 /// The final blocks that are kept for comparison with slower endpoints.
@@ -31,11 +32,12 @@ const MAX_RETAINED: u64 = 100_000;
 const DISAGREEMENT_INTERVAL_MS: u64 = 600_000;
 
 pub(crate) fn hash_at(tx: &Tx<'_>, follower: i64, height: u64) -> Stored<Option<String>> {
-    let select = "SELECT hash FROM block WHERE follower = ?1 AND height = ?2";
-    query_value(tx, select, params![follower, integer(height)])
+    let select = "SELECT hash FROM block WHERE follower = :follower AND height = :height";
+    query_value(tx, select, named![follower, height])
 }
 
-/// Adds a block that follows the follower's tip. `head` was read before the block.
+/// Adds a block that follows the follower's tip. `head` is the endpoint's newest block, as it was
+/// before this one was read.
 pub(crate) fn apply(
     tx: &Tx<'_>,
     context: FollowerContext<'_>,
@@ -50,15 +52,18 @@ pub(crate) fn apply(
     votes::report(tx, directory, follower, block, postings)?;
     add_block(tx, context, block, digest)?;
 
-    let advance = "UPDATE follower SET next = ?2 + 1, head = max(?2, ?3) WHERE id = ?1";
-    execute(tx, advance, params![follower, integer(block.height), integer(head.height)])?;
+    let next = block.height.saturating_add(1);
+    let newest = head.height.max(block.height);
+    let advance = "UPDATE follower SET next = :next, head = :newest WHERE id = :follower";
+    execute(tx, advance, named![follower, next, newest])?;
+
     let final_height = verified_final_height(tx, follower, head, block.height)?;
     movements.extend(finalize(tx, context, final_height)?);
 
     let oldest_final = final_height.saturating_sub(RETAINED_FINAL);
     let oldest = oldest_final.max(block.height.saturating_sub(MAX_RETAINED));
-    let prune = "DELETE FROM block WHERE follower = ?1 AND height < ?2";
-    execute(tx, prune, params![follower, integer(oldest)])?;
+    let prune = "DELETE FROM block WHERE follower = :follower AND height < :oldest";
+    execute(tx, prune, named![follower, oldest])?;
 
     settle(tx, context, &movements)
 }
@@ -66,27 +71,31 @@ pub(crate) fn apply(
 /// Records that a follower has seen a block's movements. Returns their ids, in the block's order.
 fn add_movements(tx: &Tx<'_>, context: FollowerContext<'_>, block: &Block) -> Stored<Vec<Digest>> {
     let chain = context.directory.chain;
-    let replayed = "SELECT 1 FROM replay WHERE chain = ?1 AND last >= ?2";
-    let is_replay = exists(tx, replayed, params![chain.to_string(), integer(block.height)])?;
+
+    // A replay reads blocks again for the books alone; their movements are evaluated already.
+    let replayed = "SELECT 1 FROM replay WHERE chain = :chain AND last >= :height";
+    let is_replay = exists(tx, replayed, named![chain, height = block.height])?;
 
     let mut ids = Vec::new();
     for movement in &block.movements {
         let id = movement.id(chain);
         ids.push(id);
 
-        // It was evaluated and then pruned. A second time, its request would count as used.
-        if is_replay && !exists(tx, "SELECT 1 FROM movement WHERE id = ?1", [id])? {
+        // A pruned movement must not return: its request would count as used, and so it would be
+        // reported as unsigned.
+        if is_replay && !exists(tx, "SELECT 1 FROM movement WHERE id = :id", named![id])? {
             continue;
         }
         add_sighting(tx, context, block, movement, &id)?;
     }
 
+    // A sighting of a deposit that cannot be spent is *held*: it does not count to confirm it.
     for change in &block.changes {
         if postings::is_held(change.cause)
             && let Some(deposit) = change.deposit.and_then(|index| ids.get(index))
         {
-            let insert = "INSERT OR IGNORE INTO held_sighting VALUES (?1, ?2)";
-            execute(tx, insert, params![deposit, context.follower])?;
+            let insert = "INSERT OR IGNORE INTO held_sighting VALUES (:deposit, :follower)";
+            execute(tx, insert, named![deposit, follower = context.follower])?;
         }
     }
     Ok(ids)
@@ -101,21 +110,23 @@ fn add_sighting(
     id: &Digest,
 ) -> Stored<()> {
     let chain = context.directory.chain;
-    let height = integer(block.height);
-    let now_ms = integer(context.now_ms);
+    let height = block.height;
+    let now_ms = context.now_ms;
     let is_deposit = movement.kind == MovementKind::Deposit;
 
     let state = if is_deposit { MovementState::Pending } else { MovementState::New };
     let body = serde_json::to_string(movement).map_err(storage)?;
     let insert = "INSERT OR IGNORE INTO movement \
         (id, chain, body, state, seen_ms, due_ms, height, block) \
-        VALUES (?1, ?2, ?3, ?4, ?5, ?5, ?6, ?7)";
-    execute(tx, insert, params![id, chain.to_string(), body, state, now_ms, height, block.hash])?;
+        VALUES (:id, :chain, :body, :state, :now_ms, :now_ms, :height, :hash)";
+    let values = named![id, chain, body, state, now_ms, height, hash = block.hash];
+    execute(tx, insert, values)?;
 
-    // This comes first, because a movement with a sighting no longer counts as dropped.
+    // An outflow that returns after all endpoints had dropped it must be matched to a request
+    // again. That is decided first, because with a sighting it no longer counts as dropped.
     claims::reopen_if_dropped(tx, id, context.now_ms)?;
-    let insert = "INSERT OR REPLACE INTO sighting VALUES (?1, ?2, ?3, ?4)";
-    execute(tx, insert, params![id, context.follower, height, block.hash])?;
+    let insert = "INSERT OR REPLACE INTO sighting VALUES (:id, :follower, :height, :hash)";
+    execute(tx, insert, named![id, follower = context.follower, height, hash = block.hash])?;
 
     if is_deposit {
         addresses::mark_used(tx, chain, &movement.address, DepositAge::New)?;
@@ -142,16 +153,21 @@ fn add_block(
     block: &Block,
     digest: Digest,
 ) -> Stored<()> {
-    let height = integer(block.height);
-    // Only digests of one scope are compared, and those of earlier releases cover no postings.
-    let scope = format!("{} postings", context.directory.scope());
-    let insert = "INSERT INTO block VALUES (?1, ?2, ?3, ?4, ?5)";
-    execute(tx, insert, params![context.follower, height, block.hash, scope, digest])?;
+    let FollowerContext { follower, directory, .. } = context;
+    let height = block.height;
+    let hash = &block.hash;
 
-    let differing = "SELECT endpoint FROM follower JOIN block ON follower = id \
-        WHERE chain = ?1 AND height = ?2 AND hash = ?3 AND scope = ?4 AND digest <> ?5";
-    let chain = context.directory.chain.to_string();
-    let others = query_values(tx, differing, params![chain, height, block.hash, scope, digest])?;
+    // The scope stands for the watched addresses and tokens, so only digests of one scope are
+    // comparable. The suffix sets aside those of earlier releases, which cover no postings.
+    let scope = format!("{} postings", directory.scope());
+    let insert = "INSERT INTO block VALUES (:follower, :height, :hash, :scope, :digest)";
+    execute(tx, insert, named![follower, height, hash, scope, digest])?;
+
+    let chain = directory.chain;
+    let differing = "SELECT endpoint FROM follower JOIN block ON block.follower = follower.id \
+        WHERE chain = :chain AND height = :height AND hash = :hash AND scope = :scope \
+        AND digest <> :digest";
+    let others = query_values(tx, differing, named![chain, height, hash, scope, digest])?;
     if !others.is_empty() {
         let finding = "report different movements in the same block";
         report_disagreement(tx, context, others, block.height, finding)?;
@@ -167,63 +183,74 @@ pub(crate) fn confirm(tx: &Tx<'_>, context: FollowerContext<'_>, head: &Head) ->
     settle(tx, context, &movements)
 }
 
-/// Returns the height up to which `head` shows that the follower's own blocks, which end at `tip`,
-/// are final.
+/// Returns the height up to which the follower's own blocks, which end at `tip`, are final.
+///
+/// The final height in `head` is not enough, because a load balancer may have answered that call
+/// from another branch.
 fn verified_final_height(tx: &Tx<'_>, follower: i64, head: &Head, tip: u64) -> Stored<u64> {
-    let limit = match &head.finality {
-        FinalityBasis::Height => tip,
+    match &head.finality {
+        FinalityBasis::Height => Ok(head.final_height.min(tip)),
         FinalityBasis::Depth => {
+            // A block is final once enough blocks follow it, and only those that were read count.
+            // So each unread block lowers the final height by one.
             let unread_blocks = head.height.saturating_sub(tip);
-            head.final_height.saturating_sub(unread_blocks)
+            Ok(head.final_height.saturating_sub(unread_blocks))
         }
         FinalityBasis::Hash(hash) => {
             if hash_at(tx, follower, head.final_height)?.as_ref() == Some(hash) {
-                tip
-            } else {
-                // No stored block becomes final, but the endpoint counts as reporting finality.
-                let select = "SELECT height FROM block WHERE follower = ?1 ORDER BY height LIMIT 1";
-                let oldest = query_value(tx, select, [follower])?.map_or(0, unsigned);
-                oldest.saturating_sub(1)
+                return Ok(head.final_height.min(tip));
             }
+
+            // The follower lacks the final block, so none of its blocks is proven final. Zero would
+            // mean that the endpoint reports no finality, so the result is just below its blocks.
+            let select = "SELECT height FROM block WHERE follower = :follower \
+                ORDER BY height LIMIT 1";
+            let oldest_stored = query_value(tx, select, named![follower])?.map_or(0, unsigned);
+            Ok(head.final_height.min(oldest_stored.saturating_sub(1)))
         }
-    };
-    Ok(head.final_height.min(limit))
+    }
 }
 
 /// Raises a follower's final height, and returns the movements that have become final for it.
 fn finalize(tx: &Tx<'_>, context: FollowerContext<'_>, height: u64) -> Stored<Vec<Digest>> {
     let follower = context.follower;
-    let before = followers::final_height(tx, follower)?;
-    if height <= before {
+    let old_height = followers::final_height(tx, follower)?;
+    if height <= old_height {
         return Ok(Vec::new());
     }
-    let raise = "UPDATE follower SET final = ?2 WHERE id = ?1";
-    execute(tx, raise, params![follower, integer(height)])?;
+    let raise = "UPDATE follower SET final = :height WHERE id = :follower";
+    execute(tx, raise, named![follower, height])?;
 
-    let newly_final = params![follower, integer(before), integer(height)];
-    let forked = "SELECT DISTINCT endpoint FROM block AS own \
-        JOIN follower ON chain = (SELECT chain FROM follower WHERE id = ?1) \
-        AND final >= own.height \
-        JOIN block AS other ON other.follower = id AND other.height = own.height \
-        WHERE own.follower = ?1 AND own.height > ?2 AND own.height <= ?3 \
+    let chain = context.directory.chain;
+    let newly_final = named![follower, chain, low = old_height, high = height];
+
+    // The endpoints that have another final block at one of the newly final heights.
+    let forked = "SELECT DISTINCT peer.endpoint FROM block AS own \
+        JOIN follower AS peer ON peer.chain = :chain AND peer.final >= own.height \
+        JOIN block AS other ON other.follower = peer.id AND other.height = own.height \
+        WHERE own.follower = :follower AND own.height > :low AND own.height <= :high \
         AND other.hash <> own.hash";
     let others = query_values(tx, forked, newly_final)?;
     if !others.is_empty() {
         report_disagreement(tx, context, others, height, "have different final blocks")?;
     }
 
-    // A deposit that only removed endpoints have seen is included, so that it is reverted.
+    // The follower's own movements at those heights, and the announced deposits there that have
+    // lost their quorum. If only removed endpoints had seen one, nothing else would revert it.
     let select = "SELECT movement FROM sighting \
-        WHERE follower = ?1 AND height > ?2 AND height <= ?3 \
-        UNION ALL SELECT id FROM movement WHERE state = 'seen' AND NOT has_quorum \
-        AND chain = (SELECT chain FROM follower WHERE id = ?1) AND height > ?2 AND height <= ?3";
+            WHERE follower = :follower AND height > :low AND height <= :high \
+        UNION ALL SELECT id FROM movement \
+            WHERE state = 'seen' AND NOT has_quorum \
+            AND chain = :chain AND height > :low AND height <= :high";
     query_values(tx, select, newly_final)
 }
 
-/// Updates the movements that a follower has seen or made final, and the ledger.
+/// Updates the movements that a follower has seen or made final, and books the blocks on which a
+/// quorum now agrees.
 fn settle(tx: &Tx<'_>, context: FollowerContext<'_>, movements: &[Digest]) -> Stored<()> {
     for id in movements {
-        // Only a rollback takes a quorum away here, so it outlasts the replacement of endpoints.
+        // A lower count is not saved: replacing an endpoint removes its sightings, but must not
+        // undo a quorum. A reorg does that, in `roll_back`.
         let quorum = SightingQuorum::count(tx, context, id)?;
         if quorum.is_reported {
             quorum.save(tx, id, context.now_ms)?;
@@ -241,8 +268,9 @@ fn settle(tx: &Tx<'_>, context: FollowerContext<'_>, movements: &[Digest]) -> St
 /// Removes a follower's newest block after a reorg.
 pub(crate) fn roll_back(tx: &Tx<'_>, context: FollowerContext<'_>) -> Stored<()> {
     let follower = context.follower;
-    let newest_two = "SELECT height FROM block WHERE follower = ?1 ORDER BY height DESC LIMIT 2";
-    let heights: Vec<i64> = query_values(tx, newest_two, [follower])?;
+    let newest_two = "SELECT height FROM block WHERE follower = :follower \
+        ORDER BY height DESC LIMIT 2";
+    let heights: Vec<i64> = query_values(tx, newest_two, named![follower])?;
     let Some(&height) = heights.first() else { return Ok(()) };
 
     if unsigned(height) <= followers::final_height(tx, follower)? {
@@ -251,14 +279,21 @@ pub(crate) fn roll_back(tx: &Tx<'_>, context: FollowerContext<'_>) -> Stored<()>
     }
 
     // The new branch may have blocks at heights that the old one skipped.
-    let next = heights.get(1).map_or(height, |parent| parent.saturating_add(1));
-    let rewind = "UPDATE follower SET next = ?2, final = min(final, ?2 - 1) WHERE id = ?1";
-    execute(tx, rewind, [follower, next])?;
+    let next = match heights.get(1) {
+        Some(parent_height) => parent_height.saturating_add(1),
+        None => height,
+    };
+    let rewind = "UPDATE follower SET next = :next, final = min(final, :next - 1) \
+        WHERE id = :follower";
+    execute(tx, rewind, named![follower, next])?;
 
-    let removed = [follower, height];
-    execute(tx, "DELETE FROM block WHERE follower = ?1 AND height = ?2", removed)?;
-    execute(tx, "DELETE FROM reported_block WHERE follower = ?1 AND height = ?2", removed)?;
-    let withdraw = "DELETE FROM sighting WHERE follower = ?1 AND height = ?2 RETURNING movement";
+    let removed = named![follower, height];
+    execute(tx, "DELETE FROM block WHERE follower = :follower AND height = :height", removed)?;
+    let delete = "DELETE FROM reported_block WHERE follower = :follower AND height = :height";
+    execute(tx, delete, removed)?;
+
+    let withdraw = "DELETE FROM sighting WHERE follower = :follower AND height = :height \
+        RETURNING movement";
     for id in query_values::<Digest>(tx, withdraw, removed)? {
         SightingQuorum::count(tx, context, &id)?.save(tx, &id, context.now_ms)?;
         deposits::settle(tx, context, &id)?;
@@ -276,10 +311,10 @@ struct SightingQuorum {
 
 impl SightingQuorum {
     fn count(tx: &Tx<'_>, context: FollowerContext<'_>, id: &Digest) -> Stored<Self> {
-        let select = "SELECT count(*), count(*) FILTER (WHERE height <= final) \
-            FROM sighting JOIN follower ON id = follower WHERE movement = ?1";
+        let select = "SELECT count(*), count(*) FILTER (WHERE sighting.height <= follower.final) \
+            FROM sighting JOIN follower ON follower.id = sighting.follower WHERE movement = :id";
         let (sightings, final_sightings): (u16, u16) =
-            query_one(tx, select, [id])?.unwrap_or_default();
+            query_one(tx, select, named![id])?.unwrap_or_default();
 
         let quorum = context.directory.quorum;
         Ok(Self {
@@ -288,11 +323,16 @@ impl SightingQuorum {
         })
     }
 
+    /// Stores the result. A movement stays final for as long as it has a quorum.
     fn save(self, tx: &Tx<'_>, id: &Digest, now_ms: u64) -> Stored<()> {
-        // The change can settle a contested outflow, so its next check is due at once.
-        let update = "UPDATE movement SET has_quorum = ?2, is_final = ?2 AND (is_final OR ?3), \
-            due_ms = min(due_ms, ?4) WHERE id = ?1";
-        execute(tx, update, params![id, self.is_reported, self.is_final, integer(now_ms)])
+        let Self { is_reported, is_final } = self;
+
+        // The change can decide which of two outflows gets a request, so it is evaluated at once.
+        let update = "UPDATE movement SET has_quorum = :is_reported, \
+                is_final = :is_reported AND (is_final OR :is_final), \
+                due_ms = min(due_ms, :now_ms) \
+            WHERE id = :id";
+        execute(tx, update, named![id, is_reported, is_final, now_ms])
     }
 }
 
@@ -306,9 +346,9 @@ fn report_disagreement(
 ) -> Stored<()> {
     let FollowerContext { follower, directory, now_ms } = context;
     let quiet_since_ms = now_ms.saturating_sub(DISAGREEMENT_INTERVAL_MS);
-    let mark = "UPDATE follower SET disagreed_ms = ?2 WHERE id = ?1 AND disagreed_ms < ?3 \
-        RETURNING endpoint";
-    let values = params![follower, integer(now_ms), integer(quiet_since_ms)];
+    let mark = "UPDATE follower SET disagreed_ms = :now_ms \
+        WHERE id = :follower AND disagreed_ms < :quiet_since_ms RETURNING endpoint";
+    let values = named![follower, now_ms, quiet_since_ms];
     let Some(own) = query_value(tx, mark, values)? else { return Ok(()) };
 
     let mut endpoints = others;
@@ -319,6 +359,6 @@ fn report_disagreement(
 /// Returns the time of the last disagreement on each chain.
 pub(crate) fn disagreements(tx: &Tx<'_>) -> Stored<Vec<(String, u64)>> {
     let select = "SELECT chain, max(disagreed_ms) FROM follower GROUP BY chain";
-    let by_chain = query_all(tx, select, [])?;
+    let by_chain = query_all(tx, select, NO_VALUES)?;
     Ok(by_chain.into_iter().map(|(chain, time_ms)| (chain, unsigned(time_ms))).collect())
 }

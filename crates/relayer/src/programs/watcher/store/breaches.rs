@@ -1,17 +1,21 @@
 //! The evidence that a chain has replaced a final block, which is a *breach* of finality.
 //!
-//! The rows of a replaced block stay, and its deposits can return in a later block under other ids.
-//! So a holding that a breach may have affected gets no further deposit from contracts.
+//! A *holding* is one asset at one address. Coins that a contract sends to it have no transaction
+//! of their own, so their row's id depends on the block. After a breach, the old row stays, and the
+//! same coins can return in another block under a new id. So a holding that a breach may have
+//! affected gets no further deposit from contracts.
+//!
+//! A breach can go unnoticed while blocks are *skipped* by configuration, and is forgotten in a
+//! *recovery*, which rebuilds a lost journal from the signed pages.
 
 use quorate_policy::chain::Chain;
 use quorate_proto::books::SignedAmount;
-use rusqlite::params;
 
 use super::{
     Stored, Tx, checks, execute, exists,
     holdings::{self, Holding, IS_CORRECTION},
     ledger::{self, HeightRange},
-    query_all, query_one, query_value, unsigned,
+    named, query_all, query_one, query_value, query_values, unsigned,
 };
 use crate::programs::journal::integer;
 
@@ -37,12 +41,12 @@ pub(crate) struct DepositBlock {
 
 /// Records that the block at this height follows a replaced final block.
 pub(super) fn record(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
-    let insert = "INSERT OR IGNORE INTO finality_breach VALUES (?1, ?2)";
-    execute(tx, insert, params![chain.to_string(), integer(height)])?;
+    let insert = "INSERT OR IGNORE INTO finality_breach VALUES (:chain, :height)";
+    execute(tx, insert, named![chain, height])?;
     checks::add_after_breach(tx, chain, height)
 }
 
-/// Returns the exposure of a change that arose within a range.
+/// Returns whether a breach may explain a change of a holding that arose within these heights.
 pub(crate) fn exposure(
     tx: &Tx<'_>,
     chain: Chain,
@@ -76,11 +80,12 @@ pub(super) fn may_span_breach(
     let HeightRange { low, high } = heights;
     let is_loss = change.is_negative();
 
-    // Skipped blocks hide a breach, so a loss across them counts, as does any change in the first
-    // of them.
-    let skipped = "SELECT 1 FROM skip \
-        WHERE chain = ?1 AND height > ?2 AND height <= ?3 AND (?4 OR height = ?3)";
-    if exists(tx, skipped, params![chain.to_string(), integer(low), integer(high), is_loss])? {
+    // A breach before a skip shows as a change in the first skipped block. If the range goes on
+    // beyond that block, only a loss is suspect, because deposits in the gap are expected.
+    let select = "SELECT height FROM skip \
+        WHERE chain = :chain AND height > :low AND height <= :high";
+    let skip_starts: Vec<i64> = query_values(tx, select, named![chain, low, high])?;
+    if skip_starts.contains(&integer(high)) || (is_loss && !skip_starts.is_empty()) {
         return Ok(true);
     }
 
@@ -88,60 +93,71 @@ pub(super) fn may_span_breach(
     if ledger::hash_at(tx, chain, high)?.is_some() {
         Ok(breach.is_some_and(|height| height <= high))
     } else {
-        // A recovered journal has neither earlier hashes nor earlier breaches, so a later breach or
-        // a loss suffices.
+        // Without the block's hash, the range may be from before a recovery, whose breaches are
+        // forgotten. So any later breach, or any loss, is suspect.
         Ok(breach.is_some() || is_loss)
     }
 }
 
 /// Returns the first height from this one on whose block follows a replaced final block.
 fn first_breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Option<u64>> {
-    let select = "SELECT height FROM finality_breach WHERE chain = ?1 AND height >= ?2 \
+    let select = "SELECT height FROM finality_breach WHERE chain = :chain AND height >= :height \
         ORDER BY height LIMIT 1";
-    Ok(query_value(tx, select, params![chain.to_string(), integer(height)])?.map(unsigned))
+    Ok(query_value(tx, select, named![chain, height])?.map(unsigned))
 }
 
-/// Returns whether a final block from this height on was replaced, or may have been: while the next
-/// ones were skipped, or before a recovery.
+/// Returns whether a final block from this height on was replaced, or may have been because of a
+/// skip or a recovery.
 pub(super) fn may_have_breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<bool> {
-    let select = "SELECT 1 FROM (SELECT * FROM finality_breach UNION ALL SELECT * FROM skip \
-        UNION ALL SELECT * FROM recovery) WHERE chain = ?1 AND height >= ?2";
-    exists(tx, select, params![chain.to_string(), integer(height)])
+    let select = "SELECT 1 FROM finality_breach WHERE chain = :chain AND height >= :height \
+        UNION ALL SELECT 1 FROM skip WHERE chain = :chain AND height >= :height \
+        UNION ALL SELECT 1 FROM recovery WHERE chain = :chain AND height >= :height";
+    exists(tx, select, named![chain, height])
 }
 
 /// Returns whether a holding has an unexplained row with this mark.
 fn has_marked_difference(tx: &Tx<'_>, chain: Chain, holding: Holding, mark: &str) -> Stored<bool> {
     let select = format!(
-        "SELECT 1 FROM entry, json_each(body, '$.marks') \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND {IS_CORRECTION} AND value = ?4"
+        "SELECT 1 FROM entry, json_each(body, '$.marks') AS marks \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND {IS_CORRECTION} \
+        AND marks.value = :mark"
     );
     let [chain, address, asset] = holding.key(chain);
-    exists(tx, &select, params![chain, address, asset, mark])
+    exists(tx, &select, named![chain, address, asset, mark])
 }
 
-/// Returns whether a transaction left a holding empty before any loss on its chain with this mark.
-/// If the chain has replaced that transaction and the deposits before it, the holding shows no
-/// difference.
+/// Returns the block of a chain's last unexplained loss with this mark.
+fn last_marked_loss(tx: &Tx<'_>, chain: Chain, mark: &str) -> Stored<Option<i64>> {
+    // Only unexplained rows have a retry time. Amounts are decimal text, so a loss starts with `-`.
+    let select = "SELECT block \
+        FROM entry INDEXED BY retried_entries, json_each(body, '$.marks') AS marks \
+        WHERE chain = :chain AND retry_ms NOT NULL AND amount LIKE '-%' AND marks.value = :mark \
+        ORDER BY block DESC LIMIT 1";
+    query_value(tx, select, named![chain, mark])
+}
+
+/// Returns whether a transaction left a holding empty before a loss with this mark at any address
+/// of its chain.
+///
+/// Such a holding shows no difference of its own if the chain has replaced both its deposits and
+/// the transaction that emptied it, because the balance is zero either way.
 pub(super) fn was_emptied_before_loss(
     tx: &Tx<'_>,
     chain: Chain,
     holding: Holding,
     mark: &str,
 ) -> Stored<bool> {
-    let select = "SELECT block FROM entry INDEXED BY retried_entries, json_each(body, '$.marks') \
-        WHERE chain = ?1 AND retry_ms NOT NULL AND amount LIKE '-%' AND value = ?2 \
-        ORDER BY block DESC LIMIT 1";
-    let Some(last_loss) = query_value::<i64>(tx, select, params![chain.to_string(), mark])? else {
-        return Ok(false);
-    };
+    let Some(last_loss) = last_marked_loss(tx, chain, mark)? else { return Ok(false) };
 
+    // A correction is a row that books a difference from the chain instead of a transaction.
     let select = format!(
         "SELECT amount, {IS_CORRECTION} FROM entry \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block <= ?4 ORDER BY block, number"
+        WHERE chain = :chain AND address = :address AND asset = :asset AND block <= :last_loss \
+        ORDER BY block, number"
     );
     let [chain, address, asset] = holding.key(chain);
     let changes: Vec<(String, bool)> =
-        query_all(tx, &select, params![chain, address, asset, last_loss])?;
+        query_all(tx, &select, named![chain, address, asset, last_loss])?;
 
     let mut balance = SignedAmount::ZERO;
     for (amount, is_correction) in changes {
@@ -153,15 +169,16 @@ pub(super) fn was_emptied_before_loss(
     Ok(false)
 }
 
-/// Returns the last block in which contracts paid a holding.
+/// Returns the last block in which contracts paid a holding. Only such rows have a block's hash.
 pub(super) fn last_contract_deposit(
     tx: &Tx<'_>,
     chain: Chain,
     holding: Holding,
 ) -> Stored<Option<DepositBlock>> {
     let select = "SELECT block, body ->> 'block_hash' FROM entry INDEXED BY contract_deposits \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND body ->> 'block_hash' NOT NULL \
-        ORDER BY block DESC LIMIT 1";
-    let stored = query_one(tx, select, holding.key(chain))?;
+        WHERE chain = :chain AND address = :address AND asset = :asset \
+        AND body ->> 'block_hash' NOT NULL ORDER BY block DESC LIMIT 1";
+    let [chain, address, asset] = holding.key(chain);
+    let stored = query_one(tx, select, named![chain, address, asset])?;
     Ok(stored.map(|(height, hash)| DepositBlock { height: unsigned(height), hash }))
 }

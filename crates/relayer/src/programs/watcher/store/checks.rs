@@ -1,18 +1,16 @@
-//! The holdings that are due to be compared with the chain, ahead of the rotation.
+//! The *checks*: the holdings to compare with the chain ahead of the *rotation*, which reads all
+//! addresses in turn. A *holding* is one asset at one address.
 //!
-//! A check is a *mention* if its block may have changed the holding without a posting, as when a
-//! transaction names the address and a contract pays it.
+//! A check is a *mention* if its block may have changed the holding in a way that the block does
+//! not list, as when a transaction names the address and a contract pays it. The search for a
+//! difference traces such blocks.
 
 use quorate_policy::chain::{Chain, Family};
-use rusqlite::params;
 
 use super::{
-    Stored, Tx, coverage, execute, execute_changes,
-    holdings::{Holding, OF_HOLDING},
-    ledger::HeightRange,
-    passes, query_all, query_values, sql_count, unsigned,
+    Stored, Tx, coverage, execute, execute_changes, holdings::Holding, ledger::HeightRange, named,
+    passes, query_all, query_values, unsigned,
 };
-use crate::programs::journal::integer;
 
 /// The blocks before a replaced final one whose holdings are compared at once.
 const RECHECKED_BLOCKS: u64 = 10_000;
@@ -28,32 +26,35 @@ pub(crate) struct DueHoldings {
     pub(crate) is_full: bool,
 }
 
-/// Has a holding compared with the chain at this height or later.
+/// Whether a check is a mention.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CheckKind {
+    Plain,
+    Mention,
+}
+
+/// Schedules a comparison of a holding with the chain, at this height or later.
 pub(super) fn add(tx: &Tx<'_>, chain: Chain, holding: Holding, height: u64) -> Stored<()> {
-    insert(tx, chain, holding, height, false)
+    insert(tx, chain, holding, height, CheckKind::Plain)
 }
 
 /// Like [`add`], for a mention.
 pub(super) fn add_mention(tx: &Tx<'_>, chain: Chain, holding: Holding, height: u64) -> Stored<()> {
-    insert(tx, chain, holding, height, true)
+    insert(tx, chain, holding, height, CheckKind::Mention)
 }
 
-fn insert(
-    tx: &Tx<'_>,
-    chain: Chain,
-    holding: Holding,
-    height: u64,
-    is_mention: bool,
-) -> Stored<()> {
-    // A reading of Bitcoin is a scan of all coins, and its blocks hide no change.
+fn insert(tx: &Tx<'_>, chain: Chain, holding: Holding, height: u64, kind: CheckKind) -> Stored<()> {
+    // Bitcoin needs no checks, because its blocks list every change. Each would scan all coins.
     if chain.family() == Family::Bitcoin {
         return Ok(());
     }
 
+    let is_mention = kind == CheckKind::Mention;
     let insert = "INSERT INTO due_check (chain, address, asset, height, is_mention) \
-        VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO UPDATE SET is_mention = is_mention OR ?5";
+        VALUES (:chain, :address, :asset, :height, :is_mention) \
+        ON CONFLICT DO UPDATE SET is_mention = is_mention OR :is_mention";
     let [chain, address, asset] = holding.key(chain);
-    execute(tx, insert, params![chain, address, asset, integer(height), is_mention])
+    execute(tx, insert, named![chain, address, asset, height, is_mention])
 }
 
 /// Like [`add_mention`], but due when the current period ends. It replaces the holding's earlier
@@ -68,23 +69,27 @@ pub(super) fn add_deferred_mention(
     let period = now_ms / DEFERRAL_MS;
     let due_ms = period.saturating_add(1).saturating_mul(DEFERRAL_MS);
     let [chain, address, asset] = holding.key(chain);
-    let values = params![chain, address, asset, integer(height), integer(due_ms)];
+    let values = named![chain, address, asset, height, due_ms];
 
-    let merge = format!("DELETE FROM due_check WHERE {OF_HOLDING} AND height < ?4 AND due_ms = ?5");
-    execute(tx, &merge, values)?;
+    let merge = "DELETE FROM due_check \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND height < :height \
+        AND due_ms = :due_ms";
+    execute(tx, merge, values)?;
 
-    let insert = "INSERT INTO due_check VALUES (?1, ?2, ?3, ?4, 1, ?5) \
+    let insert = "INSERT INTO due_check (chain, address, asset, height, is_mention, due_ms) \
+        VALUES (:chain, :address, :asset, :height, 1, :due_ms) \
         ON CONFLICT DO UPDATE SET is_mention = 1";
     execute(tx, insert, values)
 }
 
-/// Has the holdings with recent rows compared at the block that follows a replaced final one. Until
-/// their differences are in a page, only the journal knows of the replacement.
+/// Schedules checks of the holdings with recent rows, because the chain has replaced the final
+/// block before `height`. They are urgent: until their differences are in a signed page, a loss of
+/// the journal would erase all evidence of the replacement.
 pub(super) fn add_after_breach(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
     let oldest = height.saturating_sub(RECHECKED_BLOCKS);
-    let select = "SELECT DISTINCT address, asset FROM entry WHERE chain = ?1 AND block >= ?2";
-    let recent: Vec<(String, String)> =
-        query_all(tx, select, params![chain.to_string(), integer(oldest)])?;
+    let select = "SELECT DISTINCT address, asset FROM entry \
+        WHERE chain = :chain AND block >= :oldest";
+    let recent: Vec<(String, String)> = query_all(tx, select, named![chain, oldest])?;
 
     for (address, asset) in recent {
         add(tx, chain, Holding::parse(&address, &asset)?, height)?;
@@ -100,9 +105,11 @@ pub(crate) fn due(
     now_ms: u64,
     limit: usize,
 ) -> Stored<DueHoldings> {
+    // The `+` keeps SQLite from choosing an index by height; the one by time gives the order.
     let select = "SELECT address, asset FROM due_check \
-        WHERE chain = ?1 AND due_ms <= ?2 AND +height <= ?3 ORDER BY due_ms, height LIMIT ?4";
-    let values = params![chain.to_string(), integer(now_ms), integer(height), sql_count(limit)];
+        WHERE chain = :chain AND due_ms <= :now_ms AND +height <= :height \
+        ORDER BY due_ms, height LIMIT :limit";
+    let values = named![chain, now_ms, height, limit];
     let checks: Vec<(String, String)> = query_all(tx, select, values)?;
 
     let mut holdings = Vec::with_capacity(checks.len());
@@ -122,29 +129,31 @@ pub(crate) fn mentions(
     holding: Holding,
     heights: HeightRange,
 ) -> Stored<Vec<u64>> {
-    let select = format!(
-        "SELECT height FROM due_check \
-        WHERE {OF_HOLDING} AND height > ?4 AND height <= ?5 AND is_mention"
-    );
+    let select = "SELECT height FROM due_check \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND height > :low \
+        AND height <= :high AND is_mention";
     let [chain, address, asset] = holding.key(chain);
-    let values = params![chain, address, asset, integer(heights.low), integer(heights.high)];
-    Ok(query_values(tx, &select, values)?.into_iter().map(unsigned).collect())
+    let values = named![chain, address, asset, low = heights.low, high = heights.high];
+    Ok(query_values(tx, select, values)?.into_iter().map(unsigned).collect())
 }
 
-/// Records that a holding's books are right up to a height.
+/// Records that a holding's books are right up to a height: removes its checks up to there, and
+/// marks it as *read*, which means compared with the chain at least once.
 pub(crate) fn finish(tx: &Tx<'_>, chain: Chain, holding: Holding, height: u64) -> Stored<()> {
     let [chain_name, address, asset] = holding.key(chain);
-    let delete = format!("DELETE FROM due_check WHERE {OF_HOLDING} AND height <= ?4");
-    let values = params![chain_name, address, asset, integer(height)];
-    let was_due = execute_changes(tx, &delete, values)?;
+    let delete = "DELETE FROM due_check \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND height <= :height";
+    let values = named![chain = chain_name, address, asset, height];
+    let was_due = execute_changes(tx, delete, values)?;
     if was_due || !passes::cover_all_addresses(chain) {
         return coverage::mark_read(tx, chain, holding);
     }
 
-    // No balance is created, because the rotation's position stands for the millions of holdings
-    // that have no row.
-    let update = format!("UPDATE balance SET is_read = 1 WHERE {OF_HOLDING} AND is_read IS NOT 1");
-    execute(tx, &update, [chain_name, address, asset])
+    // The rotation has read it. It passes millions of empty holdings, so its position stands for
+    // their marks, and only a balance that is stored already gets one.
+    let update = "UPDATE balance SET is_read = 1 \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND is_read IS NOT 1";
+    execute(tx, update, named![chain = chain_name, address, asset])
 }
 
 /// Has a holding that could not be compared at a height checked again at `due_ms`.
@@ -156,17 +165,20 @@ pub(crate) fn postpone(
     due_ms: u64,
 ) -> Stored<()> {
     let [chain, address, asset] = holding.key(chain);
-    let update = format!("UPDATE due_check SET due_ms = ?4 WHERE {OF_HOLDING}");
-    let had_checks = execute_changes(tx, &update, params![chain, address, asset, integer(due_ms)])?;
+    let update = "UPDATE due_check SET due_ms = :due_ms \
+        WHERE chain = :chain AND address = :address AND asset = :asset";
+    let had_checks = execute_changes(tx, update, named![chain, address, asset, due_ms])?;
 
     if !had_checks {
-        let values = params![chain, address, asset, integer(height), integer(due_ms)];
-        execute(tx, "INSERT INTO due_check VALUES (?1, ?2, ?3, ?4, 0, ?5)", values)?;
+        let values = named![chain, address, asset, height, due_ms];
+        let insert = "INSERT INTO due_check (chain, address, asset, height, is_mention, due_ms) \
+            VALUES (:chain, :address, :asset, :height, 0, :due_ms)";
+        execute(tx, insert, values)?;
     }
     Ok(())
 }
 
 /// Forgets all due checks of a chain that is not reconciled.
 pub(crate) fn clear(tx: &Tx<'_>, chain: Chain) -> Stored<()> {
-    execute(tx, "DELETE FROM due_check WHERE chain = ?1", [chain.to_string()])
+    execute(tx, "DELETE FROM due_check WHERE chain = :chain", named![chain])
 }

@@ -1,20 +1,15 @@
-//! The claims of outflows to requests that leave a part of their transaction open.
+//! The claims of outflows to *partial* requests, which leave a part of their transaction open, such
+//! as a Solana blockhash.
 //!
-//! Such a request explains one movement only. A second movement that matches it is a replay, unless
-//! a reorg or a lying endpoint has produced the first.
+//! Several transactions can match such a request, but it explains only one. So the first outflow
+//! claims it, and a second one is a replay, unless a reorg or a lying endpoint has produced the
+//! first.
+//!
+//! Outflows are stored as *movements*. A *sighting* is one endpoint's report of a movement. A
+//! movement is *dropped* if it has neither a sighting nor a quorum.
 
-use rusqlite::{Params, params};
-
-use super::{Stored, Tx, execute, exists, query_all, query_value};
-use crate::{chains::driver::Digest, programs::journal::integer};
-
-/// The condition that an endpoint reports a movement, or that a quorum did before it was replaced.
-const IS_REPORTED: &str =
-    "(has_quorum OR EXISTS (SELECT 1 FROM sighting WHERE movement = movement.id))";
-/// The condition that a movement is of another signed message than movement `?2`. Endpoints
-/// describe one transaction differently if the policy gains a token between their reads.
-const IS_OTHER_MESSAGE: &str = "(body ->> 'exact' = \
-    (SELECT own.body ->> 'exact' FROM movement AS own WHERE own.id = ?2)) IS NOT TRUE";
+use super::{Stored, Tx, execute, exists, named, query_all, query_value, query_values};
+use crate::chains::driver::Digest;
 
 /// The availability of a request to an outflow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,36 +21,38 @@ pub(super) enum RequestAvailability {
     Used,
 }
 
+/// Another transaction's movement that has claimed the request which an outflow matches.
+struct RivalMovement {
+    id: Digest,
+    has_quorum: bool,
+    is_final: bool,
+}
+
 pub(super) fn availability(
     tx: &Tx<'_>,
     request: &Digest,
     outflow: &Digest,
     quorum: usize,
 ) -> Stored<RequestAvailability> {
-    // The claim of a dropped movement binds nobody, and is checked again if the movement returns.
-    let select = format!("SELECT has_quorum FROM movement WHERE id = ?1 AND {IS_REPORTED}");
-    let Some(has_quorum) = query_value::<bool>(tx, &select, [outflow])? else {
+    // A dropped outflow is no replay. Its claim binds nobody, and is withdrawn if it returns.
+    if is_dropped(tx, outflow)? {
         return Ok(RequestAvailability::Free);
-    };
-    if exists(tx, "SELECT 1 FROM used_request WHERE id = ?1", [request])? {
+    }
+    // The movement that used the request may have been pruned.
+    if exists(tx, "SELECT 1 FROM used_request WHERE id = :request", named![request])? {
         return Ok(RequestAvailability::Used);
     }
 
-    let select = format!(
-        "SELECT has_quorum, is_final, \
-        (SELECT count(*) FROM sighting AS theirs JOIN sighting AS ours USING (follower) \
-        WHERE theirs.movement = movement.id AND ours.movement = ?2) \
-        FROM movement WHERE request = ?1 AND id <> ?2 AND {IS_REPORTED} AND {IS_OTHER_MESSAGE}"
-    );
-    let rivals: Vec<(bool, bool, u16)> = query_all(tx, &select, [request, outflow])?;
-
+    let outflow_has_quorum = has_quorum(tx, outflow)?;
     let mut availability = RequestAvailability::Free;
-    for (rival_has_quorum, rival_is_final, reporters_of_both) in rivals {
-        if rival_is_final || usize::from(reporters_of_both) >= quorum {
+    for rival in rivals(tx, request, outflow)? {
+        // No reorg removes a final rival, and a quorum that reports both has them on one branch.
+        if rival.is_final || count_common_endpoints(tx, &rival.id, outflow)? >= quorum {
             return Ok(RequestAvailability::Used);
         }
-        // A movement with a quorum prevails over one without.
-        if rival_has_quorum || !has_quorum {
+
+        let outflow_prevails = outflow_has_quorum && !rival.has_quorum;
+        if !outflow_prevails {
             availability = RequestAvailability::Contested;
         }
     }
@@ -63,7 +60,7 @@ pub(super) fn availability(
 }
 
 /// Returns whether a request is free for an outflow. An outflow with a quorum then takes it from
-/// the movements without one, which are matched again.
+/// its rivals, none of which has one.
 pub(super) fn try_claim(
     tx: &Tx<'_>,
     request: &Digest,
@@ -75,28 +72,70 @@ pub(super) fn try_claim(
         return Ok(false);
     }
 
-    let select = "SELECT has_quorum FROM movement WHERE id = ?1";
-    let has_quorum = query_value(tx, select, [outflow])?.unwrap_or(false);
-    if has_quorum {
-        let rivals = format!("request = ?3 AND {IS_REPORTED} AND {IS_OTHER_MESSAGE}");
-        reopen(tx, &rivals, params![integer(now_ms), outflow, request])?;
+    if has_quorum(tx, outflow)? {
+        for rival in rivals(tx, request, outflow)? {
+            withdraw_claim(tx, &rival.id, now_ms)?;
+        }
     }
     Ok(true)
 }
 
-/// Withdraws the claim of a movement that all endpoints had dropped and that one reports again.
-/// Another movement may have used its request meanwhile.
+/// Withdraws the claim of a dropped movement that an endpoint reports again. Another movement may
+/// have used its request meanwhile.
 pub(super) fn reopen_if_dropped(tx: &Tx<'_>, id: &Digest, now_ms: u64) -> Stored<()> {
-    reopen(tx, &format!("id = ?2 AND NOT {IS_REPORTED}"), params![integer(now_ms), id])
+    if is_dropped(tx, id)? {
+        withdraw_claim(tx, id, now_ms)?;
+    }
+    Ok(())
 }
 
-/// Withdraws the claims of the outflows that meet a condition, so that they are matched again. The
-/// first value is the time.
-fn reopen(tx: &Tx<'_>, condition: &str, values: impl Params) -> Stored<()> {
-    let update = format!(
-        "UPDATE movement \
-        SET state = 'new', request = NULL, is_partial = 0, seen_ms = ?1, due_ms = ?1 \
-        WHERE {condition} AND is_partial AND +state IN ('matched', 'signed')"
-    );
-    execute(tx, &update, values)
+/// Withdraws a movement's claim, if it has one, so that it is matched again like a new outflow.
+fn withdraw_claim(tx: &Tx<'_>, id: &Digest, now_ms: u64) -> Stored<()> {
+    let update = "UPDATE movement \
+        SET state = 'new', request = NULL, is_partial = 0, seen_ms = :now_ms, due_ms = :now_ms \
+        WHERE id = :id AND is_partial AND state IN ('matched', 'signed')";
+    execute(tx, update, named![id, now_ms])
+}
+
+/// Returns the movements of other transactions that have claimed a request and are not dropped.
+fn rivals(tx: &Tx<'_>, request: &Digest, outflow: &Digest) -> Stored<Vec<RivalMovement>> {
+    // The field `exact` is the fingerprint of the signed transaction, if that is known.
+    let select = "SELECT body ->> 'exact' FROM movement WHERE id = :outflow";
+    let own_fingerprint: Option<String> = query_value(tx, select, named![outflow])?.flatten();
+
+    let select = "SELECT id, has_quorum, is_final, body ->> 'exact' FROM movement \
+        WHERE request = :request AND id <> :outflow";
+    let claimants: Vec<(Digest, bool, bool, Option<String>)> =
+        query_all(tx, select, named![request, outflow])?;
+
+    let mut rivals = Vec::new();
+    for (id, has_quorum, is_final, fingerprint) in claimants {
+        // One transaction becomes two movements if the policy gains a token between the reads of
+        // two endpoints.
+        let is_same_transaction = fingerprint.is_some() && fingerprint == own_fingerprint;
+        if !is_same_transaction && !is_dropped(tx, &id)? {
+            rivals.push(RivalMovement { id, has_quorum, is_final });
+        }
+    }
+    Ok(rivals)
+}
+
+/// Returns whether a movement is dropped. A quorum counts without sightings, because it outlasts
+/// the replacement of the endpoints that formed it.
+fn is_dropped(tx: &Tx<'_>, id: &Digest) -> Stored<bool> {
+    let reported = "SELECT 1 FROM movement WHERE id = :id \
+        AND (has_quorum OR EXISTS (SELECT 1 FROM sighting WHERE sighting.movement = :id))";
+    Ok(!exists(tx, reported, named![id])?)
+}
+
+fn has_quorum(tx: &Tx<'_>, id: &Digest) -> Stored<bool> {
+    exists(tx, "SELECT 1 FROM movement WHERE id = :id AND has_quorum", named![id])
+}
+
+/// Returns the number of endpoints that report both movements.
+fn count_common_endpoints(tx: &Tx<'_>, first: &Digest, second: &Digest) -> Stored<usize> {
+    let select = "SELECT follower FROM sighting WHERE movement = :first \
+        INTERSECT SELECT follower FROM sighting WHERE movement = :second";
+    let common: Vec<i64> = query_values(tx, select, named![first, second])?;
+    Ok(common.len())
 }

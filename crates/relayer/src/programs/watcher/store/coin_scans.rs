@@ -1,92 +1,135 @@
-//! The progress of each endpoint's scans for coins from before their addresses were watched.
+//! The progress of each endpoint's *scans*, which look up the Bitcoin coins that addresses had
+//! before they were watched.
+//!
+//! Each batch of addresses that needs a scan gets the next *scan number* when it is added; the
+//! others have zero. A *follower*, the reader of one endpoint, scans the addresses in the order of
+//! scan number and address, one *part* per call. It stores the scan number that it has completed,
+//! and the last address of its last part.
 
 use quorate_policy::chain::{Address, Chain};
-use rusqlite::params;
 
-use super::{Stored, Tx, execute, query_all, query_one};
-use crate::programs::journal::{integer, storage};
+use super::{Stored, Tx, execute, exists, named, query_all, query_one, query_value, unsigned};
+use crate::programs::journal::storage;
 
 /// The extent to which scans have found the old coins that a block may spend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ScanCoverage {
     /// Some addresses are not scanned yet.
     Pending,
-    /// A scan ran after the block, and so lacks the coins that it spends.
+    /// A scan ran after the block. It finds only unspent coins, and so lacks those that the block
+    /// spends.
     TooLate,
     Complete,
+}
+
+/// An address's place in the order of scanning. The default is before all addresses.
+#[derive(Default)]
+struct ScanPosition {
+    scan: i64,
+    address: String,
 }
 
 /// The addresses of one call.
 pub(crate) struct ScanPart {
     pub(crate) addresses: Vec<Address>,
-    /// The scan number of the last one.
-    end_scan: i64,
-    /// The text of the last one.
-    end_address: String,
+    /// The position of the last one.
+    end: ScanPosition,
 }
 
-/// Returns the coverage of the block at this height, for the addresses up to scan number `last`.
-pub(crate) fn coverage(tx: &Tx<'_>, follower: i64, last: u64, height: u64) -> Stored<ScanCoverage> {
-    let select = "SELECT scanned >= ?2, coalesce(height >= ?3, 0) \
-        FROM follower LEFT JOIN coin_scan ON follower = id WHERE id = ?1";
-    let (is_scanned, is_after_block): (bool, bool) =
-        query_one(tx, select, [follower, integer(last), integer(height)])?.unwrap_or_default();
+/// Returns the coverage of the block at this height, for the addresses up to `last_scan`.
+pub(crate) fn coverage(
+    tx: &Tx<'_>,
+    follower: i64,
+    last_scan: u64,
+    height: u64,
+) -> Stored<ScanCoverage> {
+    let complete = "SELECT 1 FROM follower WHERE id = :follower AND scanned >= :last_scan";
+    if !exists(tx, complete, named![follower, last_scan])? {
+        return Ok(ScanCoverage::Pending);
+    }
 
-    if !is_scanned {
-        Ok(ScanCoverage::Pending)
-    } else if is_after_block {
+    let after_block = "SELECT 1 FROM coin_scan WHERE follower = :follower AND height >= :height";
+    if exists(tx, after_block, named![follower, height])? {
         Ok(ScanCoverage::TooLate)
     } else {
         Ok(ScanCoverage::Complete)
     }
 }
 
-/// Records that the coins which blocks below `height` spend may have been forgotten.
+/// Makes the scans count as too late for the blocks below `height`. A follower that reads those
+/// blocks again may have deleted the coins that they spend.
 pub(super) fn distrust_until(tx: &Tx<'_>, follower: i64, height: i64) -> Stored<()> {
-    let update = "UPDATE coin_scan SET height = max(height, ?2 - 1) WHERE follower = ?1";
-    execute(tx, update, [follower, height])
+    let update = "UPDATE coin_scan SET height = max(height, :height - 1) \
+        WHERE follower = :follower";
+    execute(tx, update, named![follower, height])
 }
 
-/// Returns the next addresses up to scan number `last` whose existing coins a follower has not
-/// looked up. If there are none, it records that the scan is complete.
+/// Returns up to `size` addresses that a follower must scan next to complete `last_scan`. If none
+/// is left, it records the completion.
 pub(crate) fn next_part(
     tx: &Tx<'_>,
     chain: Chain,
     follower: i64,
-    last: u64,
+    last_scan: u64,
     size: usize,
 ) -> Stored<Option<ScanPart>> {
-    let last = integer(last);
-    let size = i64::try_from(size).unwrap_or(i64::MAX);
+    let Some(completed) = completed_scan(tx, follower)? else { return Ok(None) };
+    if completed >= last_scan {
+        return Ok(None);
+    }
 
-    // A scan before the follower's first block would miss the coins that are created in between.
-    let select = "SELECT scanned, coalesce(scan, 0), coalesce(address, '') \
-        FROM follower LEFT JOIN coin_scan ON follower = id \
-        WHERE id = ?1 AND scanned < ?2 AND next NOT NULL";
-    let position: Option<(i64, i64, String)> = query_one(tx, select, [follower, last])?;
-    let Some((scanned, after_scan, after_address)) = position else { return Ok(None) };
+    // A new follower has no coins at all, so it also scans the addresses with the number zero.
+    let first_scan = if completed == 0 { 0 } else { completed.saturating_add(1) };
+    let after = position(tx, follower)?;
 
-    // A new follower also lacks the coins of the addresses that needed no scan when they were
-    // added.
-    let select = "SELECT scan, address FROM address WHERE chain = ?1 AND (scan > ?2 OR ?2 = 0) \
-        AND scan <= ?3 AND (scan, address) > (?4, ?5) ORDER BY scan, address LIMIT ?6";
-    let values = params![chain.to_string(), scanned, last, after_scan, after_address, size];
+    let select = "SELECT scan, address FROM address \
+        WHERE chain = :chain AND scan BETWEEN :first_scan AND :last_scan \
+        AND (scan, address) > (:after_scan, :after_address) \
+        ORDER BY scan, address LIMIT :size";
+    let values = named![
+        chain,
+        first_scan,
+        last_scan,
+        after_scan = after.scan,
+        after_address = after.address,
+        size
+    ];
     let unscanned: Vec<(i64, String)> = query_all(tx, select, values)?;
-    let Some((end_scan, end_address)) = unscanned.last().cloned() else {
-        execute(tx, "UPDATE follower SET scanned = ?2 WHERE id = ?1", [follower, last])?;
+
+    let Some((scan, address)) = unscanned.last().cloned() else {
+        let complete = "UPDATE follower SET scanned = :last_scan WHERE id = :follower";
+        execute(tx, complete, named![follower, last_scan])?;
         return Ok(None);
     };
+    let end = ScanPosition { scan, address };
 
     let mut addresses = Vec::with_capacity(unscanned.len());
     for (_, address) in &unscanned {
         addresses.push(Address::parse(address).map_err(storage)?);
     }
-    Ok(Some(ScanPart { addresses, end_scan, end_address }))
+    Ok(Some(ScanPart { addresses, end }))
+}
+
+/// Returns the scan number that a follower has completed, or `None` until its first block is
+/// chosen. An earlier scan would miss the coins that are created before that block.
+fn completed_scan(tx: &Tx<'_>, follower: i64) -> Stored<Option<u64>> {
+    let select = "SELECT scanned FROM follower WHERE id = :follower AND next NOT NULL";
+    Ok(query_value(tx, select, named![follower])?.map(unsigned))
+}
+
+/// Returns the position at which a follower's last part ended.
+fn position(tx: &Tx<'_>, follower: i64) -> Stored<ScanPosition> {
+    let select = "SELECT scan, address FROM coin_scan WHERE follower = :follower";
+    match query_one(tx, select, named![follower])? {
+        Some((scan, address)) => Ok(ScanPosition { scan, address }),
+        None => Ok(ScanPosition::default()),
+    }
 }
 
 /// Records that a part was scanned at this height.
 pub(crate) fn finish_part(tx: &Tx<'_>, follower: i64, part: &ScanPart, height: u64) -> Stored<()> {
-    let upsert = "INSERT INTO coin_scan VALUES (?1, ?2, ?3, ?4) \
-        ON CONFLICT DO UPDATE SET scan = ?2, address = ?3, height = max(height, ?4)";
-    execute(tx, upsert, params![follower, part.end_scan, part.end_address, integer(height)])
+    let ScanPosition { scan, address } = &part.end;
+    let upsert = "INSERT INTO coin_scan VALUES (:follower, :scan, :address, :height) \
+        ON CONFLICT DO UPDATE SET scan = :scan, address = :address, height = max(height, :height)";
+    execute(tx, upsert, named![follower, scan, address, height])
 }

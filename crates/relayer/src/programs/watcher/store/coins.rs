@@ -1,19 +1,18 @@
-//! The Bitcoin outputs of watched addresses, as one endpoint has shown them.
+//! The *coins*: the Bitcoin outputs of watched addresses.
+//!
+//! An input does not name its address, so each *follower*, the reader of one endpoint, keeps the
+//! coins that it has seen. A coin's column `spent` has the height of the block that spent it.
 
 use std::collections::HashMap;
 
 use quorate_policy::chain::{Address, Chain};
-use rusqlite::params;
 
 use super::{
     Stored, Tx,
     addresses::{self, DepositAge},
-    execute, query_one, unsigned,
+    execute, named, query_one, unsigned,
 };
-use crate::{
-    chains::bitcoin::WatchedCoin,
-    programs::journal::{integer, storage},
-};
+use crate::{chains::bitcoin::WatchedCoin, programs::journal::storage};
 
 /// The blocks for which a spent coin is kept, in case a reorg restores it.
 const RETAINED_BLOCKS: u64 = 1_000;
@@ -27,23 +26,31 @@ pub(crate) fn add(
 ) -> Stored<()> {
     for coin in coins {
         let address = coin.address.to_string();
-        let values = params![follower, coin.outpoint, address, integer(coin.value)];
-        execute(tx, "INSERT OR IGNORE INTO coin VALUES (?1, ?2, ?3, ?4, NULL)", values)?;
+        let values = named![follower, outpoint = coin.outpoint, address, value = coin.value];
+        let insert = "INSERT OR IGNORE INTO coin (follower, outpoint, address, value) \
+            VALUES (:follower, :outpoint, :address, :value)";
+        execute(tx, insert, values)?;
         addresses::mark_used(tx, chain, &address, age)?;
     }
     Ok(())
 }
 
-/// Gives a new follower the coins that most of the previous ones, whose ids end at `last_old`, hold
-/// at its starting height. Its own scan finds only unspent coins, and so would miss a theft since
-/// that height.
-pub(super) fn inherit(tx: &Tx<'_>, follower: i64, last_old: i64) -> Stored<()> {
-    let copy = "WITH own AS (SELECT chain, next FROM follower WHERE id = ?1), \
-        donor AS (SELECT id FROM follower JOIN own USING (chain) WHERE id <= ?2) \
-        INSERT OR IGNORE INTO coin SELECT ?1, outpoint, address, value, NULL FROM coin \
-        WHERE follower IN donor AND (spent IS NULL OR spent >= (SELECT next FROM own)) \
-        GROUP BY outpoint, address, value HAVING 2 * count(*) > (SELECT count(*) FROM donor)";
-    execute(tx, copy, [follower, last_old])
+/// Gives a new follower the coins that were unspent at its starting height, according to most of
+/// the *donors*: its chain's followers with ids up to `last_old_id`. Its own scan finds only the
+/// coins that are unspent now, and so would miss a theft since that height.
+pub(super) fn inherit(tx: &Tx<'_>, follower: i64, last_old_id: i64) -> Stored<()> {
+    let select = "SELECT chain, next FROM follower WHERE id = :follower";
+    let position: Option<(String, Option<i64>)> = query_one(tx, select, named![follower])?;
+    let Some((chain, start_height)) = position else { return Ok(()) };
+
+    let copy = "WITH donor AS \
+            (SELECT id FROM follower WHERE chain = :chain AND id <= :last_old_id) \
+        INSERT OR IGNORE INTO coin (follower, outpoint, address, value) \
+        SELECT :follower, outpoint, address, value FROM coin \
+        WHERE follower IN (SELECT id FROM donor) AND (spent IS NULL OR spent >= :start_height) \
+        GROUP BY outpoint, address, value \
+        HAVING count(*) > (SELECT count(*) FROM donor) / 2";
+    execute(tx, copy, named![follower, chain, start_height, last_old_id])
 }
 
 /// Marks the inputs of the block at this height as spent, and returns those that are watched.
@@ -54,18 +61,19 @@ pub(crate) fn spend(
     inputs: Vec<String>,
 ) -> Stored<HashMap<String, WatchedCoin>> {
     // A block is read again after a reorg, which undoes its spends and all later ones.
-    let restore = "UPDATE coin SET spent = NULL WHERE follower = ?1 AND spent >= ?2";
-    execute(tx, restore, [follower, integer(height)])?;
+    let restore = "UPDATE coin SET spent = NULL WHERE follower = :follower AND spent >= :height";
+    execute(tx, restore, named![follower, height])?;
 
-    let oldest = integer(height.saturating_sub(RETAINED_BLOCKS));
-    execute(tx, "DELETE FROM coin WHERE follower = ?1 AND spent < ?2", [follower, oldest])?;
+    let oldest = height.saturating_sub(RETAINED_BLOCKS);
+    let delete = "DELETE FROM coin WHERE follower = :follower AND spent < :oldest";
+    execute(tx, delete, named![follower, oldest])?;
 
-    let update =
-        "UPDATE coin SET spent = ?3 WHERE follower = ?1 AND outpoint = ?2 RETURNING address, value";
+    let update = "UPDATE coin SET spent = :height \
+        WHERE follower = :follower AND outpoint = :outpoint RETURNING address, value";
     let mut spent = HashMap::new();
     for outpoint in inputs {
         let stored: Option<(String, i64)> =
-            query_one(tx, update, params![follower, outpoint, integer(height)])?;
+            query_one(tx, update, named![follower, outpoint, height])?;
         let Some((address, value)) = stored else { continue };
 
         let address = Address::parse(&address).map_err(storage)?;

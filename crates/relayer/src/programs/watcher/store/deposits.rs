@@ -1,10 +1,12 @@
-//! Derives a deposit's state from the endpoints that report it. One endpoint alone cannot have a
-//! customer credited, unless the quorum is one.
-
-use rusqlite::params;
+//! Derives a deposit's state from its *sightings*: the endpoints' reports of it in a block. One
+//! endpoint alone cannot have a customer credited, unless the quorum is one.
+//!
+//! A deposit is *pending* until a quorum has it in one block, then *seen*, and *confirmed* once
+//! that block is final for a quorum. A reorg makes it pending again. A deposit that cannot be spent
+//! is *held*, and is not confirmed here.
 
 use super::{
-    MovementState, Stored, Tx, decode_movement, execute, followers::FollowerContext, outbox,
+    MovementState, Stored, Tx, decode_movement, execute, followers::FollowerContext, named, outbox,
     query_all, query_one, screening, unsigned,
 };
 use crate::{
@@ -39,11 +41,17 @@ impl TryFrom<&rusqlite::Row<'_>> for BlockSupport {
 
 /// Returns the support for each block in which an endpoint has a deposit.
 fn support_by_block(tx: &Tx<'_>, id: &Digest) -> Stored<Vec<BlockSupport>> {
-    let select = "SELECT block, height, count(*), sum(height <= final AND NOT EXISTS \
-        (SELECT 1 FROM held_sighting AS held WHERE held.movement = ?1 AND held.follower = id)), \
-        min(head + 1 - height) \
-        FROM sighting JOIN follower ON id = follower WHERE movement = ?1 GROUP BY block, height";
-    query_all(tx, select, [id])
+    let select = "SELECT block, height, \
+            count(*) AS endpoints, \
+            count(*) FILTER (WHERE height <= follower.final AND held.follower IS NULL) \
+                AS final_endpoints, \
+            min(follower.head + 1 - height) AS confirmations \
+        FROM sighting \
+        JOIN follower ON follower.id = sighting.follower \
+        LEFT JOIN held_sighting AS held USING (movement, follower) \
+        WHERE sighting.movement = :id \
+        GROUP BY block, height";
+    query_all(tx, select, named![id])
 }
 
 /// A deposit in the block that its last event named.
@@ -58,8 +66,8 @@ impl StoredDeposit {
     /// Returns `None` for an outflow, and for a deposit that is held.
     fn load(tx: &Tx<'_>, id: &Digest) -> Stored<Option<Self>> {
         let select = "SELECT body, state, height, block FROM movement \
-            WHERE id = ?1 AND state IN ('pending', 'seen', 'confirmed')";
-        let stored: Option<(String, String, i64, String)> = query_one(tx, select, [id])?;
+            WHERE id = :id AND state IN ('pending', 'seen', 'confirmed')";
+        let stored: Option<(String, String, i64, String)> = query_one(tx, select, named![id])?;
         let Some((body, state, height, block)) = stored else { return Ok(None) };
         let Some(state) = MovementState::parse(&state) else { return Ok(None) };
 
@@ -129,6 +137,8 @@ pub(super) fn settle(tx: &Tx<'_>, context: FollowerContext<'_>, id: &Digest) -> 
         }
     }
 
-    let update = "UPDATE movement SET state = ?2, height = ?3, block = ?4 WHERE id = ?1";
-    execute(tx, update, params![id, deposit.state, deposit.height, deposit.block])
+    let update = "UPDATE movement SET state = :state, height = :height, block = :block \
+        WHERE id = :id";
+    let StoredDeposit { state, height, block, .. } = deposit;
+    execute(tx, update, named![id, state, height, block])
 }

@@ -1,20 +1,25 @@
 //! Adds rows to the books, and removes those that a reorg has made void.
 //!
-//! An id is booked once, and a holding's balance changes with each of its rows.
+//! An id is booked once, and the balance of a *holding*, one asset at one address, changes with
+//! each of its rows. A row is *provisional* until the block on which it depends is final, then
+//! *final*, and *paged* once a signed page has it. A paged row is never removed; a further row can
+//! *reverse* it.
+//!
+//! A *held* row books funds that cannot be spent. That of a coinbase output is *released* when the
+//! output matures: it is reversed, and a deposit takes its place.
 
 use bitcoin::constants::COINBASE_MATURITY;
 use quorate_policy::chain::{Chain, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
-use rusqlite::{named_params, params};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Stored, Tx, checks, coverage, execute,
+    NO_VALUES, Stored, Tx, checks, coverage, execute,
     holdings::{self, Holding},
     ledger::LedgerBlock,
-    query_all, query_value, query_values, row_ids, unsigned,
+    named, query_all, query_value, query_values, row_ids, unsigned,
 };
-use crate::programs::journal::{integer, storage};
+use crate::programs::journal::storage;
 
 /// The mark of a loss that the cluster did not sign.
 pub(crate) const UNSIGNED: &str = "unsigned";
@@ -72,8 +77,8 @@ pub(super) fn decode_row(body: &str) -> Stored<Row> {
 
 /// Returns the block of the row with this id, if it is booked.
 pub(crate) fn block_of(tx: &Tx<'_>, id: &str) -> Stored<Option<u64>> {
-    let select = "SELECT block FROM entry WHERE id = ?1";
-    Ok(query_value(tx, select, [row_ids::to_digest(id)?])?.map(unsigned))
+    let select = "SELECT block FROM entry WHERE id = :id";
+    Ok(query_value(tx, select, named![id = row_ids::to_digest(id)?])?.map(unsigned))
 }
 
 pub(crate) fn is_booked(tx: &Tx<'_>, id: &str) -> Stored<bool> {
@@ -83,7 +88,7 @@ pub(crate) fn is_booked(tx: &Tx<'_>, id: &str) -> Stored<bool> {
 /// Returns a number that rises with every row.
 pub(crate) fn last_number(tx: &Tx<'_>) -> Stored<i64> {
     let select = "SELECT seq FROM sqlite_sequence WHERE name = 'entry'";
-    Ok(query_value(tx, select, [])?.unwrap_or(0))
+    Ok(query_value(tx, select, NO_VALUES)?.unwrap_or(0))
 }
 
 /// Adds a provisional row, unless its id is booked. Returns its number if it is new.
@@ -94,36 +99,36 @@ pub(crate) fn book(tx: &Tx<'_>, chain: Chain, entry: &Entry) -> Stored<Option<i6
 
     let insert = "INSERT INTO entry (id, chain, address, asset, kind, block, anchor, amount, \
         state, body, announcement, matures) \
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, 'provisional', ?9, ?10, ?11) \
-        ON CONFLICT DO NOTHING RETURNING number";
-    let values = params![
-        row_ids::to_digest(&row.id)?,
-        row.chain,
-        row.address,
-        row.asset,
-        row.kind.as_str(),
-        integer(row.block),
-        integer(entry.anchor),
-        amount.to_string(),
-        serde_json::to_string(row).map_err(storage)?,
-        announcement.map_err(storage)?,
-        maturity_height(chain, row).map(integer),
+        VALUES (:id, :chain, :address, :asset, :kind, :block, :anchor, :amount, 'provisional', \
+        :body, :announcement, :matures) ON CONFLICT DO NOTHING RETURNING number";
+    let values = named![
+        id = row_ids::to_digest(&row.id)?,
+        chain = row.chain,
+        address = row.address,
+        asset = row.asset,
+        kind = row.kind.as_str(),
+        block = row.block,
+        anchor = entry.anchor,
+        amount = amount.to_string(),
+        body = serde_json::to_string(row).map_err(storage)?,
+        announcement = announcement.map_err(storage)?,
+        matures = maturity_height(chain, row)
     ];
     let Some(number) = query_value(tx, insert, values)? else { return Ok(None) };
 
     holdings::change_balance(tx, [&row.chain, &row.address, &row.asset], amount)?;
 
-    // A reversed row needs neither a new search nor an event.
+    // A reversed row needs neither an event nor a new search for its cause.
     if let Some(reversed) = &row.reverses {
-        let close = "UPDATE entry SET retry_ms = NULL, announcement = NULL WHERE id = ?1";
-        execute(tx, close, [row_ids::to_digest(reversed)?])?;
+        let close = "UPDATE entry SET retry_ms = NULL, announcement = NULL WHERE id = :id";
+        execute(tx, close, named![id = row_ids::to_digest(reversed)?])?;
     }
     Ok(Some(number))
 }
 
 /// Returns the amount by which a row changes the balance that endpoints report.
 fn effect_on_readings(chain: Chain, row: &Row) -> SignedAmount {
-    // A reading of Solana covers only the associated token account.
+    // Solana's held tokens are outside the associated token account, and only that one is read.
     if row.kind == RowKind::Held && chain.family() == Family::Solana {
         SignedAmount::ZERO
     } else {
@@ -144,11 +149,7 @@ fn maturity_height(chain: Chain, row: &Row) -> Option<u64> {
 pub(super) fn defer_releases(tx: &Tx<'_>, chain: Chain, next_height: u64) -> Stored<()> {
     let update = "UPDATE entry SET matures = max(block + :depth, :next_height) \
         WHERE chain = :chain AND matures NOT NULL";
-    let values = named_params! {
-        ":chain": chain.to_string(),
-        ":depth": MATURITY_DEPTH,
-        ":next_height": integer(next_height),
-    };
+    let values = named![chain, depth = MATURITY_DEPTH, next_height];
     execute(tx, update, values)
 }
 
@@ -163,9 +164,9 @@ pub(crate) fn reversal(original: &Row) -> Row {
 
 /// Turns the coinbase outputs that mature with this block into deposits.
 pub(super) fn release_mature(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> Stored<()> {
-    let select = "SELECT body FROM entry WHERE chain = ?1 AND matures = ?2 ORDER BY number";
-    let mature: Vec<String> =
-        query_values(tx, select, params![chain.to_string(), integer(block.height)])?;
+    let select = "SELECT body FROM entry WHERE chain = :chain AND matures = :height \
+        ORDER BY number";
+    let mature: Vec<String> = query_values(tx, select, named![chain, height = block.height])?;
 
     for body in mature {
         let mut row = decode_row(&body)?;
@@ -173,6 +174,7 @@ pub(super) fn release_mature(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> 
         row.time_ms = block.time_ms;
         book(tx, chain, &Entry::in_own_block(reversal(&row), None))?;
 
+        // The deposit gets the id that its webhooks have.
         row.id = hex::encode(row_ids::toggle_held(row_ids::to_digest(&row.id)?));
         row.kind = RowKind::Deposit;
         book(tx, chain, &Entry::in_own_block(row, Some(Announcement::Confirmed)))?;
@@ -180,18 +182,18 @@ pub(super) fn release_mature(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> 
     Ok(())
 }
 
-/// Removes the rows in this state that depend on a block after `height`, and has their holdings
-/// checked again.
+/// Removes the rows in this state that depend on a block after `height`, and schedules a comparison
+/// of their holdings with the chain.
 pub(super) fn discard(tx: &Tx<'_>, chain: Chain, state: EntryState, height: u64) -> Stored<()> {
     let removed: Vec<(String, String, String, String)> =
-        query_all(tx, &discard_statement(state), params![chain.to_string(), integer(height)])?;
+        query_all(tx, discard_statement(state), named![chain, height])?;
 
     for (address, asset, kind, amount) in removed {
         let holding = Holding::parse(&address, &asset)?;
         let amount = holdings::parse_amount(&amount)?;
         holdings::change_balance(tx, holding.key(chain).each_ref(), amount.negated())?;
 
-        // Only a holding that was never read can get an opening row again.
+        // Only a holding's first comparison books an opening balance, so it starts afresh.
         if RowKind::from_name(&kind) == RowKind::Opening {
             coverage::mark_unread(tx, chain, holding)?;
         }
@@ -200,15 +202,19 @@ pub(super) fn discard(tx: &Tx<'_>, chain: Chain, state: EntryState, height: u64)
     Ok(())
 }
 
-/// Returns the statement of [`discard`]. Left to itself, SQLite would read all of the chain's rows.
-pub(super) fn discard_statement(state: EntryState) -> String {
-    let state = match state {
-        EntryState::Provisional => "provisional",
-        EntryState::Final => "final",
-    };
-    format!(
-        "DELETE FROM entry INDEXED BY {state}_entries \
-        WHERE chain = ?1 AND anchor > ?2 AND state = '{state}' \
-        RETURNING address, asset, kind, amount"
-    )
+/// Returns the statement of [`discard`]. It names the state's index, because SQLite would otherwise
+/// read all of the chain's rows.
+pub(super) const fn discard_statement(state: EntryState) -> &'static str {
+    match state {
+        EntryState::Provisional => {
+            "DELETE FROM entry INDEXED BY provisional_entries \
+            WHERE chain = :chain AND anchor > :height AND state = 'provisional' \
+            RETURNING address, asset, kind, amount"
+        }
+        EntryState::Final => {
+            "DELETE FROM entry INDEXED BY final_entries \
+            WHERE chain = :chain AND anchor > :height AND state = 'final' \
+            RETURNING address, asset, kind, amount"
+        }
+    }
 }

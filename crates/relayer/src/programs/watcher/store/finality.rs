@@ -1,4 +1,11 @@
 //! Completes the rows whose blocks are final, and queues their events.
+//!
+//! A row is *provisional* until its *anchor*, the block on which it depends, is final. By then the
+//! watcher has compared that block's outflows with the signed requests. Its *verdict* on a
+//! transaction gives the rows their request id, or a mark such as `unsigned`.
+//!
+//! Deposits and outflows are stored as *movements*. A *sighting* is one endpoint's report of a
+//! movement at a height.
 
 use std::collections::HashMap;
 
@@ -7,31 +14,26 @@ use quorate_policy::{
     internal::deposit::WalletSelector,
 };
 use quorate_proto::books::{Row, RowKind};
-use rusqlite::params;
 
 use super::{
     MovementState, Stored, Tx, decode_movement,
     entries::{self, Announcement, UNSIGNED},
-    execute, exists, ledger, outbox, outflows, query_all, query_value, retries, row_ids,
+    execute, exists, ledger, named, outbox, outflows, query_all, query_value, retries, row_ids,
 };
 use crate::{
     chains::{directory::Directory, driver::Digest, movement::MovementKind},
-    programs::{
-        journal::{integer, storage},
-        watcher::events,
-    },
+    programs::{journal::storage, watcher::events},
 };
 
-/// The movements in the blocks at height `?2` that a quorum reports.
-const AT_HEIGHT: &str = "movement WHERE has_quorum AND id IN (SELECT movement FROM sighting \
-    WHERE follower IN (SELECT id FROM follower WHERE chain = ?1) AND height = ?2)";
-
-/// Returns whether an outflow at this height is being checked. That ends after `patience`.
+/// Returns whether an outflow at this height is still being compared with the requests. One that
+/// has raised an alert for taking too long no longer counts, so that it cannot hold up the books.
 pub(super) fn has_undecided_outflow(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<bool> {
-    let select = format!(
-        "SELECT 1 FROM {AT_HEIGHT} AND +state IN ('new', 'matched') AND +alerted_ms IS NULL"
-    );
-    exists(tx, &select, params![chain.to_string(), integer(height)])
+    // Each `+` rules out that column's index, so that SQLite starts from the block's sightings.
+    let select = "SELECT 1 FROM movement \
+        WHERE has_quorum AND +state IN ('new', 'matched') AND +alerted_ms IS NULL \
+        AND id IN (SELECT movement FROM sighting \
+            WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height = :height)";
+    exists(tx, select, named![chain, height])
 }
 
 /// The watcher's findings about the outflows of one transaction.
@@ -39,7 +41,7 @@ pub(super) fn has_undecided_outflow(tx: &Tx<'_>, chain: Chain, height: u64) -> S
 struct TransactionVerdict {
     /// The request for which the nodes signed it.
     request: Option<Digest>,
-    /// The wallet selector of that request.
+    /// The wallet selector of that request, which names its sender and any own recipient.
     selector: Option<String>,
     /// The mark of its losses, if an outflow is not verified.
     mark: Option<&'static str>,
@@ -57,6 +59,7 @@ impl TransactionVerdict {
             row.marks.push(mark.to_owned());
         }
 
+        // Only the request shows that a transfer of the coin is gas for a deposit address.
         if row.kind == RowKind::Internal
             && chain.family() != Family::Bitcoin
             && Asset::parse(&row.asset) == Ok(Asset::Native)
@@ -79,9 +82,11 @@ fn verdicts_in(
     chain: Chain,
     height: u64,
 ) -> Stored<HashMap<String, TransactionVerdict>> {
-    let select = format!("SELECT body, state, request FROM {AT_HEIGHT}");
+    let select = "SELECT body, state, request FROM movement WHERE has_quorum \
+        AND id IN (SELECT movement FROM sighting \
+            WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height = :height)";
     let movements: Vec<(String, String, Option<Digest>)> =
-        query_all(tx, &select, params![chain.to_string(), integer(height)])?;
+        query_all(tx, select, named![chain, height])?;
 
     let mut verdicts = HashMap::<String, TransactionVerdict>::new();
     for (body, state, request) in movements {
@@ -93,8 +98,9 @@ fn verdicts_in(
         let verdict = verdicts.entry(movement.transaction).or_default();
         match MovementState::parse(&state) {
             Some(MovementState::Signed) => {
-                let select = "SELECT sender FROM request WHERE fingerprint IN (?1, ?2) AND id = ?3";
-                let values = params![movement.exact, movement.partial, request];
+                let select = "SELECT sender FROM request \
+                    WHERE fingerprint IN (:exact, :partial) AND id = :request";
+                let values = named![exact = movement.exact, partial = movement.partial, request];
                 verdict.request = request;
                 verdict.selector = query_value(tx, select, values)?;
             }
@@ -133,9 +139,10 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
     let chain = directory.chain;
     let Some(extent) = ledger::extent(tx, chain)? else { return Ok(()) };
     let select = "SELECT number, body, announcement FROM entry \
-        WHERE chain = ?1 AND state = 'provisional' AND anchor <= ?2 ORDER BY anchor, number";
+        WHERE chain = :chain AND state = 'provisional' AND anchor <= :final_height \
+        ORDER BY anchor, number";
     let provisional: Vec<(i64, String, Option<String>)> =
-        query_all(tx, select, params![chain.to_string(), integer(extent.final_height)])?;
+        query_all(tx, select, named![chain, final_height = extent.final_height])?;
 
     let mut verdicts = VerdictCache::default();
     for (number, body, announcement) in provisional {
@@ -156,9 +163,10 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
             row.marks.push("unverified".to_owned());
         }
 
-        let update = "UPDATE entry SET state = 'final', kind = ?2, body = ?3 WHERE number = ?1";
+        let update = "UPDATE entry SET state = 'final', kind = :kind, body = :body \
+            WHERE number = :number";
         let body = serde_json::to_string(&row).map_err(storage)?;
-        execute(tx, update, params![number, row.kind.as_str(), body])?;
+        execute(tx, update, named![number, kind = row.kind.as_str(), body])?;
 
         if let Some(announcement) = announcement {
             announce(tx, directory, number, &row, announcement, extent.tip, now_ms)?;
@@ -186,9 +194,11 @@ fn announce(
 
     match announcement {
         Announcement::Held => {
-            // The event names the deposit, whose further events now come from its rows.
+            // The event has the deposit's id, not the row's. The state ends the movement's own
+            // events, because the row that releases the funds raises the confirmation.
             movement = row_ids::toggle_held(movement);
-            execute(tx, "UPDATE movement SET state = 'held' WHERE id = ?1", [movement])?;
+            let update = "UPDATE movement SET state = 'held' WHERE id = :movement";
+            execute(tx, update, named![movement])?;
         }
         Announcement::Unexplained => retries::schedule(tx, number, now_ms)?,
         Announcement::Unverified => outflows::note_unverified_withdrawal(tx, chain, now_ms)?,

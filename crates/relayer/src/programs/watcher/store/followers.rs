@@ -1,22 +1,21 @@
-//! The followers, one for each endpoint, and the positions from which they read.
+//! The followers, and the positions from which they read.
+//!
+//! A *follower* reads the blocks of one endpoint, and `next` is the lowest height that it has not
+//! read. It stores a *sighting* of each *movement* (a deposit or an outflow) that it finds, and a
+//! *report* of each block for the books. The *ledger* is the branch on which a quorum of those
+//! reports agrees. It cannot advance without them, so a follower must not be ahead of what it has
+//! reported.
 
 use quorate_policy::chain::Chain;
-use rusqlite::params;
 
 use super::{
-    Stored, Tx, coin_scans, coins, execute, query_all, query_one, query_value, query_values,
-    unsigned,
+    NO_VALUES, Stored, Tx, coin_scans, coins, execute, named, query_all, query_one, query_value,
+    query_values, unsigned,
 };
 use crate::{
     chains::directory::Directory,
     programs::journal::{integer, storage},
 };
-
-/// The sightings of movements that a quorum reports but that are not final, at the endpoints that
-/// report finality.
-const AWAITING_FINALITY: &str = "sighting JOIN movement ON movement.id = sighting.movement \
-    JOIN follower ON follower.id = sighting.follower \
-    WHERE has_quorum AND NOT is_final AND final > 0";
 
 /// The tables with rows of each follower.
 const FOLLOWER_TABLES: [&str; 8] = [
@@ -63,23 +62,27 @@ impl TryFrom<&rusqlite::Row<'_>> for EndpointHead {
     }
 }
 
-/// Returns the ids of these endpoints' followers, and forgets all others.
+/// Returns the ids of these endpoints' followers. Creates the missing ones, and removes all others.
 pub(crate) fn register(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Vec<i64>> {
     mark_replays(tx)?;
-    let last_old = query_value(tx, "SELECT coalesce(max(id), 0) FROM follower", [])?.unwrap_or(0);
 
-    let upsert = "INSERT INTO follower (chain, endpoint) VALUES (?1, ?2) \
-        ON CONFLICT DO UPDATE SET endpoint = ?2 RETURNING id";
+    // Ids rise, so the followers up to this one are those of the previous configuration.
+    let newest = "SELECT coalesce(max(id), 0) FROM follower";
+    let last_old_id = query_value(tx, newest, NO_VALUES)?.unwrap_or(0);
+
+    // The update changes nothing, but makes the statement return the id of an existing follower.
+    let upsert = "INSERT INTO follower (chain, endpoint) VALUES (:chain, :endpoint) \
+        ON CONFLICT DO UPDATE SET endpoint = :endpoint RETURNING id";
     let mut configured: Vec<i64> = Vec::new();
     for (chain, endpoint) in endpoints {
-        if let Some(follower) = query_value(tx, upsert, params![chain.to_string(), endpoint])? {
+        if let Some(follower) = query_value(tx, upsert, named![chain, endpoint])? {
             configured.push(follower);
         }
     }
 
     // The new followers inherit from the removed ones too, so those go last.
-    start_new_followers(tx, last_old)?;
-    for follower in query_values(tx, "SELECT id FROM follower", [])? {
+    start_new_followers(tx, last_old_id)?;
+    for follower in query_values(tx, "SELECT id FROM follower", NO_VALUES)? {
         if !configured.contains(&follower) {
             remove(tx, follower)?;
         }
@@ -87,136 +90,195 @@ pub(crate) fn register(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Vec
     Ok(configured)
 }
 
-/// Gives the followers without a position what the earlier ones, whose ids end at `last_old`, know.
-fn start_new_followers(tx: &Tx<'_>, last_old: i64) -> Stored<()> {
-    // A new endpoint starts where the slowest one is, even one that it replaces, or at the first
-    // movement or block of the books that awaits finality.
-    let inherit = format!(
-        "UPDATE follower AS new SET next = \
-        (SELECT min(next) FROM (SELECT chain, next FROM follower \
-        UNION ALL SELECT chain, final + 1 FROM ledger \
-        UNION ALL SELECT movement.chain, sighting.height FROM {AWAITING_FINALITY}) AS start \
-        WHERE start.chain = new.chain) WHERE next IS NULL RETURNING id"
-    );
-    for follower in query_values(tx, &inherit, [])? {
+/// Gives each follower without a position one, and what the old followers know up to there.
+fn start_new_followers(tx: &Tx<'_>, last_old_id: i64) -> Stored<()> {
+    let select = "SELECT id, chain FROM follower WHERE next IS NULL";
+    let unstarted: Vec<(i64, String)> = query_all(tx, select, NO_VALUES)?;
+
+    for (follower, chain) in unstarted {
+        let next = inherited_position(tx, &chain)?;
+        let update = "UPDATE follower SET next = :next WHERE id = :follower";
+        execute(tx, update, named![follower, next])?;
+
         inherit_final_movements(tx, follower)?;
-        coins::inherit(tx, follower, last_old)?;
+        coins::inherit(tx, follower, last_old_id)?;
     }
     Ok(())
+}
+
+/// Returns the lowest height for which a new follower's vote may be needed, or `None` on a new
+/// chain.
+fn inherited_position(tx: &Tx<'_>, chain: &str) -> Stored<Option<i64>> {
+    let select = "SELECT min(next) FROM follower WHERE chain = :chain";
+    let slowest_follower: Option<i64> = query_value(tx, select, named![chain])?.flatten();
+
+    let select = "SELECT final + 1 FROM ledger WHERE chain = :chain";
+    let after_final_block: Option<i64> = query_value(tx, select, named![chain])?;
+
+    // An endpoint whose final height is zero reports no finality, so nothing awaits it there.
+    let select = "SELECT min(sighting.height) FROM sighting \
+        JOIN movement ON movement.id = sighting.movement \
+        JOIN follower ON follower.id = sighting.follower \
+        WHERE movement.chain = :chain AND has_quorum AND NOT is_final AND follower.final > 0";
+    let awaiting_finality: Option<i64> = query_value(tx, select, named![chain])?.flatten();
+
+    Ok([slowest_follower, after_final_block, awaiting_finality].into_iter().flatten().min())
 }
 
 /// Counts a new follower as reporting the final movements, which it may never read. The last of the
 /// old endpoints could otherwise withdraw them alone.
 fn inherit_final_movements(tx: &Tx<'_>, follower: i64) -> Stored<()> {
-    // An outflow's height rests on one endpoint, and must not put it within reach of a reorg.
-    let copy = "INSERT OR IGNORE INTO sighting \
-        SELECT movement.id, ?1, iif(state = 'confirmed', height, 0), block \
+    // A quorum has agreed on the height of a confirmed deposit. That of an outflow rests on one
+    // endpoint, so its sighting gets the height zero, which no reorg reaches.
+    let copy = "INSERT OR IGNORE INTO sighting (movement, follower, height, block) \
+        SELECT movement.id, :follower, iif(state = 'confirmed', height, 0), block \
         FROM movement JOIN follower USING (chain) \
-        WHERE follower.id = ?1 AND is_final AND state NOT IN ('pending', 'seen')";
-    execute(tx, copy, [follower])
+        WHERE follower.id = :follower AND is_final AND state NOT IN ('pending', 'seen')";
+    execute(tx, copy, named![follower])
 }
 
 fn remove(tx: &Tx<'_>, follower: i64) -> Stored<()> {
-    // It can no longer report a reorg, so the remaining endpoints must form a quorum again.
-    let withdraw = format!(
-        "UPDATE movement SET has_quorum = 0 \
-        WHERE id IN (SELECT movement.id FROM {AWAITING_FINALITY} AND follower.id = ?1)"
-    );
-    execute(tx, &withdraw, [follower])?;
+    // It can no longer report a reorg, so its movements that await finality need a new quorum among
+    // the remaining endpoints.
+    if final_height(tx, follower)? > 0 {
+        let withdraw = "UPDATE movement SET has_quorum = 0 WHERE has_quorum AND NOT is_final \
+            AND id IN (SELECT movement FROM sighting WHERE follower = :follower)";
+        execute(tx, withdraw, named![follower])?;
+    }
 
     for table in FOLLOWER_TABLES {
-        execute(tx, &format!("DELETE FROM {table} WHERE follower = ?1"), [follower])?;
+        let delete = format!("DELETE FROM {table} WHERE follower = :follower");
+        execute(tx, &delete, named![follower])?;
     }
-    execute(tx, "DELETE FROM follower WHERE id = ?1", [follower])
+    execute(tx, "DELETE FROM follower WHERE id = :follower", named![follower])
 }
 
-/// Records the height that most endpoints have as final, on the chains whose ledgers are behind it.
-/// The blocks up to it are read again for the books alone.
+/// Starts a *replay* on each chain whose ledger is behind the height that most endpoints have as
+/// final. The blocks up to that height are read again for the books alone, because their movements
+/// are evaluated already.
 pub(super) fn mark_replays(tx: &Tx<'_>) -> Stored<()> {
-    let insert = "INSERT INTO replay SELECT chain, ranked.final FROM ledger JOIN \
-        (SELECT chain, final, row_number() OVER (PARTITION BY chain ORDER BY final DESC) AS place, \
-        count(*) OVER (PARTITION BY chain) AS endpoints FROM follower) AS ranked USING (chain) \
-        WHERE place = endpoints / 2 + 1 AND ranked.final > ledger.final \
-        ON CONFLICT DO UPDATE SET last = max(last, excluded.last)";
-    execute(tx, insert, [])
+    let ledgers: Vec<(String, i64)> = query_all(tx, "SELECT chain, final FROM ledger", NO_VALUES)?;
+
+    for (chain, ledger_final) in ledgers {
+        if let Some(last) = majority_final_height(tx, &chain)?
+            && last > ledger_final
+        {
+            let upsert = "INSERT INTO replay VALUES (:chain, :last) \
+                ON CONFLICT DO UPDATE SET last = max(last, :last)";
+            execute(tx, upsert, named![chain, last])?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the highest height that more than half of a chain's endpoints have as final.
+fn majority_final_height(tx: &Tx<'_>, chain: &str) -> Stored<Option<i64>> {
+    let select = "SELECT final FROM follower WHERE chain = :chain ORDER BY final DESC";
+    let heights: Vec<i64> = query_values(tx, select, named![chain])?;
+    Ok(heights.get(heights.len() / 2).copied())
 }
 
 /// Returns the head of each endpoint that has given a block, highest first.
 pub(crate) fn heads(tx: &Tx<'_>, chain: Chain) -> Stored<Vec<EndpointHead>> {
-    let select =
-        "SELECT endpoint, head FROM follower WHERE chain = ?1 AND head > 0 ORDER BY head DESC";
-    query_all(tx, select, [chain.to_string()])
+    let select = "SELECT endpoint, head FROM follower WHERE chain = :chain AND head > 0 \
+        ORDER BY head DESC";
+    query_all(tx, select, named![chain])
 }
 
 pub(super) fn final_height(tx: &Tx<'_>, follower: i64) -> Stored<u64> {
-    let select = "SELECT final FROM follower WHERE id = ?1";
-    Ok(query_value(tx, select, [follower])?.map_or(0, unsigned))
+    let select = "SELECT final FROM follower WHERE id = :follower";
+    Ok(query_value(tx, select, named![follower])?.map_or(0, unsigned))
 }
 
-/// Returns a follower's position. One without a position starts where the books need it, or else at
-/// `start`.
+/// Returns a follower's position. One without a position starts after the ledger's last final
+/// block, or at `start` if there is no ledger.
 pub(crate) fn cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<FollowerCursor> {
-    let begin = "UPDATE follower SET next = \
-        coalesce((SELECT ledger.final + 1 FROM ledger WHERE ledger.chain = follower.chain), ?2) \
-        WHERE id = ?1 AND next IS NULL";
-    execute(tx, begin, params![follower, integer(start)])?;
-    rewind_for_ledger(tx, follower)?;
-
-    let select = "SELECT next, \
-        (SELECT hash FROM block WHERE follower = id ORDER BY height DESC LIMIT 1) \
-        FROM follower WHERE id = ?1";
-    let Some((next, tip)) = query_one(tx, select, [follower])? else {
+    let select = "SELECT follower.next, ledger.final FROM follower LEFT JOIN ledger USING (chain) \
+        WHERE follower.id = :follower";
+    let stored: Option<(Option<i64>, Option<i64>)> = query_one(tx, select, named![follower])?;
+    let Some((stored_next, ledger_final)) = stored else {
         return Err(storage("a follower is missing"));
     };
+
+    let mut next = match stored_next {
+        Some(next) => next,
+        None => {
+            let next =
+                ledger_final.map_or_else(|| integer(start), |height| height.saturating_add(1));
+            let update = "UPDATE follower SET next = :next WHERE id = :follower";
+            execute(tx, update, named![follower, next])?;
+            next
+        }
+    };
+
+    // It lacks reports of the blocks before its first one, and of those that it passed in an
+    // earlier release or before the books were recovered.
+    if let Some(ledger_final) = ledger_final {
+        let unreported = first_unreported_height(tx, follower, ledger_final)?;
+        if unreported < next {
+            rewind(tx, follower, unreported)?;
+            coin_scans::distrust_until(tx, follower, next)?;
+            next = unreported;
+        }
+    }
+
+    let select = "SELECT hash FROM block WHERE follower = :follower ORDER BY height DESC LIMIT 1";
+    let tip = query_value(tx, select, named![follower])?;
     Ok(FollowerCursor { next: unsigned(next), tip, final_height: final_height(tx, follower)? })
 }
 
-/// Has a follower read the blocks that the ledger lacks from it: those before its first one, and
-/// those that it passed in an earlier release or before pages were recovered.
-fn rewind_for_ledger(tx: &Tx<'_>, follower: i64) -> Stored<()> {
-    let select = "SELECT next, ledger.final, \
-        (SELECT parent_height FROM reported_block WHERE follower = id ORDER BY height LIMIT 1), \
-        (SELECT max(height) FROM reported_block WHERE follower = id) \
-        FROM follower JOIN ledger USING (chain) WHERE id = ?1 AND next NOT NULL";
-    let stored: Option<(i64, i64, Option<i64>, Option<i64>)> = query_one(tx, select, [follower])?;
-    let Some((next, ledger_final, first_parent, last_reported)) = stored else { return Ok(()) };
+/// Returns the first height after the ledger's final blocks that a follower must still report.
+fn first_unreported_height(tx: &Tx<'_>, follower: i64, ledger_final: i64) -> Stored<i64> {
+    let select = "SELECT parent_height FROM reported_block WHERE follower = :follower \
+        ORDER BY height LIMIT 1";
+    let first_parent: Option<i64> = query_value(tx, select, named![follower])?;
 
-    // Its reports count only if they continue the ledger's final blocks without a gap.
-    let is_gapless = first_parent.is_some_and(|parent| parent <= ledger_final);
-    let last_usable = match last_reported {
-        Some(height) if is_gapless => height.max(ledger_final),
-        _ => ledger_final,
-    };
-    let resume = last_usable.saturating_add(1);
-    if next <= resume {
-        return Ok(());
+    // Its reports count only if they continue the final blocks without a gap.
+    let mut last_usable = ledger_final;
+    if first_parent.is_some_and(|parent| parent <= ledger_final) {
+        let select = "SELECT max(height) FROM reported_block WHERE follower = :follower";
+        let last_reported: i64 = query_value(tx, select, named![follower])?.unwrap_or(0);
+        last_usable = last_usable.max(last_reported);
     }
+    Ok(last_usable.saturating_add(1))
+}
 
-    for statement in [
-        "UPDATE movement SET has_quorum = 0 WHERE NOT is_final \
-        AND id IN (SELECT movement FROM sighting WHERE follower = ?1 AND height >= ?2)",
-        "DELETE FROM block WHERE follower = ?1 AND height >= ?2",
-        "DELETE FROM reported_block WHERE follower = ?1 AND height >= ?2",
-        "DELETE FROM sighting WHERE follower = ?1 AND height >= ?2 \
-        AND NOT (SELECT is_final FROM movement WHERE id = sighting.movement)",
-        "UPDATE follower SET next = ?2, final = min(final, ?2 - 1) WHERE id = ?1",
-    ] {
-        execute(tx, statement, [follower, resume])?;
-    }
-    coin_scans::distrust_until(tx, follower, next)
+/// Makes a follower read the blocks from `next` on again.
+fn rewind(tx: &Tx<'_>, follower: i64, next: i64) -> Stored<()> {
+    let values = named![follower, next];
+
+    // A reorg may have removed the movements in them meanwhile, unless those are final.
+    let withdraw_quorums = "UPDATE movement SET has_quorum = 0 WHERE NOT is_final \
+        AND id IN (SELECT movement FROM sighting WHERE follower = :follower AND height >= :next)";
+    execute(tx, withdraw_quorums, values)?;
+    let withdraw_sightings = "DELETE FROM sighting WHERE follower = :follower AND height >= :next \
+        AND NOT (SELECT is_final FROM movement WHERE id = sighting.movement)";
+    execute(tx, withdraw_sightings, values)?;
+
+    execute(tx, "DELETE FROM block WHERE follower = :follower AND height >= :next", values)?;
+    delete_reports_from(tx, follower, next)?;
+
+    let update =
+        "UPDATE follower SET next = :next, final = min(final, :next - 1) WHERE id = :follower";
+    execute(tx, update, values)
+}
+
+fn delete_reports_from(tx: &Tx<'_>, follower: i64, height: i64) -> Stored<()> {
+    let delete = "DELETE FROM reported_block WHERE follower = :follower AND height >= :height";
+    execute(tx, delete, named![follower, height])
 }
 
 /// Forgets the reports of blocks that a follower no longer has. An earlier release follows reorgs
 /// without removing them.
 pub(crate) fn forget_stale_reports(tx: &Tx<'_>) -> Stored<()> {
+    // The lowest report of each follower for which the join finds no block.
     let select = "SELECT follower, min(height) \
         FROM reported_block LEFT JOIN block USING (follower, height, hash) \
         WHERE block.scope IS NULL GROUP BY follower";
-    let first_stale: Vec<(i64, i64)> = query_all(tx, select, [])?;
+    let first_stale: Vec<(i64, i64)> = query_all(tx, select, NO_VALUES)?;
 
     for (follower, height) in first_stale {
-        let delete = "DELETE FROM reported_block WHERE follower = ?1 AND height >= ?2";
-        execute(tx, delete, [follower, height])?;
+        delete_reports_from(tx, follower, height)?;
     }
     Ok(())
 }

@@ -1,25 +1,25 @@
-//! Holdings: their booked balances, and the questions that a search asks about their rows.
+//! Holdings: their booked balances, and the queries by which reconciliation searches for the cause
+//! of a *difference* between such a balance and the chain's.
+//!
+//! The rows of the books are in the table `entry`. A *correction* is a row that books a difference
+//! instead of a transaction, and its *anchor* is the block at which the difference was read.
+//! Amounts are stored as decimal text, so they are added up here, and a loss starts with `-`.
 
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
 };
 use quorate_proto::books::{Row, SignedAmount};
-use rusqlite::params;
 
 use super::{
     Stored, Tx, execute, exists,
     ledger::{HeightRange, LedgerBlock, MAX_TIME_MS},
-    query_value, query_values, unsigned,
+    named, query_value, query_values, unsigned,
 };
-use crate::{
-    chains::directory::Directory,
-    programs::journal::{integer, storage},
-};
+use crate::{chains::directory::Directory, programs::journal::storage};
 
-/// The condition for the rows of the holding whose [`Holding::key`] the first three values are.
-pub(super) const OF_HOLDING: &str = "chain = ?1 AND address = ?2 AND asset = ?3";
-/// The condition for the rows that stand for a difference instead of a transaction.
+/// The SQL condition that a row is a correction. SQLite uses the index `corrections` only for a
+/// query with exactly this text.
 pub(super) const IS_CORRECTION: &str = "kind IN ('opening', 'adjustment', 'unexplained')";
 
 /// One asset at one address.
@@ -73,8 +73,10 @@ fn sum(amounts: &[String]) -> Stored<SignedAmount> {
 
 /// Returns the sum of the rows of the holding with this [`Holding::key`], if it is stored.
 fn booked_balance(tx: &Tx<'_>, key: [&String; 3]) -> Stored<Option<SignedAmount>> {
-    let select = "SELECT amount FROM balance WHERE chain = ?1 AND address = ?2 AND asset = ?3";
-    let amount: Option<String> = query_value(tx, select, key)?;
+    let [chain, address, asset] = key;
+    let select = "SELECT amount FROM balance \
+        WHERE chain = :chain AND address = :address AND asset = :asset";
+    let amount: Option<String> = query_value(tx, select, named![chain, address, asset])?;
     amount.as_deref().map(parse_amount).transpose()
 }
 
@@ -83,9 +85,9 @@ pub(super) fn change_balance(tx: &Tx<'_>, key: [&String; 3], change: SignedAmoun
     let balance = booked_balance(tx, key)?.unwrap_or_default().saturating_add(change);
 
     let [chain, address, asset] = key;
-    let upsert =
-        "INSERT INTO balance VALUES (?1, ?2, ?3, ?4, NULL) ON CONFLICT DO UPDATE SET amount = ?4";
-    execute(tx, upsert, params![chain, address, asset, balance.to_string()])
+    let upsert = "INSERT INTO balance (chain, address, asset, amount) \
+        VALUES (:chain, :address, :asset, :balance) ON CONFLICT DO UPDATE SET amount = :balance";
+    execute(tx, upsert, named![chain, address, asset, balance = balance.to_string()])
 }
 
 /// Returns by how much a balance after the block at `height` exceeds the booked one.
@@ -101,28 +103,31 @@ pub(crate) fn difference(
     let Some(booked_now) = booked_balance(tx, key.each_ref())? else { return Ok(balance) };
 
     let [chain, address, asset] = key;
-    let select =
-        "SELECT amount FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block > ?4";
-    let later = query_values(tx, select, params![chain, address, asset, integer(height)])?;
+    let select = "SELECT amount FROM entry \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND block > :height";
+    let later = query_values(tx, select, named![chain, address, asset, height])?;
 
     let booked_then = booked_now.saturating_sub(sum(&later)?);
     Ok(balance.saturating_sub(booked_then))
 }
 
-/// Returns whether a holding has a row or a mention within a range.
+/// Returns whether a holding may have changed within a range: it has a row there, or a *mention*. A
+/// mention is a scheduled check for a block that may hide a change, such as a contract's payment.
 pub(crate) fn has_moved(
     tx: &Tx<'_>,
     chain: Chain,
     holding: Holding,
     heights: HeightRange,
 ) -> Stored<bool> {
-    let select = "SELECT 1 FROM entry \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block > ?4 AND block <= ?5 \
-        UNION ALL SELECT 1 FROM due_check \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND height > ?4 AND height <= ?5 \
-        AND is_mention";
     let [chain, address, asset] = holding.key(chain);
-    exists(tx, select, params![chain, address, asset, integer(heights.low), integer(heights.high)])
+    let values = named![chain, address, asset, low = heights.low, high = heights.high];
+
+    let rows = "SELECT 1 FROM entry WHERE chain = :chain AND address = :address AND asset = :asset \
+        AND block > :low AND block <= :high";
+    let mentions = "SELECT 1 FROM due_check \
+        WHERE chain = :chain AND address = :address AND asset = :asset \
+        AND height > :low AND height <= :high AND is_mention";
+    Ok(exists(tx, rows, values)? || exists(tx, mentions, values)?)
 }
 
 /// Returns whether a holding has a row of this amount in a block.
@@ -134,9 +139,10 @@ pub(crate) fn has_amount_in(
     amount: SignedAmount,
 ) -> Stored<bool> {
     let select = "SELECT 1 FROM entry \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block = ?4 AND amount = ?5";
+        WHERE chain = :chain AND address = :address AND asset = :asset AND block = :height \
+        AND amount = :amount";
     let [chain, address, asset] = holding.key(chain);
-    exists(tx, select, params![chain, address, asset, integer(height), amount.to_string()])
+    exists(tx, select, named![chain, address, asset, height, amount = amount.to_string()])
 }
 
 /// Returns whether the books have a transaction that takes from a holding in a block.
@@ -147,11 +153,12 @@ pub(crate) fn has_outflow_in(
     height: u64,
 ) -> Stored<bool> {
     let select = format!(
-        "SELECT 1 FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block = ?4 \
+        "SELECT 1 FROM entry \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND block = :height \
         AND amount LIKE '-%' AND NOT {IS_CORRECTION}"
     );
     let [chain, address, asset] = holding.key(chain);
-    exists(tx, &select, params![chain, address, asset, integer(height)])
+    exists(tx, &select, named![chain, address, asset, height])
 }
 
 /// Returns the sum of a holding's unexplained losses that are not reversed.
@@ -160,13 +167,16 @@ pub(crate) fn unexplained_losses(
     chain: Chain,
     holding: Holding,
 ) -> Stored<SignedAmount> {
-    // An unexplained row has an announcement or a retry time until it is reversed.
+    // An unexplained row has a pending event or a time for its next search until it is reversed.
+    // The condition for corrections is redundant, but selects their index.
     let select = format!(
-        "SELECT amount FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 \
-        AND {IS_CORRECTION} AND kind = 'unexplained' AND amount LIKE '-%' \
+        "SELECT amount FROM entry \
+        WHERE chain = :chain AND address = :address AND asset = :asset AND {IS_CORRECTION} \
+        AND kind = 'unexplained' AND amount LIKE '-%' \
         AND (retry_ms NOT NULL OR announcement NOT NULL)"
     );
-    let losses = query_values(tx, &select, holding.key(chain))?;
+    let [chain, address, asset] = holding.key(chain);
+    let losses = query_values(tx, &select, named![chain, address, asset])?;
     sum(&losses)
 }
 
@@ -184,9 +194,10 @@ pub(crate) fn corrected_before(
 ) -> Stored<u64> {
     let select = format!(
         "SELECT coalesce(max(anchor), 0) FROM entry \
-        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND {IS_CORRECTION} AND anchor < ?4"
+        WHERE chain = :chain AND address = :address AND asset = :asset AND {IS_CORRECTION} \
+        AND anchor < :height"
     );
     let [chain, address, asset] = holding.key(chain);
-    let anchor = query_value(tx, &select, params![chain, address, asset, integer(height)])?;
+    let anchor = query_value(tx, &select, named![chain, address, asset, height])?;
     Ok(anchor.map_or(0, unsigned))
 }

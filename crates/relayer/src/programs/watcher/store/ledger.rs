@@ -1,13 +1,12 @@
-//! The blocks of the books.
+//! The *ledger*: the blocks whose balance changes are in the books.
 //!
-//! The ledger follows the branch on which a quorum of endpoints agrees, ahead of finality, so that
-//! balances can be compared while nodes still have their state.
+//! It follows the branch on which a quorum of endpoints agrees. It runs ahead of finality, so that
+//! balances can be compared while the endpoints still have their state. Its *tip* is its newest
+//! block. Only the hashes and times of recent blocks are *retained*.
 
 use quorate_policy::chain::Chain;
-use rusqlite::params;
 
-use super::{Stored, Tx, execute, query_one, unsigned};
-use crate::programs::journal::integer;
+use super::{Stored, Tx, execute, named, query_one, unsigned};
 
 /// The end of the year 9999. A later time could make the coordinator refuse the page.
 pub(super) const MAX_TIME_MS: u64 = 253_402_300_799_999;
@@ -55,8 +54,8 @@ pub(crate) struct LedgerBlock {
 
 /// Returns `None` until the chain's first block is booked.
 pub(crate) fn extent(tx: &Tx<'_>, chain: Chain) -> Stored<Option<LedgerExtent>> {
-    let select = "SELECT opened, opened_ms, tip, final FROM ledger WHERE chain = ?1";
-    let stored = query_one(tx, select, [chain.to_string()])?;
+    let select = "SELECT opened, opened_ms, tip, final FROM ledger WHERE chain = :chain";
+    let stored = query_one(tx, select, named![chain])?;
     let Some((opened, opened_ms, tip, final_height)) = stored else { return Ok(None) };
 
     Ok(Some(LedgerExtent {
@@ -69,9 +68,9 @@ pub(crate) fn extent(tx: &Tx<'_>, chain: Chain) -> Stored<Option<LedgerExtent>> 
 
 /// Returns the first retained block at this height or after it.
 pub(crate) fn block_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Option<LedgerBlock>> {
-    let select = "SELECT height, hash, time_ms FROM ledger_block WHERE chain = ?1 AND height >= ?2 \
-        ORDER BY height LIMIT 1";
-    let stored = query_one(tx, select, params![chain.to_string(), integer(height)])?;
+    let select = "SELECT height, hash, time_ms FROM ledger_block \
+        WHERE chain = :chain AND height >= :height ORDER BY height LIMIT 1";
+    let stored = query_one(tx, select, named![chain, height])?;
     let Some((height, hash, time_ms)) = stored else { return Ok(None) };
 
     Ok(Some(LedgerBlock { height: unsigned(height), hash, time_ms: unsigned(time_ms) }))
@@ -99,12 +98,11 @@ pub(crate) fn duration_ms(tx: &Tx<'_>, chain: Chain, heights: HeightRange) -> St
 
 /// Makes a block the tip.
 pub(super) fn push_block(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> Stored<()> {
-    let chain = chain.to_string();
-    let height = integer(block.height);
+    let height = block.height;
 
-    let insert = "INSERT OR REPLACE INTO ledger_block VALUES (?1, ?2, ?3, ?4)";
-    execute(tx, insert, params![chain, height, block.hash, integer(block.time_ms)])?;
-    execute(tx, "UPDATE ledger SET tip = ?2 WHERE chain = ?1", params![chain, height])
+    let insert = "INSERT OR REPLACE INTO ledger_block VALUES (:chain, :height, :hash, :time_ms)";
+    execute(tx, insert, named![chain, height, hash = block.hash, time_ms = block.time_ms])?;
+    execute(tx, "UPDATE ledger SET tip = :height WHERE chain = :chain", named![chain, height])
 }
 
 /// Starts a chain's ledger at `tip`, which counts as final. Its books begin after `opened`.
@@ -115,13 +113,13 @@ pub(super) fn start(
     opened_ms: u64,
     tip: &LedgerBlock,
 ) -> Stored<()> {
-    let chain_name = chain.to_string();
-    let height = integer(tip.height);
+    let height = tip.height;
 
-    let insert = "INSERT OR REPLACE INTO ledger VALUES (?1, ?2, ?3, ?4, ?4)";
-    execute(tx, insert, params![chain_name, integer(opened), integer(opened_ms), height])?;
-    let delete_later = "DELETE FROM ledger_block WHERE chain = ?1 AND height > ?2";
-    execute(tx, delete_later, params![chain_name, height])?;
+    let insert = "INSERT OR REPLACE INTO ledger (chain, opened, opened_ms, tip, final) \
+        VALUES (:chain, :opened, :opened_ms, :height, :height)";
+    execute(tx, insert, named![chain, opened, opened_ms, height])?;
+    let delete_later = "DELETE FROM ledger_block WHERE chain = :chain AND height > :height";
+    execute(tx, delete_later, named![chain, height])?;
 
     push_block(tx, chain, tip)
 }

@@ -2,7 +2,7 @@
 
 use quorate_audit::Entry;
 
-use super::{Stored, Tx, execute, query_all};
+use super::{NO_VALUES, Stored, Tx, execute, named, query_all};
 use crate::programs::journal::storage;
 
 /// An event with its position in the queue.
@@ -12,13 +12,13 @@ pub(crate) struct QueuedEvent {
 }
 
 pub(crate) fn queue(tx: &Tx<'_>, event: &Entry) -> Stored<()> {
-    execute(tx, "INSERT INTO outbox (entry) VALUES (?1)", [event.to_bytes()])
+    execute(tx, "INSERT INTO outbox (entry) VALUES (:entry)", named![entry = event.to_bytes()])
 }
 
 /// Returns the oldest queued events.
 pub(crate) fn queued(tx: &Tx<'_>) -> Stored<Vec<QueuedEvent>> {
     let select = "SELECT number, entry FROM outbox ORDER BY number LIMIT 256";
-    let stored: Vec<(i64, Vec<u8>)> = query_all(tx, select, [])?;
+    let stored: Vec<(i64, Vec<u8>)> = query_all(tx, select, NO_VALUES)?;
 
     let mut events = Vec::with_capacity(stored.len());
     for (number, bytes) in stored {
@@ -29,5 +29,5 @@ pub(crate) fn queued(tx: &Tx<'_>) -> Stored<Vec<QueuedEvent>> {
 
 /// Removes the events up to this number.
 pub(crate) fn dequeue(tx: &Tx<'_>, number: i64) -> Stored<()> {
-    execute(tx, "DELETE FROM outbox WHERE number <= ?1", [number])
+    execute(tx, "DELETE FROM outbox WHERE number <= :number", named![number])
 }

@@ -1,18 +1,24 @@
-//! The stored outflows, from their first check to their deletion.
+//! The stored outflows, from their first comparison with the requests to their deletion.
+//!
+//! An outflow is *undecided* while it is `new`, or `matched` to a request that the nodes' logs have
+//! not yet confirmed. Outflows share the table `movement` with deposits. A *follower* reads one
+//! endpoint, and a *sighting* is its report of a movement.
+//!
+//! Only configured chains have followers. The batches leave out all other chains, because no task
+//! decides their outflows, and those would fill every batch.
 
 use std::collections::BTreeMap;
 
 use quorate_policy::chain::Chain;
-use rusqlite::{Params, params};
 
 use super::{
-    MovementState, Stored, Tx, claims, decode_movement, execute, outbox, query_all, query_values,
-    screening, sql_count, unsigned,
+    MovementState, NO_VALUES, NamedValues, Stored, Tx, claims, decode_movement, execute, named,
+    outbox, prepare, query_all, query_values, screening, unsigned,
 };
 use crate::{
     chains::{directory::Directory, driver::Digest, movement::Movement},
     programs::{
-        journal::{integer, storage},
+        journal::storage,
         watcher::events::{self, OutflowEvent},
     },
 };
@@ -21,9 +27,6 @@ use crate::{
 const BATCH: u32 = 128;
 /// The time for which a movement is kept: a week.
 const RETENTION_MS: u64 = 7 * 86_400_000;
-/// The fields of an [`Outflow`], in order.
-const COLUMNS: &str = "id, chain, body, seen_ms, height, request, alerted_ms NOT NULL, \
-    is_partial * (SELECT created_ms FROM request_index)";
 
 /// A stored outflow.
 #[derive(Clone, Debug)]
@@ -36,12 +39,23 @@ pub(crate) struct Outflow {
     pub(crate) request: Option<Digest>,
     /// Whether an alert about it was raised.
     pub(crate) is_alerted: bool,
-    /// The earliest time at which its request may have been signed. A request with an open part
-    /// that is older than the journal may have been used unseen.
+    /// The earliest acceptable time of its request's signature. For a *partial* request, which
+    /// several transactions can match, that is the journal's creation: an older one may have been
+    /// used unseen. Otherwise it is zero.
     pub(crate) signed_after_ms: u64,
 }
 
 impl Outflow {
+    fn load(tx: &Tx<'_>, id: &Digest) -> Stored<Option<Self>> {
+        let select = "SELECT id, chain, body, seen_ms, height, request, \
+                alerted_ms NOT NULL AS is_alerted, \
+                iif(is_partial, (SELECT created_ms FROM request_index), 0) AS signed_after_ms \
+            FROM movement WHERE id = :id";
+        let values = named![id];
+        let mut statement = prepare(tx, select, values)?;
+        statement.query_and_then(values.pairs, Self::from_columns)?.next().transpose()
+    }
+
     fn from_columns(columns: &rusqlite::Row<'_>) -> Stored<Self> {
         let chain: String = columns.get(1)?;
         let body: String = columns.get(2)?;
@@ -85,39 +99,51 @@ pub(crate) struct OutflowCounts {
     pub(crate) undecided: u32,
 }
 
-/// Returns a batch of the outflows that meet a condition.
-///
-/// It leaves out the chains that are no longer configured, which have no followers. No task decides
-/// their outflows, so those would fill every batch.
-fn select(tx: &Tx<'_>, condition: &str, values: impl Params) -> Stored<Vec<Outflow>> {
-    let sql = format!(
-        "SELECT {COLUMNS} FROM movement \
-        WHERE chain IN (SELECT chain FROM follower) AND {condition} LIMIT {BATCH}"
-    );
-    let mut statement = tx.prepare_cached(&sql)?;
-    statement.query_and_then(values, Outflow::from_columns)?.collect()
+/// Returns the outflows whose ids a query selects.
+fn load_all(tx: &Tx<'_>, select_ids: &str, values: NamedValues<'_>) -> Stored<Vec<Outflow>> {
+    let mut outflows = Vec::new();
+    for id in query_values::<Digest>(tx, select_ids, values)? {
+        if let Some(outflow) = Outflow::load(tx, &id)? {
+            outflows.push(outflow);
+        }
+    }
+    Ok(outflows)
 }
 
-/// Returns the outflows in a state that are due, oldest first.
+/// Returns a batch of the outflows in a state that are due, oldest first.
 pub(crate) fn due(tx: &Tx<'_>, state: MovementState, now_ms: u64) -> Stored<Vec<Outflow>> {
-    select(tx, "state = ?1 AND due_ms <= ?2 ORDER BY due_ms", params![state, integer(now_ms)])
+    let select = format!(
+        "SELECT id FROM movement WHERE state = :state AND due_ms <= :now_ms \
+        AND chain IN (SELECT chain FROM follower) ORDER BY due_ms LIMIT {BATCH}"
+    );
+    load_all(tx, &select, named![state, now_ms])
 }
 
-/// Returns undecided outflows that were seen before this time and have raised no alert.
+/// Returns a batch of the undecided outflows that were seen before this time and have raised no
+/// alert.
 pub(crate) fn overdue(tx: &Tx<'_>, before_ms: u64) -> Stored<Vec<Outflow>> {
-    let condition = "state IN ('new', 'matched') AND +seen_ms < ?1 AND +alerted_ms IS NULL";
-    select(tx, condition, [integer(before_ms)])
+    // Each `+` rules out that column's index. The one by state selects far fewer movements.
+    let select = format!(
+        "SELECT id FROM movement \
+        WHERE state IN ('new', 'matched') AND +seen_ms < :before_ms AND +alerted_ms IS NULL \
+        AND chain IN (SELECT chain FROM follower) LIMIT {BATCH}"
+    );
+    load_all(tx, &select, named![before_ms])
 }
 
-/// Returns the unsigned outflows of a chain that a quorum reports and that have no incident yet.
+/// Returns a batch of a chain's unsigned outflows that a quorum reports and that have no incident
+/// yet.
 pub(crate) fn unanswered(tx: &Tx<'_>, chain: Chain, quorum: usize) -> Stored<Vec<Outflow>> {
-    let condition = "state = 'unsigned' AND chain = ?1 \
-        AND (SELECT count(*) FROM sighting WHERE movement = movement.id) >= ?2";
-    select(tx, condition, params![chain.to_string(), sql_count(quorum)])
+    let select = format!(
+        "SELECT id FROM movement WHERE state = 'unsigned' AND chain = :chain \
+        AND (SELECT count(*) FROM sighting WHERE sighting.movement = movement.id) >= :quorum \
+        LIMIT {BATCH}"
+    );
+    load_all(tx, &select, named![chain, quorum])
 }
 
 pub(crate) fn set_state(tx: &Tx<'_>, id: &Digest, state: MovementState) -> Stored<()> {
-    execute(tx, "UPDATE movement SET state = ?2 WHERE id = ?1", params![id, state])
+    execute(tx, "UPDATE movement SET state = :state WHERE id = :id", named![id, state])
 }
 
 /// Stores a finding and queues its event.
@@ -130,24 +156,25 @@ pub(crate) fn record(
 ) -> Stored<()> {
     // Another task may have raised an alert, reached a verdict or withdrawn the request since the
     // outflow was read.
-    let still_open = "id = ?1 AND state IN ('new', 'matched') AND request IS ?2";
-    let Some(outflow) = select(tx, still_open, params![outflow.id, outflow.request])?.pop() else {
-        return Ok(());
-    };
+    let still_undecided = "SELECT id FROM movement \
+        WHERE id = :id AND state IN ('new', 'matched') AND request IS :request";
+    let values = named![id = outflow.id, request = outflow.request];
+    let Some(outflow) = load_all(tx, still_undecided, values)?.pop() else { return Ok(()) };
     let id = &outflow.id;
 
     match finding {
         Finding::Matched { request, is_partial } => {
+            // A partial request explains one outflow only, so another may have taken it.
             if is_partial && !claims::try_claim(tx, &request, id, directory.quorum, now_ms)? {
                 return Ok(());
             }
-            let update = "UPDATE movement SET state = 'matched', request = ?2, is_partial = ?3 \
-                WHERE id = ?1";
-            execute(tx, update, params![id, request, is_partial])
+            let update = "UPDATE movement SET state = 'matched', request = :request, \
+                is_partial = :is_partial WHERE id = :id";
+            execute(tx, update, named![id, request, is_partial])
         }
         Finding::Postponed(due_ms) => {
-            let update = "UPDATE movement SET due_ms = ?2 WHERE id = ?1";
-            execute(tx, update, params![id, integer(due_ms)])
+            let update = "UPDATE movement SET due_ms = :due_ms WHERE id = :id";
+            execute(tx, update, named![id, due_ms])
         }
         Finding::Signed => accept(tx, directory, &outflow, MovementState::Signed, now_ms),
         Finding::Expected => accept(tx, directory, &outflow, MovementState::Expected, now_ms),
@@ -172,9 +199,10 @@ fn accept(
     state: MovementState,
     now_ms: u64,
 ) -> Stored<()> {
-    let update = "UPDATE movement SET state = ?2, alerted_ms = NULL WHERE id = ?1";
-    execute(tx, update, params![outflow.id, state])?;
+    let update = "UPDATE movement SET state = :state, alerted_ms = NULL WHERE id = :id";
+    execute(tx, update, named![id = outflow.id, state])?;
 
+    // Its recipients are now known ones, which a sender of dust may imitate.
     for recipient in &outflow.movement.counterparties {
         screening::add_recipient(tx, outflow.chain, recipient)?;
     }
@@ -192,8 +220,8 @@ fn raise_alert(
     event: OutflowEvent,
     now_ms: u64,
 ) -> Stored<()> {
-    let update = "UPDATE movement SET alerted_ms = ?2 WHERE id = ?1";
-    execute(tx, update, params![outflow.id, integer(now_ms)])?;
+    let update = "UPDATE movement SET alerted_ms = :now_ms WHERE id = :id";
+    execute(tx, update, named![id = outflow.id, now_ms])?;
     announce(tx, directory, outflow, event, now_ms)
 }
 
@@ -205,33 +233,36 @@ fn announce(
     event: OutflowEvent,
     now_ms: u64,
 ) -> Stored<()> {
-    let select = "SELECT endpoint FROM sighting JOIN follower ON id = follower WHERE movement = ?1";
-    let endpoints = query_values(tx, select, [outflow.id])?;
+    let select = "SELECT endpoint FROM sighting JOIN follower ON follower.id = sighting.follower \
+        WHERE movement = :id";
+    let endpoints = query_values(tx, select, named![id = outflow.id])?;
     outbox::queue(tx, &events::outflow(event, directory, outflow, endpoints, now_ms))
 }
 
 /// Records the alert about a withdrawal that only reconciliation has found, for [`counts`].
 pub(super) fn note_unverified_withdrawal(tx: &Tx<'_>, chain: Chain, now_ms: u64) -> Stored<()> {
-    let insert = "INSERT INTO unverified_withdrawal VALUES (?1, ?2)";
-    execute(tx, insert, params![chain.to_string(), integer(now_ms)])
+    let insert = "INSERT INTO unverified_withdrawal VALUES (:chain, :now_ms)";
+    execute(tx, insert, named![chain, now_ms])
 }
 
 /// Counts the undecided outflows, and the alerts since a time, by chain.
 pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, OutflowCounts>> {
     let mut by_chain = BTreeMap::<String, OutflowCounts>::new();
 
-    let alerts = "SELECT chain, sum(state IN ('unsigned', 'answered')), \
-        sum(state NOT IN ('unsigned', 'answered')) \
-        FROM (SELECT chain, state FROM movement WHERE alerted_ms > ?1 \
-            UNION ALL SELECT chain, 'unverified' FROM unverified_withdrawal WHERE alerted_ms > ?1) \
-        GROUP BY chain";
-    for (chain, unsigned, unverified) in query_all(tx, alerts, [integer(since_ms)])? {
+    // An alert is about an unsigned outflow (`answered` once it has an incident) or an
+    // unverified one.
+    let alerts = "WITH alert AS ( \
+            SELECT chain, state IN ('unsigned', 'answered') AS is_unsigned FROM movement \
+                WHERE alerted_ms > :since_ms \
+            UNION ALL SELECT chain, FALSE FROM unverified_withdrawal WHERE alerted_ms > :since_ms) \
+        SELECT chain, sum(is_unsigned), sum(NOT is_unsigned) FROM alert GROUP BY chain";
+    for (chain, unsigned, unverified) in query_all(tx, alerts, named![since_ms])? {
         by_chain.insert(chain, OutflowCounts { unsigned, unverified, undecided: 0 });
     }
 
     let open =
         "SELECT chain, count(*) FROM movement WHERE state IN ('new', 'matched') GROUP BY chain";
-    for (chain, undecided) in query_all(tx, open, [])? {
+    for (chain, undecided) in query_all(tx, open, NO_VALUES)? {
         by_chain.entry(chain).or_default().undecided = undecided;
     }
     Ok(by_chain)
@@ -239,20 +270,24 @@ pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, Outf
 
 /// Deletes the old movements that every follower has passed, deposits included.
 pub(crate) fn prune(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
-    let oldest_ms = integer(now_ms.saturating_sub(RETENTION_MS));
-    execute(tx, "DELETE FROM unverified_withdrawal WHERE alerted_ms < ?1", [oldest_ms])?;
+    let oldest_ms = now_ms.saturating_sub(RETENTION_MS);
+    let delete = "DELETE FROM unverified_withdrawal WHERE alerted_ms < :oldest_ms";
+    execute(tx, delete, named![oldest_ms])?;
 
-    let delete = "DELETE FROM movement WHERE seen_ms < ?1 AND state <> 'seen' AND NOT EXISTS \
-        (SELECT 1 FROM follower WHERE follower.chain = movement.chain AND next <= height) \
-        RETURNING id, CASE WHEN is_partial AND has_quorum THEN request END";
-    let deleted: Vec<(Digest, Option<Digest>)> = query_all(tx, delete, [oldest_ms])?;
+    // A deposit that is only `seen` stays, because it must still be confirmed or reverted.
+    let delete = "DELETE FROM movement WHERE seen_ms < :oldest_ms AND state <> 'seen' \
+        AND NOT EXISTS (SELECT 1 FROM follower \
+            WHERE follower.chain = movement.chain AND follower.next <= movement.height) \
+        RETURNING id, request, is_partial AND has_quorum";
+    let deleted: Vec<(Digest, Option<Digest>, bool)> = query_all(tx, delete, named![oldest_ms])?;
 
-    for (id, used_request) in deleted {
-        execute(tx, "DELETE FROM sighting WHERE movement = ?1", [id])?;
-        execute(tx, "DELETE FROM held_sighting WHERE movement = ?1", [id])?;
-        // The claim outlives its movement, or the request could explain a replay.
-        if let Some(request) = used_request {
-            execute(tx, "INSERT OR IGNORE INTO used_request VALUES (?1)", [request])?;
+    for (id, request, has_used_partial_request) in deleted {
+        execute(tx, "DELETE FROM sighting WHERE movement = :id", named![id])?;
+        execute(tx, "DELETE FROM held_sighting WHERE movement = :id", named![id])?;
+
+        // A partial request stays used, or it could explain a replay of the transaction.
+        if has_used_partial_request && let Some(request) = request {
+            execute(tx, "INSERT OR IGNORE INTO used_request VALUES (:request)", named![request])?;
         }
     }
     Ok(())

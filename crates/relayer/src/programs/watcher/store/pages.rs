@@ -1,29 +1,31 @@
-//! The pages of the books, into which final rows are sealed.
+//! The *pages* of the books: numbered lists of final rows, each with the hash of the page before
+//! it.
+//!
+//! To *seal* a page is to fill and store it. A page also has the wallet keys that were *pinned*
+//! (first seen) since the last one, and each chain's *progress*: the blocks through which it is
+//! booked, and through which it is *reconciled* with the chain's balances. A watcher that loses its
+//! journal recovers all this from the pages.
 
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{
     ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, Page, PageHash,
 };
-use rusqlite::params;
 
 use super::{
-    Stored, Tx, addresses, entries, execute, exists,
+    NO_VALUES, Stored, Tx, addresses, entries, execute, exists,
     ledger::{self, LedgerExtent, UNKNOWN_HASH},
-    passes, query_all, query_one, query_value, query_values, unsigned,
+    named, passes, prepare, query_all, query_one, query_value, query_values, unsigned,
 };
-use crate::{
-    chains::driver::Digest,
-    programs::journal::{integer, storage},
-};
+use crate::{chains::driver::Digest, programs::journal::storage};
 
 /// The most bytes of rows in a page. The rest is for keys and progress.
 const MAX_ROW_BYTES: usize = MAX_PAGE_BYTES / 2;
 /// The coordinator stores a page in one write, for which payments wait.
 const MAX_ROWS: u32 = 250;
 const MAX_KEYS: u32 = 500;
-/// The first `?1` pinned keys that no page has yet.
+/// Selects up to `:limit` pinned keys that no page has yet.
 const NEW_KEYS: &str =
-    "SELECT wallet, key FROM wallet_key EXCEPT SELECT wallet, key FROM paged_key LIMIT ?1";
+    "SELECT wallet, key FROM wallet_key EXCEPT SELECT wallet, key FROM paged_key LIMIT :limit";
 
 /// A page with its encoding's hash.
 #[derive(Clone, Debug)]
@@ -34,7 +36,7 @@ pub(crate) struct SealedPage {
 
 pub(crate) fn newest(tx: &Tx<'_>) -> Stored<Option<SealedPage>> {
     let select = "SELECT hash, content FROM page ORDER BY number DESC LIMIT 1";
-    let stored: Option<(Digest, Vec<u8>)> = query_one(tx, select, [])?;
+    let stored: Option<(Digest, Vec<u8>)> = query_one(tx, select, NO_VALUES)?;
     let Some((hash, content)) = stored else { return Ok(None) };
 
     let page = Page::decode(&content).map_err(storage)?;
@@ -43,19 +45,20 @@ pub(crate) fn newest(tx: &Tx<'_>) -> Stored<Option<SealedPage>> {
 
 pub(crate) fn count(tx: &Tx<'_>) -> Stored<u64> {
     let select = "SELECT coalesce(max(number) + 1, 0) FROM page";
-    Ok(query_value(tx, select, [])?.map_or(0, unsigned))
+    Ok(query_value(tx, select, NO_VALUES)?.map_or(0, unsigned))
 }
 
 pub(crate) fn hash_at(tx: &Tx<'_>, number: u64) -> Stored<Option<PageHash>> {
-    let select = "SELECT hash FROM page WHERE number = ?1";
-    Ok(query_value::<Digest>(tx, select, [integer(number)])?.map(PageHash::from))
+    let select = "SELECT hash FROM page WHERE number = :number";
+    Ok(query_value::<Digest>(tx, select, named![number])?.map(PageHash::from))
 }
 
 /// Returns the encoded pages from this number on that fit into one call.
 pub(crate) fn batch(tx: &Tx<'_>, first: u64) -> Stored<Vec<Vec<u8>>> {
-    let mut select =
-        tx.prepare_cached("SELECT content FROM page WHERE number >= ?1 ORDER BY number")?;
-    let stored = select.query_map([integer(first)], |columns| columns.get(0))?;
+    let select = "SELECT content FROM page WHERE number >= :first ORDER BY number";
+    let values = named![first];
+    let mut statement = prepare(tx, select, values)?;
+    let stored = statement.query_map(values.pairs, |columns| columns.get(0))?;
 
     let mut pages = Vec::new();
     let mut bytes = 0_usize;
@@ -72,32 +75,37 @@ pub(crate) fn batch(tx: &Tx<'_>, first: u64) -> Stored<Vec<Vec<u8>>> {
 
 /// Stores a page whose encoding is `content`, and that its keys are in a page.
 pub(super) fn insert(tx: &Tx<'_>, page: &Page, content: &[u8]) -> Stored<()> {
-    let values = params![integer(page.number), PageHash::of(content).to_bytes(), content];
-    execute(tx, "INSERT INTO page VALUES (?1, ?2, ?3)", values)?;
+    let values = named![number = page.number, hash = PageHash::of(content).to_bytes(), content];
+    execute(tx, "INSERT INTO page VALUES (:number, :hash, :content)", values)?;
 
     for KeyPin { wallet, key, .. } in &page.keys {
-        let values = params![wallet, hex::decode(key).map_err(storage)?];
-        execute(tx, "INSERT OR REPLACE INTO paged_key VALUES (?1, ?2)", values)?;
+        let values = named![wallet, key = hex::decode(key).map_err(storage)?];
+        execute(tx, "INSERT OR REPLACE INTO paged_key VALUES (:wallet, :key)", values)?;
     }
     Ok(())
 }
 
-/// Records that a page has the entry with this number. Its body stays only if a later row or search
-/// needs it.
+/// Records that a page has the row with this number.
+///
+/// Its body is deleted, unless it is needed later: to release a coinbase output when it `matures`,
+/// to search again for the cause of an unexplained row at `retry_ms`, or to notice by its block's
+/// hash that the chain has replaced a deposit from contracts.
 pub(super) fn mark_paged(tx: &Tx<'_>, number: i64) -> Stored<()> {
     let update = "UPDATE entry SET state = 'paged', announcement = NULL, \
-        body = iif(coalesce(matures, retry_ms, body ->> 'block_hash') NOT NULL, body, NULL) \
-        WHERE number = ?1";
-    execute(tx, update, [number])
+            body = CASE \
+                WHEN matures NOT NULL OR retry_ms NOT NULL OR body ->> 'block_hash' NOT NULL \
+                THEN body ELSE NULL END \
+        WHERE number = :number";
+    execute(tx, update, named![number])
 }
 
 /// Returns whether a final row or a key is not yet in a page.
 pub(crate) fn has_news(tx: &Tx<'_>) -> Stored<bool> {
-    Ok(has_final_row(tx)? || exists(tx, NEW_KEYS, [1])?)
+    Ok(has_final_row(tx)? || exists(tx, NEW_KEYS, named![limit = 1_u32])?)
 }
 
 fn has_final_row(tx: &Tx<'_>) -> Stored<bool> {
-    exists(tx, "SELECT 1 FROM entry WHERE state = 'final' LIMIT 1", [])
+    exists(tx, "SELECT 1 FROM entry WHERE state = 'final' LIMIT 1", NO_VALUES)
 }
 
 /// Fills an empty page with the new keys and the oldest final rows, and stores it.
@@ -111,7 +119,7 @@ pub(crate) fn seal(tx: &Tx<'_>, mut page: Page) -> Stored<Page> {
 }
 
 fn add_new_keys(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
-    let keys: Vec<(String, Vec<u8>)> = query_all(tx, NEW_KEYS, [MAX_KEYS])?;
+    let keys: Vec<(String, Vec<u8>)> = query_all(tx, NEW_KEYS, named![limit = MAX_KEYS])?;
     for (wallet, key) in keys {
         let mut pin = KeyPin::default();
         pin.wallet = wallet;
@@ -122,8 +130,9 @@ fn add_new_keys(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
 }
 
 fn add_final_rows(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
-    let select = "SELECT number, body FROM entry WHERE state = 'final' ORDER BY number LIMIT ?1";
-    let oldest: Vec<(i64, String)> = query_all(tx, select, [MAX_ROWS])?;
+    let select = "SELECT number, body FROM entry WHERE state = 'final' \
+        ORDER BY number LIMIT :limit";
+    let oldest: Vec<(i64, String)> = query_all(tx, select, named![limit = MAX_ROWS])?;
 
     let mut bytes = 0_usize;
     for (number, body) in oldest {
@@ -137,20 +146,25 @@ fn add_final_rows(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
     Ok(())
 }
 
-/// Updates the progress of each chain whose first block is final.
+/// Updates the progress of each chain whose first block is final. The page arrives with the
+/// progress of the page before it.
 ///
 /// A recovery resumes after the stated blocks, so no chain advances while final rows are left for
-/// later pages.
+/// later pages. A chain that no page has stated yet then starts at the block before its books.
 fn update_progress(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
     let has_all_rows = !has_final_row(tx)?;
 
     let started = "SELECT chain FROM ledger WHERE final > opened";
-    for chain_name in query_values::<String>(tx, started, [])? {
+    for chain_name in query_values::<String>(tx, started, NO_VALUES)? {
         let chain = Chain::parse(&chain_name).map_err(storage)?;
         let Some(extent) = ledger::extent(tx, chain)? else { continue };
 
-        let mut progress = match page.chains.iter().position(|stated| stated.chain == chain_name) {
-            Some(_) if !has_all_rows => continue,
+        let stated_at = page.chains.iter().position(|stated| stated.chain == chain_name);
+        if stated_at.is_some() && !has_all_rows {
+            continue;
+        }
+
+        let mut progress = match stated_at {
             Some(position) => page.chains.remove(position),
             None => ChainProgress::default(),
         };
@@ -204,16 +218,19 @@ fn raise_reconciled_block(
     Ok(())
 }
 
-/// Moves the pages from number `first` on, which nobody else has, back to the present if they are
-/// dated in the future. The pages after a changed one get its new hash.
+/// Moves the pages from number `first` on back to the present if they are dated in the future,
+/// because the coordinator refuses such pages. Nobody else may have them yet.
+///
+/// The pages after a changed one get its new hash, and each page stays later than the one before
+/// it.
 pub(crate) fn redate(tx: &Tx<'_>, first: u64, now_ms: u64) -> Stored<()> {
     let mut previous_hash = None;
     let mut earliest_ms = 0;
 
     // The page before `first` is read only for its hash and its time.
     for number in first.saturating_sub(1)..count(tx)? {
-        let select = "SELECT content FROM page WHERE number = ?1";
-        let Some(mut content) = query_value::<Vec<u8>>(tx, select, [integer(number)])? else {
+        let select = "SELECT content FROM page WHERE number = :number";
+        let Some(mut content) = query_value::<Vec<u8>>(tx, select, named![number])? else {
             return Err(storage("a page is missing"));
         };
         let mut page = Page::decode(&content).map_err(storage)?;
@@ -223,8 +240,9 @@ pub(crate) fn redate(tx: &Tx<'_>, first: u64, now_ms: u64) -> Stored<()> {
             page.issued_ms = page.issued_ms.min(now_ms).max(earliest_ms);
             content = page.encode();
 
-            let values = params![integer(number), PageHash::of(&content).to_bytes(), content];
-            execute(tx, "UPDATE page SET hash = ?2, content = ?3 WHERE number = ?1", values)?;
+            let values = named![number, hash = PageHash::of(&content).to_bytes(), content];
+            let update = "UPDATE page SET hash = :hash, content = :content WHERE number = :number";
+            execute(tx, update, values)?;
         }
 
         previous_hash = Some(PageHash::of(&content));

@@ -1,13 +1,18 @@
-//! The passes of the rotation over a chain's addresses, and the height that they have reconciled.
+//! The progress of the *rotation*, which compares all of a chain's balances with the books, in
+//! turn.
+//!
+//! A *pass* goes once over the addresses, in the order of their text, either for the coin or for
+//! the tokens. A complete pass is *pending* until the rows that it has found are final. Then the
+//! books count as *reconciled* through the height at which it began. The table `rotation` has that
+//! height in `pending`, and the height of the pass's last reading in `pending_end`.
 
 use quorate_policy::chain::{Address, Chain, Family};
-use rusqlite::params;
 
 use super::{
-    Stored, Tx, execute, holdings::IS_CORRECTION, query_all, query_one, query_value, sql_count,
-    unsigned,
+    NO_VALUES, Stored, Tx, execute, exists, holdings::IS_CORRECTION, named, query_all, query_one,
+    query_value, unsigned,
 };
-use crate::programs::journal::{integer, storage};
+use crate::programs::journal::storage;
 
 /// On Solana and Tron, a pass ends this many addresses after the last one with a deposit.
 const NEAR_ADDRESSES: u32 = 100;
@@ -23,11 +28,12 @@ pub(crate) enum PassAssets {
 #[derive(Clone, Debug)]
 pub(crate) struct RotationPass {
     pub(crate) assets: PassAssets,
-    /// The ledger's tip when it began, or the lowest height that it has read since.
+    /// The last booked block when it began, or the lowest height that it has read since.
     pub(crate) start: u64,
     /// Zero if it has never begun, or if a reorg has replaced a block that it read.
     pub(crate) started_ms: u64,
-    /// The directory's last scan number when it began.
+    /// The number of the newest batch of addresses that may have old coins, when it began. A later
+    /// batch calls for a new pass.
     pub(crate) scan: u64,
     /// The last address that it has read; `None` once it is complete.
     pub(crate) cursor: Option<String>,
@@ -37,7 +43,7 @@ pub(crate) struct RotationPass {
 #[derive(Debug)]
 pub(crate) struct PassAddress {
     pub(crate) address: Address,
-    /// Its wallet selector.
+    /// Its wallet selector, such as `hot/7`.
     pub(crate) account: String,
 }
 
@@ -48,15 +54,17 @@ pub(super) const fn cover_all_addresses(chain: Chain) -> bool {
 
 /// Returns whether the rotation is on unless the configuration says otherwise.
 pub(crate) fn rotates_by_default(tx: &Tx<'_>) -> Stored<bool> {
-    Ok(query_value(tx, "SELECT is_on FROM rotation_default", [])?.unwrap_or(false))
+    Ok(query_value(tx, "SELECT is_on FROM rotation_default", NO_VALUES)?.unwrap_or(false))
 }
 
+/// Returns the latest pass. A chain without one gets an empty pass that counts as complete.
 pub(crate) fn latest(tx: &Tx<'_>, chain: Chain, assets: PassAssets) -> Stored<RotationPass> {
-    let key = params![chain.to_string(), assets == PassAssets::Coin];
-    execute(tx, "INSERT OR IGNORE INTO rotation (chain, is_coin) VALUES (?1, ?2)", key)?;
+    let is_coin = assets == PassAssets::Coin;
+    let key = named![chain, is_coin];
+    execute(tx, "INSERT OR IGNORE INTO rotation (chain, is_coin) VALUES (:chain, :is_coin)", key)?;
 
-    let select =
-        "SELECT start, started_ms, scan, cursor FROM rotation WHERE chain = ?1 AND is_coin = ?2";
+    let select = "SELECT start, started_ms, scan, cursor FROM rotation \
+        WHERE chain = :chain AND is_coin = :is_coin";
     let (start, started_ms, scan, cursor) = query_one(tx, select, key)?.unwrap_or_default();
     Ok(RotationPass {
         assets,
@@ -74,11 +82,15 @@ pub(crate) fn addresses_after(
     cursor: &str,
     limit: usize,
 ) -> Stored<Vec<PassAddress>> {
-    let select = "SELECT address, account FROM address CROSS JOIN address_range ON id = range_id \
-        WHERE address.chain = ?1 AND address > ?2 AND (?3 OR position < used + ?4) \
-        ORDER BY address LIMIT ?5";
-    let reads_all = cover_all_addresses(chain);
-    let values = params![chain.to_string(), cursor, reads_all, NEAR_ADDRESSES, sql_count(limit)];
+    // `used` is the position after a range's last address with a deposit. `CROSS JOIN` makes SQLite
+    // walk the addresses in order, and so stop at the limit.
+    let select = "SELECT address, account \
+        FROM address CROSS JOIN address_range ON address_range.id = address.range_id \
+        WHERE address.chain = :chain AND address > :cursor \
+        AND (:reads_all OR position < used + :near) \
+        ORDER BY address LIMIT :limit";
+    let values =
+        named![chain, cursor, reads_all = cover_all_addresses(chain), near = NEAR_ADDRESSES, limit];
     let stored: Vec<(String, String)> = query_all(tx, select, values)?;
 
     let mut addresses = Vec::with_capacity(stored.len());
@@ -91,41 +103,49 @@ pub(crate) fn addresses_after(
 
 /// Stores the position of a pass, whose last reading was at the height `end`.
 pub(crate) fn save(tx: &Tx<'_>, chain: Chain, pass: &RotationPass, end: u64) -> Stored<()> {
-    let chain_name = chain.to_string();
     let is_coin = pass.assets == PassAssets::Coin;
-    let start = integer(pass.start);
-    let started_ms = integer(pass.started_ms);
+    let RotationPass { start, started_ms, scan, cursor, .. } = pass;
 
-    let update = "UPDATE rotation SET start = ?3, started_ms = ?4, scan = ?5, cursor = ?6 \
-        WHERE chain = ?1 AND is_coin = ?2";
-    let values = params![chain_name, is_coin, start, started_ms, integer(pass.scan), pass.cursor];
+    let update = "UPDATE rotation SET start = :start, started_ms = :started_ms, scan = :scan, \
+        cursor = :cursor WHERE chain = :chain AND is_coin = :is_coin";
+    let values = named![chain, is_coin, start, started_ms, scan, cursor];
     execute(tx, update, values)?;
-    if pass.cursor.is_some() {
+    if cursor.is_some() {
         return Ok(());
     }
 
-    // A complete pass is pending until it is final, and keeps that place against newer ones. A scan
-    // of Bitcoin counts before it is final, so a newer one can take its place.
-    let is_scan = chain.family() == Family::Bitcoin;
-    let complete = "UPDATE rotation SET covered = ?3, \
-        pending = iif(?5 OR pending IS NULL, ?3, pending), \
-        pending_end = iif(?5 OR pending IS NULL, ?4, pending_end) \
-        WHERE chain = ?1 AND is_coin = ?2";
-    execute(tx, complete, params![chain_name, is_coin, start, integer(end), is_scan])
+    // `covered` is the start of the last complete pass.
+    let complete = "UPDATE rotation SET covered = :start \
+        WHERE chain = :chain AND is_coin = :is_coin";
+    execute(tx, complete, named![chain, is_coin, start])?;
+
+    // A pending pass keeps its place, or a fast rotation would replace each before it is final. On
+    // Bitcoin a pass counts before it is final, so a newer one may replace it.
+    let may_replace = chain.family() == Family::Bitcoin;
+    let make_pending = "UPDATE rotation SET pending = :start, pending_end = :end \
+        WHERE chain = :chain AND is_coin = :is_coin AND (pending IS NULL OR :may_replace)";
+    let values = named![chain, is_coin, start, end, may_replace];
+    execute(tx, make_pending, values)
 }
 
 /// Limits the passes to the blocks up to `height`, after a reorg.
 pub(super) fn rewind(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
-    let values = params![chain.to_string(), integer(height)];
-    let update = "UPDATE rotation SET start = min(start, ?2), pending = min(pending, ?2), \
-        started_ms = iif(pending_end > ?2 OR start > ?2, 0, started_ms) WHERE chain = ?1";
-    execute(tx, update, values)?;
+    let values = named![chain, height];
 
-    // Bitcoin has no single checks, so a scan whose rows may have been removed does not count.
+    // Without a start time, a pass that has read a removed block is repeated.
+    let repeat = "UPDATE rotation SET started_ms = 0 \
+        WHERE chain = :chain AND (start > :height OR pending_end > :height)";
+    execute(tx, repeat, values)?;
+    let lower = "UPDATE rotation SET start = min(start, :height), pending = min(pending, :height) \
+        WHERE chain = :chain";
+    execute(tx, lower, values)?;
+
+    // Other chains compare the balances of the removed rows again, one by one. Bitcoin cannot, so a
+    // pass whose rows may have been removed does not count.
     if chain.family() == Family::Bitcoin {
-        let drop_scan = "UPDATE rotation SET pending = NULL, pending_end = NULL \
-            WHERE chain = ?1 AND pending_end > ?2";
-        execute(tx, drop_scan, values)?;
+        let drop_pending = "UPDATE rotation SET pending = NULL, pending_end = NULL \
+            WHERE chain = :chain AND pending_end > :height";
+        execute(tx, drop_pending, values)?;
     }
     Ok(())
 }
@@ -137,36 +157,44 @@ pub(super) fn advance_reconciled(
     chain: Chain,
     final_height: u64,
 ) -> Stored<Option<u64>> {
-    let chain_name = chain.to_string();
-    let values = params![chain_name, integer(final_height)];
+    let values = named![chain, final_height];
 
+    // A pass counts once its last reading is final, no balance of its blocks is due to be compared
+    // again, and no row up to its start is still provisional.
     let promote = "UPDATE rotation SET reconciled = pending, pending = NULL, pending_end = NULL \
-        WHERE chain = ?1 AND pending_end <= ?2 \
-        AND NOT EXISTS (SELECT 1 FROM due_check WHERE chain = ?1 AND height <= pending_end) \
+        WHERE chain = :chain AND pending_end <= :final_height \
+        AND NOT EXISTS (SELECT 1 FROM due_check WHERE chain = :chain AND height <= pending_end) \
         AND NOT EXISTS (SELECT 1 FROM entry \
-        WHERE chain = ?1 AND state = 'provisional' AND block <= pending)";
+            WHERE chain = :chain AND state = 'provisional' AND block <= pending)";
     execute(tx, promote, values)?;
 
-    // Bitcoin's blocks hide no change, so a scan without a difference also confirms the earlier
-    // blocks.
-    if chain.family() == Family::Bitcoin {
-        let promote = format!(
-            "UPDATE rotation SET reconciled = min(pending, ?2) \
-            WHERE chain = ?1 AND pending NOT NULL \
-            AND NOT EXISTS (SELECT 1 FROM due_check WHERE chain = ?1) \
-            AND NOT EXISTS (SELECT 1 FROM entry \
-            WHERE chain = ?1 AND state = 'provisional' AND {IS_CORRECTION})"
-        );
-        execute(tx, &promote, values)?;
+    // Bitcoin's blocks list every change, so a pass without a difference also confirms the earlier
+    // blocks. It counts at once for those that are final.
+    if chain.family() == Family::Bitcoin && !has_open_difference(tx, chain)? {
+        let promote = "UPDATE rotation SET reconciled = min(pending, :final_height) \
+            WHERE chain = :chain AND pending NOT NULL";
+        execute(tx, promote, values)?;
     }
 
-    let select = "SELECT min(reconciled) FROM rotation WHERE chain = ?1 \
+    // There is a result only if both passes, of the coin and of the tokens, have a height.
+    let select = "SELECT min(reconciled) FROM rotation WHERE chain = :chain \
         HAVING count(reconciled) = 2";
-    Ok(query_value(tx, select, [&chain_name])?.map(unsigned))
+    Ok(query_value(tx, select, named![chain])?.map(unsigned))
 }
 
-/// Records that recovered pages have had complete passes at this height.
+/// Returns whether a balance is due to be compared again, or has a difference that is not final.
+fn has_open_difference(tx: &Tx<'_>, chain: Chain) -> Stored<bool> {
+    let due = "SELECT 1 FROM due_check WHERE chain = :chain";
+    let provisional = format!(
+        "SELECT 1 FROM entry WHERE chain = :chain AND state = 'provisional' AND {IS_CORRECTION}"
+    );
+    Ok(exists(tx, due, named![chain])? || exists(tx, &provisional, named![chain])?)
+}
+
+/// Records a complete pass of the coin and one of the tokens at this height, as recovered pages
+/// state.
 pub(super) fn assume_complete(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
-    let insert = "INSERT INTO rotation (chain, is_coin, covered) VALUES (?1, 1, ?2), (?1, 0, ?2)";
-    execute(tx, insert, params![chain.to_string(), integer(height)])
+    let insert = "INSERT INTO rotation (chain, is_coin, covered) \
+        VALUES (:chain, 1, :height), (:chain, 0, :height)";
+    execute(tx, insert, named![chain, height])
 }

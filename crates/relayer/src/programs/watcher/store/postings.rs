@@ -1,4 +1,9 @@
-//! Postings: the balance changes on which endpoints vote, and the rows that they become.
+//! *Postings*: the balance changes on which endpoints vote, and the rows that they become.
+//!
+//! A block lists each deposit twice: as a *movement*, which raises the webhooks, and as a balance
+//! change. The change's row takes the movement's id, so that a backend credits the deposit once. A
+//! deposit is *held* if it cannot be spent; one transaction can pay both a held and a spendable
+//! part to a *holding*, which is one asset at one address.
 
 use std::collections::HashMap;
 
@@ -32,7 +37,7 @@ pub(crate) struct Posting {
     pub(crate) counterparty: Option<String>,
     /// The known senders, if it is a deposit.
     senders: Option<Vec<String>>,
-    /// Whether the deposit's movement raises its events.
+    /// Whether it has a movement of its own, which then raises the deposit's events.
     is_movement: bool,
 }
 
@@ -84,7 +89,7 @@ impl<'a> HeldDeposits<'a> {
         Self { movements: &block.movements, positions }
     }
 
-    /// Returns the one whose spendable part a change is.
+    /// Returns the held deposit of which a change is the spendable part, if any.
     fn with_spendable_part(&self, change: &'a BalanceChange) -> Option<&'a Movement> {
         if change.cause != Cause::Transfer || !change.amount.is_positive() {
             return None;
@@ -94,7 +99,7 @@ impl<'a> HeldDeposits<'a> {
     }
 }
 
-/// Returns a block's postings. Its movements must be numbered.
+/// Returns a block's postings. Equal movements in it must be numbered, so that their ids differ.
 pub(crate) fn of_block(chain: Chain, block: &Block) -> Vec<Posting> {
     let held_deposits = HeldDeposits::of(block);
     let mut change_ids = ChangeIds::default();
@@ -103,7 +108,9 @@ pub(crate) fn of_block(chain: Chain, block: &Block) -> Vec<Posting> {
     for change in &block.changes {
         let counterparty = change.counterparty.map(|address| address.to_string());
         let own_deposit = change.deposit.and_then(|position| block.movements.get(position));
-        // The spendable part of a held deposit keeps the id, which earlier releases confirm.
+
+        // The spendable part of a held deposit has no movement of its own. It takes the deposit's
+        // id, under which earlier releases have confirmed it, and the held part gets another.
         let deposit = own_deposit.or_else(|| held_deposits.with_spendable_part(change));
 
         let id = match deposit {
@@ -168,8 +175,8 @@ impl Posting {
         Ok(Some(Entry::in_own_block(row, announcement)))
     }
 
-    /// Returns the kind of a transfer. A gain is a deposit only if `is_from_outside`: a deposit
-    /// reports it, and none of its senders is watched.
+    /// Returns the kind of a transfer. A gain is a deposit only if `is_from_outside`: the block
+    /// lists it as a deposit, and none of its senders is watched.
     fn transfer_kind(&self, directory: &Directory, is_from_outside: bool) -> RowKind {
         let is_loss = self.amount.is_negative();
 
@@ -192,7 +199,7 @@ impl Posting {
         }
     }
 
-    /// Returns the event that its row must raise, because no movement does.
+    /// Returns the event that its row must raise, which is any that no movement has raised.
     fn announcement(&self, kind: RowKind, source: PostingSource) -> Option<Announcement> {
         let is_missed = source == PostingSource::Search;
         match kind {
@@ -204,8 +211,10 @@ impl Posting {
     }
 }
 
-/// Returns the kind of a transfer between two watched addresses. A top-up is told from its request.
+/// Returns the kind of a transfer between two watched addresses. A top-up of gas counts as internal
+/// until its block is final, because only its request identifies it.
 fn kind_between(directory: &Directory, from: &str, to: &str) -> RowKind {
+    // The account of a deposit address is like `hot/7`, and that of a main address like `hot`.
     let is_from_deposit_address =
         directory.account(from).is_some_and(|account| account.contains('/'));
     let is_to_main_address = directory.account(to).is_some_and(|account| !account.contains('/'));

@@ -1,18 +1,21 @@
-//! Rebuilds the books from pages, after the journal has lost them.
+//! Rebuilds the books from *pages*, after the journal has lost them.
+//!
+//! A page is a signed list of final rows, of which the coordinator has a copy. It also has newly
+//! seen wallet keys, and each chain's *progress*: the block through which its rows are complete.
+//! The *ledger*, the branch whose blocks are booked, resumes after that block.
 
 use quorate_policy::chain::Chain;
 use quorate_proto::books::{ChainProgress, KeyPin, Page, Row, RowKind};
-use rusqlite::params;
 
 use super::{
-    Stored, Tx, coverage,
+    NO_VALUES, Stored, Tx, coverage,
     entries::{self, Entry, EntryState},
     execute, followers,
     holdings::Holding,
     ledger::{self, LedgerBlock},
-    pages, passes, query_values, retries,
+    named, pages, passes, query_values, retries,
 };
-use crate::programs::journal::{integer, storage};
+use crate::programs::journal::storage;
 
 /// A page from the coordinator whose signature is verified.
 #[derive(Debug)]
@@ -22,8 +25,10 @@ pub(crate) struct RecoveredPage {
     pub(crate) content: Vec<u8>,
 }
 
-/// Takes over pages that follow the newest stored one. The ledger returns to their state, because
-/// they may have the rows that it has not paged under other ids.
+/// Takes over pages that follow the newest stored one.
+///
+/// The journal's own rows that no page has are removed first. The recovered pages may have the same
+/// changes under other ids, which would then count twice.
 pub(crate) fn import(tx: &Tx<'_>, recovered: &[RecoveredPage]) -> Stored<()> {
     let Some(last) = recovered.last() else { return Ok(()) };
     let last_progress = &last.page.chains;
@@ -33,8 +38,8 @@ pub(crate) fn import(tx: &Tx<'_>, recovered: &[RecoveredPage]) -> Stored<()> {
         pages::insert(tx, page, content)?;
 
         for KeyPin { wallet, key, .. } in &page.keys {
-            let values = params![wallet, hex::decode(key).map_err(storage)?];
-            execute(tx, "INSERT OR REPLACE INTO wallet_key VALUES (?1, ?2)", values)?;
+            let values = named![wallet, key = hex::decode(key).map_err(storage)?];
+            execute(tx, "INSERT OR REPLACE INTO wallet_key VALUES (:wallet, :key)", values)?;
         }
         for row in &page.rows {
             import_row(tx, row, last_progress)?;
@@ -49,16 +54,16 @@ pub(crate) fn import(tx: &Tx<'_>, recovered: &[RecoveredPage]) -> Stored<()> {
 
 /// Removes the rows that no page has, the blocks that are not final, and all progress.
 fn forget_unpaged_state(tx: &Tx<'_>) -> Stored<()> {
-    for chain in query_values::<String>(tx, "SELECT chain FROM ledger", [])? {
+    for chain in query_values::<String>(tx, "SELECT chain FROM ledger", NO_VALUES)? {
         let chain = Chain::parse(&chain).map_err(storage)?;
         entries::discard(tx, chain, EntryState::Provisional, 0)?;
         entries::discard(tx, chain, EntryState::Final, 0)?;
     }
 
-    let forget = "DELETE FROM ledger_block \
-        WHERE height > (SELECT final FROM ledger WHERE chain = ledger_block.chain); \
-        DELETE FROM ledger; DELETE FROM reported_block; DELETE FROM rotation;";
-    tx.execute_batch(forget)?;
+    let not_final = "DELETE FROM ledger_block \
+        WHERE height > (SELECT final FROM ledger WHERE ledger.chain = ledger_block.chain)";
+    execute(tx, not_final, NO_VALUES)?;
+    tx.execute_batch("DELETE FROM ledger; DELETE FROM reported_block; DELETE FROM rotation;")?;
     Ok(())
 }
 
@@ -66,7 +71,8 @@ fn forget_unpaged_state(tx: &Tx<'_>) -> Stored<()> {
 fn import_row(tx: &Tx<'_>, row: &Row, last_progress: &[ChainProgress]) -> Stored<()> {
     let chain = Chain::parse(&row.chain).map_err(storage)?;
 
-    // A deposit from contracts can lie after the block that its page states.
+    // Only a deposit from contracts has a block's hash. It can lie after the block that its page
+    // states, and a replacement of its block matters just as much.
     if row.block_hash.is_some() {
         mark_recovered(tx, &row.chain, row.block)?;
     }
@@ -74,11 +80,13 @@ fn import_row(tx: &Tx<'_>, row: &Row, last_progress: &[ChainProgress]) -> Stored
     let entry = Entry::in_own_block(row.clone(), None);
     let Some(number) = entries::book(tx, chain, &entry)? else { return Ok(()) };
 
-    // Its pause counts from time zero, so the new search is due at once.
+    // The cause of an unexplained row is searched again after a pause. Counted from time zero, that
+    // pause is over.
     if row.kind == RowKind::Unexplained && row.reverses.is_none() {
         retries::schedule(tx, number, 0)?;
     }
 
+    // A balance that was compared with the chain since this row must not get an opening row again.
     let was_reconciled = last_progress.iter().any(|progress| {
         progress.chain == row.chain
             && progress.reconciled_block.is_some_and(|height| height > row.block)
@@ -111,7 +119,7 @@ fn resume(tx: &Tx<'_>, progress: &ChainProgress) -> Stored<()> {
 
 /// Records that a replacement of the blocks up to this height may have been forgotten.
 fn mark_recovered(tx: &Tx<'_>, chain: &str, height: u64) -> Stored<()> {
-    let upsert =
-        "INSERT INTO recovery VALUES (?1, ?2) ON CONFLICT DO UPDATE SET height = max(height, ?2)";
-    execute(tx, upsert, params![chain, integer(height)])
+    let upsert = "INSERT INTO recovery VALUES (:chain, :height) \
+        ON CONFLICT DO UPDATE SET height = max(height, :height)";
+    execute(tx, upsert, named![chain, height])
 }

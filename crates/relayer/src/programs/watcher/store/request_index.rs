@@ -1,22 +1,24 @@
-//! The index of the requests that may explain outflows, by the fingerprints of their transactions.
-
-use rusqlite::params;
+//! The index of the signing requests that may explain outflows.
+//!
+//! A request and an outflow find each other by a *fingerprint*, a hash of the transaction. An
+//! *exact* one covers all of it. A *partial* one leaves a part open, such as a Solana blockhash, so
+//! several outflows can match; only the one that *claims* the request is explained by it.
 
 use super::{
-    Stored, Tx,
+    NO_VALUES, Stored, Tx,
     claims::{self, RequestAvailability},
-    execute,
+    execute, named,
     outflows::Outflow,
     query_all, query_value, unsigned,
 };
-use crate::{chains::driver::Digest, programs::journal::integer};
+use crate::chains::driver::Digest;
 
 /// A request in the index.
 #[derive(Clone, Debug)]
 pub(crate) struct IndexedRequest {
     pub(crate) fingerprint: Digest,
     pub(crate) id: Digest,
-    /// Its wallet selector.
+    /// Its wallet selector, such as `hot/7`.
     pub(crate) sender: String,
     pub(crate) key_id: Digest,
     pub(crate) created_ms: u64,
@@ -27,23 +29,26 @@ pub(crate) struct IndexedRequest {
 pub(crate) struct CandidateRequests {
     /// Those for exactly its transaction, then those with an open part; each newest first.
     pub(crate) requests: Vec<IndexedRequest>,
-    /// Whether another one is contested.
+    /// Whether a further one is claimed by another outflow, which a reorg may still remove.
     pub(crate) is_contested: bool,
 }
 
 pub(crate) fn add(tx: &Tx<'_>, requests: &[IndexedRequest]) -> Stored<()> {
     for IndexedRequest { fingerprint, id, sender, key_id, created_ms } in requests {
-        let values = params![fingerprint, id, sender, key_id, integer(*created_ms)];
-        execute(tx, "INSERT OR IGNORE INTO request VALUES (?1, ?2, ?3, ?4, ?5)", values)?;
+        let values = named![fingerprint, id, sender, key_id, created_ms];
+        let insert = "INSERT OR IGNORE INTO request \
+            VALUES (:fingerprint, :id, :sender, :key_id, :created_ms)";
+        execute(tx, insert, values)?;
     }
     Ok(())
 }
 
 /// Raises the time up to which requests are indexed, and returns it.
 pub(crate) fn indexed_until(tx: &Tx<'_>, at_least_ms: u64) -> Stored<u64> {
-    let raise = "UPDATE request_index SET indexed_ms = ?1 WHERE indexed_ms < ?1";
-    execute(tx, raise, [integer(at_least_ms)])?;
-    Ok(query_value(tx, "SELECT indexed_ms FROM request_index", [])?.map_or(0, unsigned))
+    let raise = "UPDATE request_index SET indexed_ms = :at_least_ms \
+        WHERE indexed_ms < :at_least_ms";
+    execute(tx, raise, named![at_least_ms])?;
+    Ok(query_value(tx, "SELECT indexed_ms FROM request_index", NO_VALUES)?.map_or(0, unsigned))
 }
 
 pub(crate) fn candidates(
@@ -52,15 +57,13 @@ pub(crate) fn candidates(
     quorum: usize,
 ) -> Stored<CandidateRequests> {
     let movement = &outflow.movement;
-    let select = "SELECT id, sender, key_id, created_ms FROM request \
-        WHERE fingerprint = ?1 AND key_id = (SELECT key_id FROM address \
-        JOIN address_range ON id = range_id WHERE address.chain = ?2 AND address = ?3) \
-        ORDER BY created_ms DESC";
-
     let mut candidates = CandidateRequests::default();
+    let Some(key_id) = key_of_address(tx, outflow)? else { return Ok(candidates) };
+
+    let select = "SELECT id, sender, created_ms FROM request \
+        WHERE fingerprint = :fingerprint AND key_id = :key_id ORDER BY created_ms DESC";
     for fingerprint in movement.exact.into_iter().chain(movement.partial) {
-        let values = params![fingerprint, outflow.chain.to_string(), movement.address];
-        for (id, sender, key_id, created_ms) in query_all(tx, select, values)? {
+        for (id, sender, created_ms) in query_all(tx, select, named![fingerprint, key_id])? {
             let request = IndexedRequest {
                 fingerprint,
                 id,
@@ -85,9 +88,18 @@ pub(crate) fn candidates(
     Ok(candidates)
 }
 
+/// Returns the id of the key from which an outflow's address is derived.
+fn key_of_address(tx: &Tx<'_>, outflow: &Outflow) -> Stored<Option<Digest>> {
+    let select = "SELECT key_id FROM address JOIN address_range ON address_range.id = range_id \
+        WHERE address.chain = :chain AND address = :address";
+    query_value(tx, select, named![chain = outflow.chain, address = outflow.movement.address])
+}
+
 /// Returns the time of the request that an outflow was matched to, or else of the outflow.
 pub(crate) fn requested_ms(tx: &Tx<'_>, outflow: &Outflow) -> Stored<u64> {
-    let select = "SELECT created_ms FROM request WHERE fingerprint IN (?1, ?2) AND id = ?3";
-    let values = params![outflow.movement.exact, outflow.movement.partial, outflow.request];
+    let select = "SELECT created_ms FROM request \
+        WHERE fingerprint IN (:exact, :partial) AND id = :request";
+    let Outflow { movement, request, .. } = outflow;
+    let values = named![exact = movement.exact, partial = movement.partial, request];
     Ok(query_value(tx, select, values)?.map_or(outflow.seen_ms, unsigned))
 }

@@ -2,9 +2,8 @@
 
 use quorate_policy::chain::Chain;
 use quorate_proto::books::Row;
-use rusqlite::params;
 
-use super::{Stored, Tx, entries, execute, query_one, unsigned};
+use super::{Stored, Tx, entries, execute, named, query_one, query_value, unsigned};
 use crate::programs::journal::integer;
 
 /// The pause before an unexplained row's first new search. It grows fourfold with each.
@@ -25,26 +24,33 @@ pub(crate) struct UnexplainedRow {
 
 /// Schedules the next search for the unexplained row with this number, unless it has had enough.
 pub(super) fn schedule(tx: &Tx<'_>, number: i64, now_ms: u64) -> Stored<()> {
-    let update = "UPDATE entry SET retries = retries + 1, \
-        retry_ms = iif(retries < ?2, ?3 + (?4 << 2 * retries), ?5) WHERE number = ?1";
-    let values = params![number, MAX_RETRIES, integer(now_ms), integer(FIRST_RETRY_MS), NEVER_MS];
-    execute(tx, update, values)
+    let select = "SELECT retries FROM entry WHERE number = :number";
+    let retries: u32 = query_value(tx, select, named![number])?.unwrap_or(0);
+
+    let retry_ms = if retries < MAX_RETRIES {
+        let pause_ms = FIRST_RETRY_MS.saturating_mul(4_u64.saturating_pow(retries));
+        integer(now_ms.saturating_add(pause_ms))
+    } else {
+        NEVER_MS
+    };
+    let update = "UPDATE entry SET retries = retries + 1, retry_ms = :retry_ms \
+        WHERE number = :number";
+    execute(tx, update, named![number, retry_ms])
 }
 
 /// Makes the newest unexplained rows due.
 pub(crate) fn make_newest_due(tx: &Tx<'_>) -> Stored<()> {
-    let update = "UPDATE entry SET retry_ms = 0 WHERE number IN \
-        (SELECT number FROM entry INDEXED BY retried_entries WHERE retry_ms NOT NULL \
-        ORDER BY number DESC LIMIT ?1)";
-    execute(tx, update, [RETRIED_AT_START])
+    let update = "UPDATE entry SET retry_ms = 0 \
+        WHERE number IN (SELECT number FROM entry INDEXED BY retried_entries \
+            WHERE retry_ms NOT NULL ORDER BY number DESC LIMIT :limit)";
+    execute(tx, update, named![limit = RETRIED_AT_START])
 }
 
 /// Returns a row that is due, and schedules the search after this one.
 pub(crate) fn take_due(tx: &Tx<'_>, chain: Chain, now_ms: u64) -> Stored<Option<UnexplainedRow>> {
-    let select =
-        "SELECT number, body, anchor FROM entry WHERE chain = ?1 AND retry_ms <= ?2 LIMIT 1";
-    let due: Option<(i64, String, i64)> =
-        query_one(tx, select, params![chain.to_string(), integer(now_ms)])?;
+    let select = "SELECT number, body, anchor FROM entry \
+        WHERE chain = :chain AND retry_ms <= :now_ms LIMIT 1";
+    let due: Option<(i64, String, i64)> = query_one(tx, select, named![chain, now_ms])?;
     let Some((number, body, anchor)) = due else { return Ok(None) };
 
     schedule(tx, number, now_ms)?;

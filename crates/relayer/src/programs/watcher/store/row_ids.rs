@@ -1,4 +1,5 @@
-//! The ids of the rows that do not take a movement's id.
+//! The ids of the rows of the books. A deposit in a transaction has the id of its webhooks; all
+//! other rows get theirs here. A *holding* is one asset at one address.
 //!
 //! A backend credits each id once, so the texts that are hashed here must never change.
 
@@ -23,7 +24,8 @@ pub(crate) fn contract_deposit(chain: Chain, address: Address, height: u64) -> S
     of_text(chain, &format!("contract deposit {address} {height}"))
 }
 
-/// Returns the id of an inner transfer, by its position among those of the address in its block.
+/// Returns the id of a transfer that only a trace shows, by its position among those of the address
+/// in its block.
 pub(crate) fn inner_transfer(chain: Chain, address: Address, height: u64, index: usize) -> String {
     of_text(chain, &format!("inner transfer {address} {height} {index}"))
 }
@@ -33,12 +35,16 @@ pub(crate) fn own_change(chain: Chain, address: Address, height: u64) -> String 
     of_text(chain, &format!("own change {address} {height}"))
 }
 
+/// Returns the id of the balance that a holding had before it came into the books.
 pub(crate) fn opening(chain: Chain, holding: Holding) -> String {
     of_text(chain, &format!("opening {} {}", holding.address, holding.asset))
 }
 
-/// Returns the id of an adjustment or an unexplained row. The number of the newest entry tells it
-/// from a row that it replaces.
+/// Returns the id of a row for a difference from the chain's balance, which was read at the block
+/// `anchor`.
+///
+/// A new search can replace such a row with another at the same block. `last_number`, the number of
+/// the newest row, gives the two different ids.
 pub(crate) fn difference(
     chain: Chain,
     kind: RowKind,
@@ -55,8 +61,11 @@ pub(super) fn reversal(id: &str) -> String {
     hex::encode(Sha256::digest(format!("reverse {id}")))
 }
 
-/// Converts a deposit's id into that of its held row, and back. A watcher that has only the pages
-/// can thus release a held row under the id of the deposit's webhooks.
+/// Converts a deposit's id into that of its *held* row, which books funds that cannot be spent yet,
+/// and back.
+///
+/// The conversion is its own inverse. So a watcher that has recovered only the held row can still
+/// book the deposit, once it is spendable, under the id of its webhooks.
 pub(super) fn toggle_held(mut id: Digest) -> Digest {
     let mask = Digest::from(Sha256::digest("held"));
     for (byte, mask_byte) in id.iter_mut().zip(mask) {

@@ -1,5 +1,9 @@
 //! Screens the senders of a deposit against the block lists, the watched addresses, and the known
-//! recipients that dust may imitate.
+//! recipients.
+//!
+//! An attacker can send dust from a *lookalike*: an address with the same *appearance*, its first
+//! and last characters, as a known recipient. Somebody may later copy it from the history by
+//! mistake.
 
 use quorate_policy::{
     chain::{Address, Chain},
@@ -7,9 +11,8 @@ use quorate_policy::{
     internal::recipients::appearance,
 };
 use quorate_proto::books::Row;
-use rusqlite::params;
 
-use super::{Stored, Tx, execute, query_value};
+use super::{Stored, Tx, execute, named, query_values};
 use crate::chains::directory::Directory;
 
 /// The findings about the senders of a deposit.
@@ -73,16 +76,19 @@ pub(crate) fn screen<'a>(
 
 /// Returns a known recipient that an address resembles, unless that address is known itself.
 fn imitated_recipient(tx: &Tx<'_>, chain: Chain, address: &str) -> Stored<Option<String>> {
-    let select = "SELECT address FROM recipient WHERE chain = ?1 AND appearance = ?2 \
-        ORDER BY address = ?3 DESC LIMIT 1";
-    let closest: Option<String> =
-        query_value(tx, select, params![chain.to_string(), appearance(address), address])?;
-    Ok(closest.filter(|known| known != address))
+    let select = "SELECT address FROM recipient WHERE chain = :chain AND appearance = :appearance";
+    let alike: Vec<String> =
+        query_values(tx, select, named![chain, appearance = appearance(address)])?;
+
+    if alike.iter().any(|known| known == address) {
+        return Ok(None);
+    }
+    Ok(alike.into_iter().next())
 }
 
 pub(super) fn add_recipient(tx: &Tx<'_>, chain: Chain, address: &str) -> Stored<()> {
-    let values = params![chain.to_string(), appearance(address), address];
-    execute(tx, "INSERT OR IGNORE INTO recipient VALUES (?1, ?2, ?3)", values)
+    let values = named![chain, appearance = appearance(address), address];
+    execute(tx, "INSERT OR IGNORE INTO recipient VALUES (:chain, :appearance, :address)", values)
 }
 
 /// Adds the recipients on the policy's allow-list.

@@ -1,31 +1,33 @@
-//! The endpoints' reports of the blocks that are not final in the ledger, and their votes.
+//! The endpoints' *reports* of the blocks that are not final in the books, and the votes on them.
 //!
-//! The vote on a posting is decided once a quorum reports it, or too few endpoints remain to form
-//! one. So one endpoint can neither add a row nor hide one.
+//! A *posting* is a balance change in a report. Each endpoint that reports it is one vote. The vote
+//! is decided once a quorum reports the posting, or too few endpoints remain to form one. So one
+//! endpoint can neither add a row nor hide one.
+//!
+//! The journal has one *follower* for each endpoint, with the endpoint's own final height. The
+//! *ledger* is the branch that is booked, and its *tip* is its newest block.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use quorate_policy::chain::Chain;
-use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Stored, Tx, execute,
     ledger::{self, LedgerBlock, MAX_TIME_MS},
+    named,
     postings::Posting,
-    query_all, query_one, query_value, sql_count, unsigned,
+    query_all, query_one, query_value, unsigned,
 };
 use crate::{
     chains::{directory::Directory, movement::Block},
-    programs::journal::{integer, storage},
+    programs::journal::storage,
 };
 
 /// The span of final blocks after which a vote that honest endpoints may have split is closed.
 const MISSING_VOTE_MS: u64 = 600_000;
-/// The most addresses that one block's unreadable transactions have read ahead of the rotation.
+/// The most addresses of one block's unreadable transactions whose balances are compared at once.
 const MAX_UNREAD_ADDRESSES: usize = 1_000;
-/// The reports of the endpoints of chain `?1`.
-const OF_CHAIN: &str = "follower JOIN reported_block ON follower = id WHERE chain = ?1";
 
 /// The part of a reported block that endpoints can differ about.
 #[derive(Serialize, Deserialize)]
@@ -36,7 +38,7 @@ struct BlockContent {
     /// The watched addresses that its unreadable transactions name.
     #[serde(default)]
     unread: Vec<String>,
-    /// The scope of the directory with which it was read.
+    /// A value that stands for the addresses and tokens that were watched when it was read.
     scope: String,
 }
 
@@ -62,16 +64,18 @@ pub(super) fn report(
         scope: directory.scope(),
     };
 
-    let values = params![
+    let values = named![
         follower,
-        integer(block.height),
-        block.hash,
-        block.parent,
-        integer(block.parent_height),
-        integer(block.time_ms.min(MAX_TIME_MS)),
-        serde_json::to_string(&content).map_err(storage)?,
+        height = block.height,
+        hash = block.hash,
+        parent = block.parent,
+        parent_height = block.parent_height,
+        time_ms = block.time_ms.min(MAX_TIME_MS),
+        content = serde_json::to_string(&content).map_err(storage)?
     ];
-    execute(tx, "INSERT OR REPLACE INTO reported_block VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)", values)
+    let insert = "INSERT OR REPLACE INTO reported_block \
+        VALUES (:follower, :height, :hash, :parent, :parent_height, :time_ms, :content)";
+    execute(tx, insert, values)
 }
 
 /// The numbers of endpoints that report a block, and that have it as a final one.
@@ -85,12 +89,11 @@ pub(super) fn count_reports(
     chain: Chain,
     block: &LedgerBlock,
 ) -> Stored<ReportCounts> {
-    let select = format!(
-        "SELECT count(*), count(*) FILTER (WHERE final >= height) FROM {OF_CHAIN} \
-        AND height = ?2 AND hash = ?3"
-    );
-    let values = params![chain.to_string(), integer(block.height), block.hash];
-    let (reported, finalized): (u16, u16) = query_one(tx, &select, values)?.unwrap_or_default();
+    let select = "SELECT count(*), count(*) FILTER (WHERE follower.final >= height) \
+        FROM follower JOIN reported_block ON reported_block.follower = follower.id \
+        WHERE chain = :chain AND height = :height AND hash = :hash";
+    let values = named![chain, height = block.height, hash = block.hash];
+    let (reported, finalized): (u16, u16) = query_one(tx, select, values)?.unwrap_or_default();
     Ok(ReportCounts { reported: reported.into(), finalized: finalized.into() })
 }
 
@@ -109,18 +112,24 @@ pub(super) fn next_agreed_header(
     directory: &Directory,
     tip: Option<u64>,
 ) -> Stored<Option<BlockHeader>> {
-    let range = if tip.is_some() {
-        "AND height = (SELECT min(height) FROM reported_block WHERE follower = id AND height > ?2)"
+    let select = if tip.is_some() {
+        // Heights can have gaps, so each endpoint votes with its lowest report after the tip.
+        "SELECT height, hash, parent, parent_height \
+        FROM follower JOIN reported_block ON reported_block.follower = follower.id \
+        WHERE chain = :chain AND height = (SELECT min(own.height) FROM reported_block AS own \
+            WHERE own.follower = follower.id AND own.height > :after) \
+        GROUP BY height, hash, parent, parent_height HAVING count(*) >= :quorum \
+        ORDER BY height LIMIT 1"
     } else {
-        "AND height > ?2"
+        "SELECT height, hash, parent, parent_height \
+        FROM follower JOIN reported_block ON reported_block.follower = follower.id \
+        WHERE chain = :chain AND height > :after \
+        GROUP BY height, hash, parent, parent_height HAVING count(*) >= :quorum \
+        ORDER BY height LIMIT 1"
     };
-    let select = format!(
-        "SELECT height, hash, parent, parent_height FROM {OF_CHAIN} {range} \
-        GROUP BY height, hash, parent, parent_height HAVING count(*) >= ?3 ORDER BY height LIMIT 1"
-    );
-    let after = integer(tip.unwrap_or(0));
-    let values = params![directory.chain.to_string(), after, sql_count(directory.quorum)];
-    let Some((height, hash, parent, parent_height)) = query_one(tx, &select, values)? else {
+    let values =
+        named![chain = directory.chain, after = tip.unwrap_or(0), quorum = directory.quorum];
+    let Some((height, hash, parent, parent_height)) = query_one(tx, select, values)? else {
         return Ok(None);
     };
 
@@ -137,8 +146,16 @@ struct StoredReport {
     time_ms: u64,
     /// A [`BlockContent`] as JSON.
     content: String,
-    /// Whether the endpoint's final blocks reach [`MISSING_VOTE_MS`] beyond it.
-    is_old: bool,
+    /// The time of the endpoint's newest final block, if that has a report.
+    last_final_ms: Option<u64>,
+}
+
+impl StoredReport {
+    /// Returns whether the endpoint's final blocks reach [`MISSING_VOTE_MS`] beyond this one.
+    fn is_old(&self) -> bool {
+        let deadline_ms = self.time_ms.saturating_add(MISSING_VOTE_MS);
+        self.last_final_ms.is_some_and(|final_ms| final_ms >= deadline_ms)
+    }
 }
 
 impl TryFrom<&rusqlite::Row<'_>> for StoredReport {
@@ -148,7 +165,7 @@ impl TryFrom<&rusqlite::Row<'_>> for StoredReport {
         Ok(Self {
             time_ms: unsigned(columns.get(0)?),
             content: columns.get(1)?,
-            is_old: columns.get(2)?,
+            last_final_ms: columns.get::<_, Option<i64>>(2)?.map(unsigned),
         })
     }
 }
@@ -199,19 +216,21 @@ impl BlockVote {
         directory: &Directory,
         header: &BlockHeader,
     ) -> Stored<Option<Self>> {
-        let block = params![directory.chain.to_string(), integer(header.height), header.hash];
-        let select = format!(
-            "SELECT time_ms, content, coalesce(time_ms + {MISSING_VOTE_MS} <= \
-            (SELECT later.time_ms FROM reported_block AS later \
-            WHERE later.follower = id AND later.height <= final \
-            ORDER BY later.height DESC LIMIT 1), 0) \
-            FROM {OF_CHAIN} AND height = ?2 AND hash = ?3"
-        );
-        let reports: Vec<StoredReport> = query_all(tx, &select, block)?;
+        let block = named![chain = directory.chain, height = header.height, hash = header.hash];
 
-        // An endpoint that is final at this height without the block will never report it.
-        let select = "SELECT count(*) FROM follower WHERE chain = ?1 AND final < ?2 AND NOT EXISTS \
-            (SELECT 1 FROM reported_block WHERE follower = id AND height = ?2 AND hash = ?3)";
+        let select = "SELECT report.time_ms, report.content, \
+                (SELECT time_ms FROM reported_block AS own \
+                    WHERE own.follower = follower.id AND own.height <= follower.final \
+                    ORDER BY own.height DESC LIMIT 1) AS last_final_ms \
+            FROM follower JOIN reported_block AS report ON report.follower = follower.id \
+            WHERE chain = :chain AND report.height = :height AND report.hash = :hash";
+        let reports: Vec<StoredReport> = query_all(tx, select, block)?;
+
+        // The endpoints that have not reported the block yet. One that is final at this height
+        // never will, and is not counted.
+        let select = "SELECT count(*) FROM follower WHERE chain = :chain AND final < :height \
+            AND NOT EXISTS (SELECT 1 FROM reported_block AS own \
+                WHERE own.follower = follower.id AND own.height = :height AND own.hash = :hash)";
         let undecided: u16 = query_value(tx, select, block)?.unwrap_or(0);
 
         let quorum = directory.quorum;
@@ -230,7 +249,7 @@ impl BlockVote {
         let scopes_differ = contents
             .first()
             .is_some_and(|first| contents.iter().any(|content| content.scope != first.scope));
-        let is_overdue = scopes_differ && reports.iter().all(|report| report.is_old);
+        let is_overdue = scopes_differ && reports.iter().all(StoredReport::is_old);
 
         Ok(Some(Self { time_ms, contents, quorum, undecided: undecided.into(), is_overdue }))
     }
@@ -247,6 +266,8 @@ impl BlockVote {
                 if !counted.insert(posting) {
                     continue;
                 }
+
+                // A new posting gets the position after the last one.
                 let position = *positions.entry(posting).or_insert(tally.len());
                 match tally.get_mut(position) {
                     Some(known) => known.votes = known.votes.saturating_add(1),
