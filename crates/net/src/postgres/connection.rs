@@ -13,7 +13,7 @@ use tokio::{
     runtime::Runtime,
     sync::Notify,
     task::{JoinHandle, yield_now},
-    time::timeout,
+    time::{sleep, timeout},
 };
 use tokio_postgres::{AsyncMessage, Client, Error, Socket, error::DbError};
 use tokio_util::sync::CancellationToken;
@@ -197,10 +197,16 @@ impl Connection {
         results
     }
 
-    /// Waits until a channel of `LISTEN` has been notified since the last wait, or for `limit`.
-    pub fn wait_for_notification(&self, limit: Duration) {
-        let _is_notified = self.socket.runtime.block_on(async {
-            timeout(limit, self.interruption.run_until_cancelled(self.notified.notified())).await
+    /// Waits until a channel of `LISTEN` has been notified since the last wait, until `stop`
+    /// completes, or for `limit`.
+    pub fn wait_for_notification(&self, limit: Duration, stop: impl Future<Output = ()>) {
+        self.socket.runtime.block_on(async {
+            tokio::select! {
+                () = self.notified.notified() => {}
+                () = stop => {}
+                () = self.interruption.cancelled() => {}
+                () = sleep(limit) => {}
+            }
         });
     }
 

@@ -49,22 +49,16 @@ const STEPS: i64 = 256;
 /// Watches the other coordinators until it is dropped.
 #[derive(Debug)]
 pub struct Peers {
+    /// Closing this queue ends the thread.
     news: tokio::sync::Mutex<mpsc::Receiver<News>>,
-    state: Arc<Shared>,
+    is_leader: Arc<AtomicBool>,
     thread: Mutex<Option<JoinHandle<()>>>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    /// Whether this coordinator is the leader.
-    leads: AtomicBool,
-    ended: AtomicBool,
 }
 
 impl Peers {
     pub(super) fn watch(address: &Address, number: i64) -> Result<Self, StoreError> {
         let (out, news) = mpsc::channel(QUEUE);
-        let state = Arc::new(Shared::default());
+        let is_leader = Arc::new(AtomicBool::new(false));
         let mut watcher = Watcher {
             address: address.clone(),
             number,
@@ -73,7 +67,7 @@ impl Peers {
             last_heartbeat: Instant::now(),
             backlog: VecDeque::new(),
             out,
-            state: Arc::clone(&state),
+            is_leader: Arc::clone(&is_leader),
         };
         // No event is missed from here on; the engine reads the earlier state when it starts.
         let session = watcher.connect(true)?;
@@ -81,7 +75,11 @@ impl Peers {
             .name("peers".into())
             .spawn(move || watcher.run(session))
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
-        Ok(Self { news: tokio::sync::Mutex::new(news), state, thread: Mutex::new(Some(thread)) })
+        Ok(Self {
+            news: tokio::sync::Mutex::new(news),
+            is_leader,
+            thread: Mutex::new(Some(thread)),
+        })
     }
 
     /// Waits for the next notification.
@@ -93,13 +91,12 @@ impl Peers {
     }
 
     pub(in crate::store) fn leads(&self) -> bool {
-        self.state.leads.load(Ordering::Relaxed)
+        self.is_leader.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Peers {
     fn drop(&mut self) {
-        self.state.ended.store(true, Ordering::Relaxed);
         self.news.get_mut().close();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
@@ -120,7 +117,7 @@ struct Watcher {
     /// Notifications that did not fit into the engine's queue.
     backlog: VecDeque<News>,
     out: mpsc::Sender<News>,
-    state: Arc<Shared>,
+    is_leader: Arc<AtomicBool>,
 }
 
 impl Watcher {
@@ -147,14 +144,14 @@ impl Watcher {
 
     fn run(mut self, session: Session) {
         let mut session = Some(session);
-        while !self.state.ended.load(Ordering::Relaxed) && self.address.check_pin().is_ok() {
+        while !self.out.is_closed() && self.address.check_pin().is_ok() {
             let open = session.take().map_or_else(|| self.connect(false), Ok);
             match open.and_then(|open| self.watch_once(&open).map(|()| open)) {
                 Ok(open) => session = Some(open),
                 Err(error) => {
                     log::warn!(%error, "failed to watch other coordinators; will retry");
                     // The leader is unknown.
-                    self.state.leads.store(false, Ordering::Relaxed);
+                    self.is_leader.store(false, Ordering::Relaxed);
                     std::thread::sleep(HEARTBEAT);
                 }
             }
@@ -182,7 +179,8 @@ impl Watcher {
     /// Waits for an event, at most one heartbeat interval, and forwards the notifications.
     fn watch_once(&mut self, session: &Session) -> Result<(), StoreError> {
         let connection = &session.connection;
-        connection.wait_for_notification(if session.is_pooled { POLL } else { HEARTBEAT });
+        let limit = if session.is_pooled { POLL } else { HEARTBEAT };
+        connection.wait_for_notification(limit, self.out.closed());
         // Send the heartbeat even under constant load.
         if self.last_heartbeat.elapsed() >= HEARTBEAT {
             self.heartbeat(connection)?;
@@ -246,7 +244,7 @@ impl Watcher {
         })?;
 
         let leads = alive.first().is_none_or(|first| *first > self.number);
-        self.state.leads.store(leads, Ordering::Relaxed);
+        self.is_leader.store(leads, Ordering::Relaxed);
         let is_gone = !self.alive.is_subset(&alive);
         self.alive = alive;
         self.last_heartbeat = Instant::now();
