@@ -291,6 +291,11 @@ pub(crate) async fn wait_connected(cluster: &Cluster, running: &Running, count: 
     }
 }
 
+/// The answer of an older build to a call that it does not know.
+fn unknown_call() -> node_frame::Body {
+    node_frame::Body::Failure(Failure::new(FailureCode::Malformed, "a frame without a known body"))
+}
+
 /// The same share in an envelope whose version this build does not know.
 fn later(answer: node_frame::Body) -> node_frame::Body {
     let node_frame::Body::Share(mut share) = answer else {
@@ -374,9 +379,9 @@ impl Actor {
                 }
                 Some(Answer::Receipt(receipt))
             }
+            Call::Records(_) => Some(unknown_call()),
             Call::RoomQuery(_) | Call::Waive(_) | Call::GiveBack(_) if !script.keeps() => {
-                let message = "a frame without a known body";
-                Some(Answer::Failure(Failure::new(FailureCode::Malformed, message)))
+                Some(unknown_call())
             }
             Call::RoomQuery(query) => {
                 let mut books = self.books.lock().expect("lock");
