@@ -129,7 +129,7 @@ impl Requests {
             NonSigningOutcome::Committed(commitments) => commitments,
             NonSigningOutcome::MayBeSigned { .. } => {
                 // The signers may have been down when a restored store relearnt the round.
-                self.announce_again(id);
+                self.announce_again(transfer_id.request());
                 return Err(may_be_signed());
             }
             NonSigningOutcome::Unknown => return Err(member_unavailable()),
