@@ -79,7 +79,8 @@ fn contestants(key: &PublicKeyPackage, inputs: u32) -> Vec<Contestant<'_>> {
 /// Measures the decision on a request that a policy allows.
 fn time_decision(text: &str, keys: &dyn WalletKeys, signed: &SignedIntent) -> Duration {
     let document = Document::parse(text.as_bytes()).expect("a policy");
-    let (signed, ledger) = (signed.clone(), Ledger::new());
+    let signed = signed.clone();
+    let ledger = Ledger::new();
     let facts = Facts {
         now_ms: NOW,
         first_seen_ms: None,

@@ -47,7 +47,8 @@ fn start(trial: &'static Trial, choice: u8) -> Stage<Monitored<Preprocessing, Se
     let rng = &mut rng(u64::from(choice >> 4));
     let mut run = Stage::new(trial.set.iter().copied());
     for member in (1..=3).filter(|member| trial.set.contains(&committee.node(*member))) {
-        let (node, identity) = (committee.node(member), committee.identity(member));
+        let node = committee.node(member);
+        let identity = committee.identity(member);
         let setup = trial.signers.setup(&trial.set, node, PoolId::from_bytes([1; 32]));
         let is_batched = choice >> member & 1 == 1;
         let start = if is_batched { Preprocessing::start_batched } else { Preprocessing::start };
@@ -131,7 +132,8 @@ impl Adversary<'_> {
             5 if trial.set.len() == 2 => header.from = committee.node(1),
             // No change of one byte makes a scalar too large.
             6 => {
-                let (start, value) = (self.script.position(body.len()), self.script.byte());
+                let start = self.script.position(body.len());
+                let value = self.script.byte();
                 body[start..].iter_mut().take(32).for_each(|byte| *byte = value);
             }
             7 => (0..2).for_each(|_| self.script.change(body)),
@@ -151,7 +153,8 @@ fn sign(
     let Some(signed) = respond(trial, adversary, &mut transcript, entries) else { return };
     last_round::count();
 
-    let (committee, request) = (&trial.signers.committee, &trial.request);
+    let committee = &trial.signers.committee;
+    let request = &trial.request;
     let roster = &committee.roster;
     let openings = adversary.show(&signed.openings);
     let responses = adversary.show(&signed.responses);
@@ -213,7 +216,8 @@ fn respond(
         openings[own] = adversary.lie(&genuine[own]);
     }
 
-    let (mut responses, mut states) = (Vec::new(), Vec::new());
+    let mut responses = Vec::new();
+    let mut states = Vec::new();
     for (node, state) in trial.set.iter().zip(opened) {
         let shown = adversary.show(if *node == trial.adversary() { &genuine } else { &openings });
         let identity = committee.identity_of(node);

@@ -59,7 +59,8 @@ pub fn change_commitment(key: &Key, script: &mut Script<'_>) {
     }
 
     let expected = if is_of_this_key {
-        let (hiding, binding) = (&changed[hiding], &changed[binding.start..]);
+        let hiding = &changed[hiding];
+        let binding = &changed[binding.start..];
         let is_valid = point.is_valid(hiding) && point.is_valid(binding) && hiding != binding;
         (!is_valid).then_some(Refusal::Malformed(adversary(), Kind::FrostCommitment))
     } else {

@@ -253,7 +253,8 @@ impl<'a> QuotaPlanner<'a> {
 fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<u16, Part>> {
     let asked = account.asked.asked;
     let most = division::most_believed(asked, quorum.highest);
-    let (up, start_ms) = (&account.nodes.up, account.start_ms());
+    let up = &account.nodes.up;
+    let start_ms = account.start_ms();
     let rooms = account.with_earlier_versions().remaining_quotas(up, start_ms);
 
     let mut shares = account.remaining_quotas(up, start_ms);

@@ -14,7 +14,8 @@ const LIE: u8 = 4;
 const SECOND_VERSION: u8 = 6;
 
 pub fn seeds() -> Seeds {
-    let (two, three) = (Scripts(Trial::of(false)), Scripts(Trial::of(true)));
+    let two = Scripts(Trial::of(false));
+    let three = Scripts(Trial::of(true));
     let mut out = named([
         ("two", vec![0]),
         ("three", vec![1]),

@@ -181,7 +181,8 @@ fn signature_share(key: &Key) -> Seeds {
         let request = signing_request(key.purpose, message, None);
         frost::Package::new(key.public(), commitments, &request).expect("a package")
     };
-    let (signed, unsigned) = (package(b"signed"), package(b"not signed"));
+    let signed = package(b"signed");
+    let unsigned = package(b"not signed");
     let share = frost::sign(nonces, key.share(1), &signed).expect("round two");
 
     let (request, attempt) = SIGNED;

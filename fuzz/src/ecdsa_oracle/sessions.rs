@@ -200,7 +200,8 @@ impl Prediction<'_> {
     fn accept(&mut self, envelope: Envelope) -> Result<(), Stop> {
         let transcript = &self.oracle.transcript;
         let header = *envelope.header();
-        let (kind, from) = (header.kind, header.from);
+        let kind = header.kind;
+        let from = header.from;
         let seed = transcript.header_of(EcdsaCommit).session;
         let (to, round, session) = match kind {
             EcdsaCommit => (Recipient::Everyone, 1, seed),
@@ -283,7 +284,8 @@ impl Prediction<'_> {
 
     /// Takes a message of a fused run, which keeps early messages unchecked until they are due.
     fn take_fused(&mut self, envelope: Envelope) -> Result<(), Stop> {
-        let (kind, peer) = (envelope.header().kind, envelope.header().from);
+        let kind = envelope.header().kind;
+        let peer = envelope.header().from;
         let has_opened = self.signer.sent.contains(&(EcdsaOpen, peer));
         match kind {
             EcdsaOpen | EcdsaRespond if self.has(kind, peer) => {

@@ -117,7 +117,8 @@ impl StateNode {
             self.state.public_key_of(now, call.intent, Some(&call.sharing), Some(record))?;
         let authorization =
             self.authorize(call, &public, LimitRole::ProofIssuer(quota_shares), now)?;
-        let (key, position) = (public.key_id(), position_of(&public));
+        let key = public.key_id();
+        let position = position_of(&public);
         let proof_scope =
             ProofScope { key, position, members: self.state.keyring.members_of(&public) };
         let (approved, effects) =

@@ -608,7 +608,8 @@ fn start(
     let decoded = transaction::decode(chain, &intent.raw_tx, &PackageKeys(&package), &[]);
     let task = decoded.expect("a request that decodes").tasks.remove(0);
     let wanted = signing_request(package.purpose(), &task);
-    let (key, digest) = (package.key_id(), RequestDigest::of(&request.intent));
+    let key = package.key_id();
+    let digest = RequestDigest::of(&request.intent);
     for node in members {
         context.send(*node, Body::Announce(Box::new(request.intent.clone())));
         if signers.contains(node) {

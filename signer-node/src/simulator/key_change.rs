@@ -41,7 +41,8 @@ impl KeyChange {
         is_new: bool,
         now: Now,
     ) -> (Self, Effects) {
-        let (key, position) = (lineage.key_id(), position_of(lineage.active()));
+        let key = lineage.key_id();
+        let position = position_of(lineage.active());
         let (sealed_lineage, digest) = seal_lineage(&VAULT, &lineage).unwrap();
         let mut rows = vec![sealed_lineage];
         if is_new {
@@ -90,7 +91,8 @@ impl KeyChange {
         state.settle(self.now.witnessed_time());
         match self.kind {
             KeyChangeKind::Activation { lineage, share } => {
-                let (key, position) = (lineage.key_id(), position_of(lineage.active()));
+                let key = lineage.key_id();
+                let position = position_of(lineage.active());
                 let share = share.map(|share| ActiveShare::new(*share));
                 if state.keyring.contains_key(&key) {
                     state.keyring.activate(&key, *lineage, position, self.now.wall_time(), share);

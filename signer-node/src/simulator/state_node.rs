@@ -93,7 +93,8 @@ pub(crate) fn identities(
 
 /// Returns the rows that a key generation leaves for a share.
 pub(crate) fn key_rows(name: &str, share: &KeyShare, at_ms: u64) -> Vec<Change> {
-    let (key, position) = (share.public().key_id(), position_of(share.public()));
+    let key = share.public().key_id();
+    let position = position_of(share.public());
     let label = share_label(key, position);
     let record = VAULT.seal_share(&label, share).unwrap();
     let lineage = Lineage::new(share.public().clone(), true);

@@ -322,7 +322,8 @@ mod tests {
         let moved = dir.path().join("moved");
         let store = Sqlite::open(&path).unwrap();
 
-        let (from, to) = (path.clone(), moved.clone());
+        let from = path.clone();
+        let to = moved.clone();
         let written = store.runner.write(move |db| {
             fs::rename(from, to).unwrap();
             db.run("CREATE TABLE reported_as_failed (id INTEGER)")

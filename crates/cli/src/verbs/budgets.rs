@@ -44,7 +44,8 @@ fn amount(status: &BudgetStatus, number: &str) -> String {
 /// Describes what is left of a bound, and whether the request fits it.
 fn usage(status: &BudgetStatus) -> String {
     let amount = |number: &Option<String>| number.as_deref().map(|it| amount(status, it));
-    let (asked, max) = (amount(&status.asked), amount(&status.max).unwrap_or_default());
+    let asked = amount(&status.asked);
+    let max = amount(&status.max).unwrap_or_default();
     let Some((left, window_ms)) = amount(&status.left).zip(status.window_ms) else {
         return match asked {
             Some(asked) => format!("{asked} exceeds the {max} for one payment"),

@@ -165,7 +165,8 @@ impl Cluster {
         let shares: Vec<_> = shares.collect();
         // A dealt share has no certificate, so the engine would refuse a backup of it.
         for share in &shares {
-            let (key, place) = (share.public().key_id(), position_of(share.public()));
+            let key = share.public().key_id();
+            let place = position_of(share.public());
             let mut changes = key_rows(KEY_NAME, share, reading.wall_ms);
             let restored = SharingRecord::Restored { key, position: place, at_ms: reading.wall_ms };
             changes.push(append_sharing_record(&restored));
@@ -198,7 +199,8 @@ impl Cluster {
         node: usize,
         request: &Request,
     ) -> [QuotaShare; LIMIT_COUNTERS] {
-        let (limit_counters, limit) = (self.limit_counters.clone(), self.limit.counted_amount());
+        let limit_counters = self.limit_counters.clone();
+        let limit = self.limit.counted_amount();
         let (real, now) = self.node(node);
         limit_counters
             .map(|limit_counter| real.remaining_quota(&request.digest, &limit_counter, limit, now))

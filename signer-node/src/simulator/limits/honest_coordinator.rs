@@ -25,7 +25,8 @@ impl HonestCoordinator {
     /// Creates one key per committee, all with the cluster's threshold.
     pub(super) fn new(nodes: usize, threshold: u16, committees: &[Vec<usize>], limit: u64) -> Self {
         let keys = committees.iter().map(|members| (members.as_slice(), threshold));
-        let (keys, limit) = (Vec::from_iter(keys), Limit::new(limit, WINDOW_MS));
+        let keys = Vec::from_iter(keys);
+        let limit = Limit::new(limit, WINDOW_MS);
         let cluster = Cluster::new(&vec![0; nodes], (threshold, limit), &keys, rng(0));
         Self { cluster, paid: Vec::new() }
     }

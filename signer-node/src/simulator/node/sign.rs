@@ -92,7 +92,8 @@ impl Node {
     }
 
     pub(super) fn on_reserve(&mut self, call: &ReserveCall, context: &mut Context<'_>) {
-        let (digest, sharing) = (RequestDigest::of(&call.intent), wire_sharing(call.sharing));
+        let digest = RequestDigest::of(&call.intent);
+        let sharing = wire_sharing(call.sharing);
         let payment = PaymentCall { intent: &call.intent, approvals: &call.approvals, sharing };
         let (real, now) = self.real();
         match real.reserve_for_signers(
@@ -165,7 +166,8 @@ impl Node {
         is_durable: bool,
         context: &mut Context<'_>,
     ) {
-        let (digest, attempt) = (RequestDigest::of_approved(&pending.approved), pending.attempt);
+        let digest = RequestDigest::of_approved(&pending.approved);
+        let attempt = pending.attempt;
         let result = if is_durable {
             self.release(pending, context)
         } else {
@@ -185,7 +187,8 @@ impl Node {
         let PendingShare { approved, nonces, key, package, attempt } = pending;
         let (real, now) = self.real();
         real.state.check_unchanged(&approved, &key, now)?;
-        let (digest, public) = (RequestDigest::of_approved(&approved), key.share.public());
+        let digest = RequestDigest::of_approved(&approved);
+        let public = key.share.public();
         let share = frost::sign(nonces, &key.share, &package).map_err(NodeRefusal::internal)?;
         let package_digest = package_digest(0, &package);
         context.out.push(NodeEffect::NodeEvent(NodeEvent::Released(Released {

@@ -242,7 +242,8 @@ impl Cluster {
     ) -> Result<Bytes, NodeRefusal> {
         self.check_running(node)?;
         if self.is_hostile(node) {
-            let (intent, now_ms) = (RequestDigest::of(&request.signed), self.now_ms);
+            let intent = RequestDigest::of(&request.signed);
+            let now_ms = self.now_ms;
             let (first_seen_ms, witnessed_ms, expires_ms) = (now_ms, now_ms, u64::MAX);
             let seen = SeenIntent {
                 intent,
@@ -326,7 +327,8 @@ impl Cluster {
             }
             real.commit_not_to_sign(subject, &sharing_of(&public), now)?;
         }
-        let (key_id, sharing) = (key_id_of(subject.signed.intent()), position_of(&public));
+        let key_id = key_id_of(subject.signed.intent());
+        let sharing = position_of(&public);
         Ok(self.nodes[node].sign_non_signing_commitment(SubjectId::of(subject), key_id, sharing))
     }
 

@@ -68,7 +68,8 @@ impl Requests {
         let key = signed.and_then(|signed| self.key_lifecycle.keys().of_intent(&signed));
         let Some(key) = key else { return };
 
-        let (requests, record) = (Arc::clone(self), Arc::clone(record));
+        let requests = Arc::clone(self);
+        let record = Arc::clone(record);
         let forward = async move {
             let _slot = requests.approval_calls.acquire().await;
             let mut is_complete = true;

@@ -72,7 +72,8 @@ impl BudgetRow {
         };
 
         let usage = has_window.then(|| {
-            let (used, max) = (scaled(&status.used), scaled(&status.max));
+            let used = scaled(&status.used);
+            let max = scaled(&status.max);
             let percent = display::percent(used, max);
             BudgetUsage {
                 used: Rounded::new(&format(&status.used)),

@@ -137,7 +137,8 @@ pub fn lint_limit_chains(document: &Document) -> Vec<Advice> {
         for limit in &rule.limits {
             let counted = chains_counted_apart(limit, &chains);
             if counted.len() > 1 {
-                let (limit, chains) = (describe(limit), counted.join(", "));
+                let limit = describe(limit);
+                let chains = counted.join(", ");
                 let message = format!("its {limit} limit applies in full on each chain: {chains}");
                 let advice = Advice::new(Level::Warning, message, &[remedy]);
                 found.push(Advice { rule: Some(rule.id.clone()), ..advice });

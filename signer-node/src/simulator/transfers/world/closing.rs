@@ -69,7 +69,8 @@ impl World {
         self.counters.late_closings += u64::from(is_late);
         self.counters.closings_across_holders +=
             u64::from(*first_holders != self.cluster.holders());
-        let (key, id) = (transfer.key, TransferId::of(&transfer.signed));
+        let key = transfer.key;
+        let id = TransferId::of(&transfer.signed);
         self.say(&format!("payout {key} is closed"));
         self.chain.declare_closed(key)?;
         if commitments.iter().any(|it| ClosingCommitment::verify(it).unwrap().is_observed) {
