@@ -9,12 +9,17 @@
 //! nonce, coin or marker), so the chain confirms at most one. A *stopped* transfer accepts no more
 //! attempts. A *closed* one is stopped, and the nodes have committed never to sign it.
 //!
-//! A *report* is the relayer's account of the chain. An *observation* is an independent observer's
-//! signed statement that a round can never pay, and a *non-signing commitment* is a node's promise
-//! never to sign it. A *retry* asks approvers to allow the next round without either. A *marker* is
-//! a Solana account that only one payment can create. The *quota holders* are the nodes among which
-//! limits are divided. A transfer or attempt is *relearnt*, or *recalled*, if a restored store has
-//! copied it from the nodes.
+//! | Term | Meaning |
+//! |---|---|
+//! | report | the relayer's account of the chain |
+//! | observation | an independent observer's signed statement that a round can never pay |
+//! | non-signing commitment | a node's promise that it has not signed in a round, and never will |
+//! | retry | a request that approvers allow the next round without either proof |
+//! | marker | a Solana account that only one payment can create |
+//! | quota holders | the nodes among which limits are divided |
+//! | recall | a comparison with the nodes' copies, since the store may have been restored |
+//! | relearnt | copied from the nodes by a recall |
+//! | repetition | the initiator's new submission of a payment that the store has lost |
 //!
 //! # Invariants
 //!

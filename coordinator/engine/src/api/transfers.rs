@@ -1,4 +1,8 @@
 //! The calls about transfers for gRPC, HTTP and the console.
+//!
+//! An *attempt* is the relayer's request to sign a transaction for a transfer. A *retry* is a
+//! request to pay again a transfer that is reported as unpaid. A *draft* is a transfer as a person
+//! has typed it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -53,6 +57,9 @@ mod status;
 /// The longest field of a draft, in bytes.
 const MAX_DRAFT_FIELD: usize = 256;
 
+const CHECK_ENCODING: &str =
+    "check how the client encodes the transfer; the same bytes will fail again";
+
 fn malformed(message: impl Into<String>, hint: &str) -> Failure {
     Failure::new(FailureCode::Malformed, message).hint(hint)
 }
@@ -104,7 +111,20 @@ fn read_filter(query: &v1::ListTransfersQuery) -> Result<TransferFilter, Failure
     Ok(TransferFilter { state, is_open, wallet: read_wallet(&query.wallet)?, transaction_hash })
 }
 
-/// Converts a denied request that has no transfer status of its own to a failure.
+/// Returns true for a retry and false for a transfer. Fails for any other intent.
+fn check_is_retry(signed: &SignedIntent) -> Result<bool, Failure> {
+    match Payload::decode(&signed.intent().raw_tx) {
+        Ok(Some(Payload::Transfer(_))) => Ok(false),
+        Ok(Some(Payload::Retry(_))) => Ok(true),
+        Ok(_) => {
+            let message = "the intent is neither a transfer nor a retry";
+            Err(malformed(message, "submit transactions as requests"))
+        }
+        Err(error) => Err(malformed(error.to_string(), CHECK_ENCODING)),
+    }
+}
+
+/// Converts the reasons for a request's denial to a failure; `None` unless it is denied.
 fn refusal(status: &v1::RequestStatus) -> Option<Failure> {
     if status.state() != v1::RequestState::Denied {
         return None;
@@ -128,7 +148,8 @@ struct StatusSubscription {
     calls: Calls,
     id: RequestId,
     changes: watch::Receiver<()>,
-    sent: ShownTransfer,
+    last_sent: ShownTransfer,
+    /// Bounds the number of subscriptions.
     _slot: OwnedSemaphorePermit,
 }
 
@@ -138,9 +159,9 @@ impl StatusSubscription {
         loop {
             self.changes.changed().await.ok()?;
             match self.calls.transfer_status(self.id).await {
-                Ok(shown) if shown == self.sent => {}
+                Ok(shown) if shown == self.last_sent => {}
                 Ok(shown) => {
-                    self.sent = shown.clone();
+                    self.last_sent = shown.clone();
                     return Some(Ok(shown));
                 }
                 Err(failure) => return Some(Err(failure)),
@@ -166,7 +187,7 @@ impl StatusSubscription {
 }
 
 impl Calls {
-    /// Converts written amounts into the fields of a transfer.
+    /// Converts a draft into the fields of the transfer that its initiator must sign.
     pub fn prepare_transfer(
         &self,
         draft: &v1::TransferDraft,
@@ -206,19 +227,9 @@ impl Calls {
         bytes: Bytes,
     ) -> BoxFuture<'_, Result<ShownTransfer, SubmitError>> {
         Box::pin(async move {
-            let hint = "check how the client encodes the transfer; the same bytes will fail again";
-            let signed =
-                SignedIntent::decode(&bytes).map_err(|error| malformed(error.to_string(), hint))?;
-
-            let is_retry = match Payload::decode(&signed.intent().raw_tx) {
-                Ok(Some(Payload::Transfer(_))) => false,
-                Ok(Some(Payload::Retry(_))) => true,
-                Ok(_) => {
-                    let message = "the intent is neither a transfer nor a retry";
-                    return Err(malformed(message, "submit transactions as requests").into());
-                }
-                Err(error) => return Err(malformed(error.to_string(), hint).into()),
-            };
+            let signed = SignedIntent::decode(&bytes)
+                .map_err(|error| malformed(error.to_string(), CHECK_ENCODING))?;
+            let is_retry = check_is_retry(&signed)?;
 
             let requests = Arc::clone(&self.api.engine.requests);
             let queries = Arc::clone(&self.api.engine.queries);
@@ -226,9 +237,8 @@ impl Calls {
                 let status = match requests.submit(bytes).await {
                     Ok(status) => status,
                     Err(failure) => {
-                        let Some(holder) = failure.key_holder else {
-                            return Err(failure);
-                        };
+                        // Another request may have the idempotency key, and be the same payment.
+                        let Some(holder) = failure.key_holder else { return Err(failure) };
                         return match queries.transfers_among(vec![holder]).await?.pop() {
                             Some(stored) if is_same_payment(&stored, &signed) => Ok(stored),
                             _ => Err(failure),
@@ -236,7 +246,8 @@ impl Calls {
                     }
                 };
 
-                // A transfer that was denied for anything but a freeze is stored.
+                // A denied retry is not stored, nor is a transfer that a freeze has denied. Any
+                // other denied transfer has a status, which the caller gets.
                 if let Some(failure) = refusal(&status)
                     && (is_retry || failure.code() == FailureCode::Frozen)
                 {
@@ -273,7 +284,7 @@ impl Calls {
             return Err(malformed("the query names no transfer", hint));
         }
 
-        // It may store a transfer that only the nodes remember.
+        // The lookup may store a transfer that only the nodes remember, so it is not cancelled.
         let key = IdempotencyKey { initiator, key };
         let queries = Arc::clone(queries);
         self.api.run_to_completion(async move { queries.transfer_by_key(key).await }).await
@@ -292,7 +303,8 @@ impl Calls {
         Box::pin(async move { Ok(self.show_to_client(&self.find_transfer(query).await?)) })
     }
 
-    /// Returns the nodes' closing commitments for a transfer, or the reason why it is not closed.
+    /// Returns the nodes' commitments never to sign a transfer, or the reason why there are none.
+    /// Until the transfer has ended, it adds the nonce or coin that a retry must name.
     pub fn transfer_closing(
         &self,
         query: v1::TransferQuery,
@@ -306,11 +318,10 @@ impl Calls {
             };
             let commitments =
                 Box::pin(self.api.engine.requests.closing_commitments(&transfer)).await;
+            let unknown_reason = transfer.unknown_reason().map_or("", UnknownReason::as_str);
+
             Ok(TransferClosing {
-                unknown_reason: transfer
-                    .unknown_reason()
-                    .map_or("", UnknownReason::as_str)
-                    .to_owned(),
+                unknown_reason: unknown_reason.to_owned(),
                 conflict_key: conflict_key.map(|key| key.to_string()).unwrap_or_default(),
                 transfer_id: transfer.request.status.request_id,
                 commitments,
@@ -330,8 +341,8 @@ impl Calls {
             let transfers = self.api.engine.queries.transfers_among(ids).await?;
             let mut statuses = BTreeMap::new();
             for transfer in &transfers {
-                statuses
-                    .insert(transfer.request.id, self.show_transfer(transfer, Audience::Client));
+                let status = self.show_transfer(transfer, Audience::Client);
+                statuses.insert(transfer.request.id, status);
             }
             Ok(statuses)
         })
@@ -364,11 +375,12 @@ impl Calls {
             let slot = self.api.watcher()?;
             let id = self.find_transfer(query).await?.request.id;
             let mut changes = self.api.engine.requests.watch_transfer(id);
-            changes.mark_changed();
 
-            let sent = ShownTransfer::default();
+            // The current status counts as a change, so that it is sent at once.
+            changes.mark_changed();
+            let last_sent = ShownTransfer::default();
             let subscription =
-                StatusSubscription { calls: self.clone(), id, changes, sent, _slot: slot };
+                StatusSubscription { calls: self.clone(), id, changes, last_sent, _slot: slot };
             let statuses = subscription.into_stream();
             Ok(statuses.take_until(self.api.stopping.clone().cancelled_owned()).boxed())
         })
@@ -413,7 +425,8 @@ impl Calls {
                 return Err(failure.hint("list the wallets"));
             }
 
-            let show = |balance: v1::Balance| {
+            // A balance is left out if its wallet is no longer in the policy.
+            let with_text = |balance: v1::Balance| {
                 let chain = intake::wallet(document, wallet_id(&balance.wallet))?.chain;
                 let asset = Asset::parse(&balance.asset).ok()?;
                 let amount = Amount::parse(&balance.amount).ok()?;
@@ -421,7 +434,7 @@ impl Calls {
                 Some(v1::Balance { amount_text, ..balance })
             };
             let balances = self.api.engine.queries.balances(filter).await?;
-            Ok(v1::BalanceList { balances: balances.into_iter().filter_map(show).collect() })
+            Ok(v1::BalanceList { balances: balances.into_iter().filter_map(with_text).collect() })
         })
     }
 }

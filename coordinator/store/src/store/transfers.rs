@@ -1,8 +1,17 @@
 //! The store of transfers: their rounds, attempts, retries and reports, and reported balances and
 //! quotes.
 //!
-//! Transfers, attempts and retries are also requests. The steps of [`Store`] that
-//! change such a request update its transfers in the same transaction.
+//! Transfers, attempts and retries are also requests. The steps of [`Store`] that change such a
+//! request update its transfers in the same transaction.
+//!
+//! An *attempt* is the relayer's request to sign a transaction. The attempts of one *round* share a
+//! *conflict key*, such as a nonce, and a *retry* asks approvers for another round. A *stopped*
+//! transfer accepts no more attempts; *closing* it collects the nodes' commitments never to sign
+//! it. The *change counter* rises with every change of a transfer. A *quote* is a relayer's
+//! statement of an address's balance and current fee.
+//!
+//! A store that was restored from a backup may have *forgotten* transfers that the nodes have. If
+//! an initiator submits such a payment again, the new request is its *repetition*.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -249,8 +258,8 @@ impl TransferStore {
         self.runner().read(move |db| lists::queue_heads(db, now_ms))
     }
 
-    /// Gives an instance the relayer's lease until at least `until_ms`. Returns false while another
-    /// instance holds it.
+    /// Gives one process of a relayer its lease, the right to get work, until at least `until_ms`.
+    /// Returns false while another instance holds it.
     #[must_use]
     pub fn lease(
         &self,
@@ -262,6 +271,8 @@ impl TransferStore {
         Box::pin(async move {
             let lease = reports::Lease { relayer, instance, until_ms, now_ms };
             let runner = self.runner();
+
+            // Most polls change nothing, and need not wait for the only writer.
             let for_reader = lease.clone();
             match runner.read(move |db| for_reader.check(db)).await? {
                 LeaseState::Held => Ok(true),
@@ -325,9 +336,9 @@ impl TransferStore {
         self.runner().read(move |db| paid::resembling(db, &addresses))
     }
 
-    /// Stores a verified observation, and ends its round if `is_enough` says so. `is_valid` selects
-    /// the earlier observations that still count. Returns false if the transfer has ended or the
-    /// round does not have that conflict key.
+    /// Stores an observer's verified statement that a round can never pay, and ends the round if
+    /// `is_enough` says so. `is_valid` selects the earlier observations that still count. Returns
+    /// false if the transfer has ended or the round does not have that conflict key.
     pub fn observe(
         &self,
         observation: SignedObservation,
@@ -335,16 +346,14 @@ impl TransferStore {
         is_enough: impl Fn(&[SignedObservation]) -> bool + Send + 'static,
         now_ms: u64,
     ) -> Answer<'_, bool> {
-        let runner = self.runner();
-        runner.write(move |db| {
-            let id =
-                TransferId::from_request(RequestId::from_bytes(observation.observation.transfer));
+        let id = TransferId::from_request(RequestId::from_bytes(observation.observation.transfer));
+        self.runner().write(move |db| {
             let rules = ObserverRules { is_valid: &is_valid, is_enough: &is_enough };
             steps::on_event(db, id, TransferEvent::Observed(&observation, rules), now_ms)
         })
     }
 
-    /// Ends the current round with the verified non-signing commitments of all members. Does
+    /// Ends the current round with all members' verified commitments never to sign in it. Does
     /// nothing if `round` has already ended.
     #[must_use]
     pub fn waive_round(
@@ -360,15 +369,15 @@ impl TransferStore {
         })
     }
 
-    /// Records that a majority of quota holders has bound a transfer's idempotency key.
+    /// Records that a majority of the nodes has bound a transfer's idempotency key to it.
     #[must_use]
     pub fn confirm_announcement(&self, id: TransferId, now_ms: u64) -> Answer<'_, ()> {
         self.runner()
             .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
     }
 
-    /// Adds the attempts that the nodes have for a transfer. `started_ms` is the coordinator's
-    /// start, and `is_settled` says whether enough nodes have answered.
+    /// Adds the forgotten attempts that the nodes have for a transfer. `started_ms` is the
+    /// coordinator's start, and `is_settled` says whether enough nodes have answered.
     #[must_use]
     pub fn recall(
         &self,
@@ -378,12 +387,15 @@ impl TransferStore {
         is_settled: bool,
         now_ms: u64,
     ) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| recall::attempts(db, id, &attempts, started_ms, is_settled, now_ms))
+        self.runner().write(move |db| {
+            recall::add_attempts(db, id, &attempts, started_ms, is_settled, now_ms)
+        })
     }
 
-    /// Like [`Self::submit`], for a forgotten transfer. It takes the place of its repetition, or
-    /// else awaits one.
+    /// Like [`Self::submit`], for a forgotten transfer that the nodes have returned.
+    ///
+    /// The nodes sign only the original, so it takes the place of a repetition. Without one, it
+    /// gets no attempt until it is repeated, because its cancellation may be forgotten too.
     pub fn adopt(
         &self,
         original: NewRequest,
@@ -393,8 +405,8 @@ impl TransferStore {
         now_ms: u64,
     ) -> Answer<'_, Decided> {
         self.runner().write(move |db| match repetition {
-            Some(id) => recall::replace(db, id, &original, &amount_text, &judge, now_ms),
-            None => recall::track(db, &original, &amount_text, &judge, now_ms),
+            Some(id) => recall::replace_repetition(db, id, &original, &amount_text, &judge, now_ms),
+            None => recall::insert_unrepeated(db, &original, &amount_text, &judge, now_ms),
         })
     }
 
@@ -411,7 +423,7 @@ impl TransferStore {
         self.runner().read(move |db| catch_up::forgotten(db, &listed))
     }
 
-    /// Returns the entry of a node's index up to which this store has all transfers and attempts.
+    /// Returns the entry of a node's list of transfers and attempts up to which this store has all.
     #[must_use]
     pub fn cursor(&self, node: u16) -> Answer<'_, CopyCursor> {
         self.runner().read(move |db| catch_up::cursor(db, node))

@@ -74,6 +74,6 @@ impl Transition {
             return Ok(());
         }
         self.transfer.progress.is_unannounced = false;
-        self.update_state(None)
+        self.update_state()
     }
 }

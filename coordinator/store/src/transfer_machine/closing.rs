@@ -84,7 +84,7 @@ impl UnknownReason {
 pub struct ClosingObstacle {
     /// The reason to show.
     pub reason: UnknownReason,
-    /// Whether several nodes give it, and the others are too few to close the transfer.
+    /// Whether several nodes give this reason, and the others are too few to close the transfer.
     pub is_conclusive: bool,
     /// The request that has the idempotency key.
     pub key_holder: Option<RequestId>,
@@ -100,7 +100,8 @@ pub enum ClosingOutcome {
         /// Whether one of them says that observers ended a round.
         is_observed: bool,
     },
-    /// The verified non-signing commitments of all members of the key, for the whole transfer.
+    /// Older nodes cannot close a transfer. Instead, all members of the key have given these
+    /// verified commitments that they have signed nothing for it, and never will.
     Waived(Vec<Bytes>),
     /// The transfer is not closed.
     Open(ClosingObstacle),
@@ -136,7 +137,8 @@ pub struct ClosingDetail {
     /// Whether a commitment says that observers ended a round.
     #[prost(bool, tag = "5")]
     pub(crate) is_observed: bool,
-    /// The published [`UnknownReason`]; empty before the nodes have answered, and once it is closed.
+    /// The published [`UnknownReason`]; empty before the nodes have answered, and once it is
+    /// closed.
     #[prost(string, tag = "6")]
     pub obstacle: String,
     /// The id of another request that has the idempotency key; empty if none is known.
@@ -156,9 +158,11 @@ impl ClosingDetail {
 impl Round {
     /// Returns the encoded proof that the round can never pay. A retry is no such proof.
     fn evidence(&self) -> Option<Bytes> {
-        if !self.end.is_empty() && self.retry.is_empty() {
+        if self.has_ended_with_proof() {
             return Some(self.end.clone());
         }
+
+        // Observers can also prove it for the last round, or for one that a retry has ended.
         if !self.is_unpaid || self.observations.is_empty() {
             return None;
         }
@@ -179,11 +183,16 @@ impl TransferRecord {
     /// missed the attempt and one dishonest node could form a majority.
     #[must_use]
     pub fn needs_closing(&self) -> bool {
-        !self.accepts_attempts()
-            && !self.is_closed()
-            && !self.closing.detail.is_abandoned
-            && self.inclusion().is_none()
-            && self.payable().all(|attempt| self.has_failed_unsigned(attempt))
+        let is_finished = self.is_closed() || self.closing.detail.is_abandoned;
+        if self.accepts_attempts() || is_finished {
+            return false;
+        }
+
+        // An attempt whose signing failed counts as payable too, since a node may have released a
+        // share for it. Only the nodes can settle that, so it is no reason not to ask them.
+        let has_live_attempt = self.payable().any(|attempt| !self.has_failed_unsigned(attempt));
+        let is_in_block = self.inclusion().is_some();
+        !has_live_attempt && !is_in_block
     }
 
     /// Returns whether it was stopped by anything but its expiry.

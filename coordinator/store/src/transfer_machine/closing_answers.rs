@@ -22,7 +22,8 @@ const MAX_PAUSE_MS: u64 = 3_600_000;
 /// The factor by which the pause grows.
 const BACK_OFF: u64 = 4;
 
-/// Returns the details of the event `transfer-waived`, which the store also keeps with the transfer.
+/// Returns the details of the event `transfer-waived`, which the store also keeps with the
+/// transfer.
 pub(crate) fn non_signing_detail(commitments: &[Bytes]) -> Value {
     json!({ "waivers": commitments.iter().map(hex::encode).collect::<Vec<_>>() })
 }
@@ -64,6 +65,7 @@ impl Transition {
         self.writes.push(StoreWrite::Closing);
     }
 
+    /// Stores the commitments that close the transfer, or else schedules the next try.
     pub(super) fn on_closing_answer(
         &mut self,
         outcome: ClosingOutcome,
@@ -90,7 +92,7 @@ impl Transition {
         let detail = &mut self.transfer.closing.detail;
         detail.obstacle = String::new();
         detail.key_holder = Bytes::new();
-        self.update_state(None)
+        self.update_state()
     }
 
     /// Schedules the next try, and publishes the obstacle unless missing nodes may still answer in
@@ -102,19 +104,23 @@ impl Transition {
         // Only an earlier release made a transfer `void` or `failed` without closing it. That state
         // stays unless the nodes contradict it.
         let is_from_earlier_release = transfer.state.is_terminal();
-        let is_unverifiable = is_from_earlier_release && reason == UnknownReason::HistoryLost;
 
         let closing = &mut transfer.closing;
-        // Two conclusive obstacles end the tries for good. Nodes eventually forget the other
-        // request that has the idempotency key, and would then close a transfer whose key has paid.
-        // A lost history does not return.
+        // Two kinds of obstacle end the tries for good, if they are conclusive:
+        // - Another request has the idempotency key. Nodes eventually forget that request, and
+        //   would then close this transfer although its payment may have been made.
+        // - The nodes have lost their history, which does not return.
         closing.detail.is_abandoned =
             is_conclusive && matches!(reason, UnknownReason::KeyTaken | UnknownReason::HistoryLost);
         closing.back_off(now_ms);
 
-        let is_in_grace = now_ms < closing.grace_end_ms();
-        let is_published =
-            if is_conclusive { !is_unverifiable } else { !is_from_earlier_release && !is_in_grace };
+        let is_published = if is_from_earlier_release {
+            // Nodes that have lost their history contradict nothing.
+            is_conclusive && reason != UnknownReason::HistoryLost
+        } else {
+            is_conclusive || now_ms >= closing.grace_end_ms()
+        };
+
         let key_holder =
             key_holder.map(|id| Bytes::copy_from_slice(id.as_bytes())).unwrap_or_default();
         let detail = &mut closing.detail;
@@ -126,6 +132,6 @@ impl Transition {
 
         detail.obstacle = reason.as_str().to_owned();
         detail.key_holder = key_holder;
-        self.update_state(None)
+        self.update_state()
     }
 }

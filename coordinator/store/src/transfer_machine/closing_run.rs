@@ -54,8 +54,9 @@ pub struct ClosingRun {
 }
 
 impl ClosingRun {
-    /// `identities` are those of the quota holders that are not retired. `strict_threshold` is the
-    /// signing threshold, if a strict rule may apply to the transfer.
+    /// Begins a try. `identities` are those of the quota holders that are not retired.
+    /// `strict_threshold` is the signing threshold if a *strict* rule may apply to the transfer:
+    /// one that must hold even if all but one of a threshold of nodes are dishonest.
     #[must_use]
     pub fn new(
         transfer: TransferRecord,
@@ -65,7 +66,8 @@ impl ClosingRun {
     ) -> Self {
         Self {
             identities,
-            // Commitments state their own quorums, so at least one must come from an honest node.
+            // Each commitment names the larger quorum that a strict rule needs. A threshold of them
+            // includes an honest one, so that quorum cannot be understated.
             needed: majority_of(&holders).max(strict_threshold.map_or(0, usize::from)),
             evidence: transfer.round_evidence(),
             commitments: BTreeMap::new(),
@@ -82,6 +84,7 @@ impl ClosingRun {
         verify_closing(id.as_bytes(), &commitments, &self.identities, self.needed)
     }
 
+    /// Ends a try that has reached the quorum.
     #[must_use]
     pub fn into_closed(self) -> ClosingOutcome {
         let decoded = self.commitments.values().map(|bytes| ClosingCommitment::verify(bytes));
@@ -106,14 +109,20 @@ impl ClosingRun {
         })
     }
 
-    /// Returns the subject of a non-signing commitment: one round, or for `None` the whole
-    /// transfer.
+    /// Returns the subject of a non-signing commitment for the whole transfer.
     #[must_use]
-    pub fn subject(&self, round: Option<u8>) -> NonSigningSubject {
-        NonSigningSubject { signed: self.transfer.signed.clone(), round }
+    pub fn transfer_subject(&self) -> NonSigningSubject {
+        NonSigningSubject { signed: self.transfer.signed.clone(), round: None }
     }
 
-    /// Adds the nodes' answer about an open round, and returns whether it proves the round unsigned.
+    /// Returns the subject of a non-signing commitment for one round.
+    #[must_use]
+    pub fn round_subject(&self, round: u8) -> NonSigningSubject {
+        NonSigningSubject { round: Some(round), ..self.transfer_subject() }
+    }
+
+    /// Adds the nodes' answer about an open round, and returns whether it proves the round
+    /// unsigned.
     pub fn add_round_answer(&mut self, round: u8, answer: NonSigningOutcome) -> bool {
         match answer {
             NonSigningOutcome::Committed(commitments) => {
@@ -132,14 +141,19 @@ impl ClosingRun {
     /// # Errors
     /// The obstacle with which the try ends, if the fallback cannot make the transfer void.
     pub fn begin_fallback(&mut self, now_ms: u64) -> Result<(), ClosingObstacle> {
-        let age_ms = now_ms.saturating_sub(self.transfer.request.expires_ms);
-        if !self.refusals.any(|cause| cause == Cause::PredatesUpgrade) || age_ms >= FALLBACK_MS {
+        let has_outdated_node = self.refusals.any(|cause| cause == Cause::PredatesUpgrade);
+        let is_too_late = now_ms.saturating_sub(self.transfer.request.expires_ms) >= FALLBACK_MS;
+        if !has_outdated_node || is_too_late {
             let missing =
                 if self.has_all_answers() { None } else { Some(UnknownReason::NodesUnavailable) };
             return Err(self.refusals.obstacle(missing));
         }
 
+        // The outdated nodes get another question, so their refusals no longer count.
         self.refusals.causes.retain(|_, cause| *cause != Cause::PredatesUpgrade);
+
+        // The fallback proves only that this transfer has no signature. That is false if the store
+        // has one, and not enough if another request with its idempotency key may have paid.
         if self.transfer.has_signature() || self.refusals.any(is_key_taken) {
             return Err(self.refusals.obstacle(Some(UnknownReason::NodesOutdated)));
         }
@@ -153,8 +167,8 @@ impl ClosingRun {
             NonSigningOutcome::Committed(commitments) => {
                 return ClosingOutcome::Waived(commitments);
             }
-            // These refusals count only if the store knows of no attempt that may be signed: a
-            // share for a round that observers have ended does not contradict `failed`.
+            // These refusals are news only if the store knows of no attempt that may be signed.
+            // Otherwise the share may be from a round that observers have since proven unpaid.
             NonSigningOutcome::MayBeSigned { refusals }
                 if self.transfer.possibly_signed().next().is_none() =>
             {

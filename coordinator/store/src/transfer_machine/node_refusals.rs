@@ -24,7 +24,7 @@ pub(crate) const fn is_key_taken(cause: Cause) -> bool {
     matches!(cause, Cause::KeyTaken { .. })
 }
 
-/// Returns whether a node cannot rule out that a round was signed.
+/// Returns whether a node cannot rule out that a transaction for the transfer was signed.
 const fn is_round_open(cause: Cause) -> bool {
     matches!(cause, Cause::RoundOpen { .. } | Cause::MayBeSigned | Cause::MembersChanged)
 }
@@ -53,7 +53,8 @@ impl Refusals {
         self.causes.values().copied().any(is_cause)
     }
 
-    /// Returns whether several nodes gave such a cause, and the other quota holders are no majority.
+    /// Returns whether several nodes gave such a cause, and the other quota holders are no
+    /// majority.
     pub(crate) fn rule_out_majority(&self, is_cause: fn(Cause) -> bool) -> bool {
         let nodes = self.causes.iter().filter(|(_, cause)| is_cause(**cause));
         let nodes: BTreeSet<u16> = nodes.map(|(node, _)| *node).collect();
@@ -73,26 +74,56 @@ impl Refusals {
         named.iter().copied().max_by_key(mentions)
     }
 
-    /// Returns the most serious obstacle. `missing` explains why some quota holders neither
-    /// committed nor refused for good.
+    /// Returns the obstacle that matters most to an operator. It is *conclusive* if so many nodes
+    /// give such a cause that the others are no majority.
+    ///
+    /// `missing` explains why some quota holders neither committed nor refused for good.
     #[must_use]
     pub fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
-        let (reason, is_conclusive) = if self.any(is_key_taken) {
-            (UnknownReason::KeyTaken, self.rule_out_majority(is_key_taken))
-        } else if self.any(|cause| cause == Cause::MayBeSigned) {
-            (UnknownReason::MayBeSigned, self.rule_out_majority(is_round_open))
+        let key_holder = self.key_holder();
+
+        // A sign that the payment was made comes first, even from one node.
+        if self.any(is_key_taken) {
+            let is_conclusive = self.rule_out_majority(is_key_taken);
+            return ClosingObstacle { reason: UnknownReason::KeyTaken, is_conclusive, key_holder };
+        }
+        if let Some(reason) = self.possible_signature() {
+            let is_conclusive = self.rule_out_majority(is_round_open);
+            return ClosingObstacle { reason, is_conclusive, key_holder };
+        }
+
+        // If too many nodes have lost their history, removing any other obstacle would not help.
+        if self.rule_out_majority(is_history_lost) {
+            let reason = UnknownReason::HistoryLost;
+            return ClosingObstacle { reason, is_conclusive: true, key_holder };
+        }
+
+        ClosingObstacle { reason: self.temporary_reason(missing), is_conclusive: false, key_holder }
+    }
+
+    /// Returns the reason to show if a node says that it or a former member may have signed.
+    fn possible_signature(&self) -> Option<UnknownReason> {
+        if self.any(|cause| cause == Cause::MayBeSigned) {
+            Some(UnknownReason::MayBeSigned)
         } else if self.any(|cause| cause == Cause::MembersChanged) {
-            (UnknownReason::MembersChanged, self.rule_out_majority(is_round_open))
-        } else if self.rule_out_majority(is_history_lost) {
-            (UnknownReason::HistoryLost, true)
-        } else if self.any(is_round_open) {
-            (UnknownReason::RoundOpen, false)
-        } else if missing.is_none() && self.any(is_history_lost) {
-            (UnknownReason::HistoryLost, false)
+            Some(UnknownReason::MembersChanged)
         } else {
-            (missing.unwrap_or(UnknownReason::NodesUnavailable), false)
-        };
-        ClosingObstacle { reason, is_conclusive, key_holder: self.key_holder() }
+            None
+        }
+    }
+
+    /// Returns the reason for an obstacle that more evidence or more answers may still remove.
+    fn temporary_reason(&self, missing: Option<UnknownReason>) -> UnknownReason {
+        if self.any(is_round_open) {
+            return UnknownReason::RoundOpen;
+        }
+
+        // The missing nodes could make up for those without a history, so they are named first.
+        match missing {
+            Some(reason) => reason,
+            None if self.any(is_history_lost) => UnknownReason::HistoryLost,
+            None => UnknownReason::NodesUnavailable,
+        }
     }
 }
 

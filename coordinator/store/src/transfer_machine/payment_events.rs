@@ -35,6 +35,7 @@ impl Transition {
         let transfer = &mut self.transfer;
         let state = transfer.state;
         let groups = transfer.missing_approvals();
+        // A transfer that is in a block needs no approval for another attempt.
         let awaited = if groups.is_empty() || state == TransferState::Included {
             Bytes::new()
         } else {
@@ -47,7 +48,7 @@ impl Transition {
             let is_retry = awaited != transfer.request.status.request_id;
             let retry = if is_retry { Some(hex::encode(&awaited)) } else { None };
             let extra = json!({ "groups": groups, "retry": retry });
-            self.log_payment("payment-needs-approval", before, extra);
+            self.log("payment-needs-approval", detail_with(&self.transfer, before, extra));
         }
     }
 
@@ -59,42 +60,53 @@ impl Transition {
         let replaced = others.rev().find_map(|attempt| attempt.transaction_hash.as_deref());
 
         let event = if replaced.is_some() { "payment-replaced" } else { "payment-signed" };
+        // Signing the same transaction again is no event.
         if hash != replaced {
             let extra = json!({ "transaction_hash": hash, "replaced_hash": replaced });
-            self.log_payment(event, before, extra);
+            self.log(event, detail_with(&self.transfer, before, extra));
         }
     }
 
+    /// Logs that the transfer was sent or has become `unknown`, and that it has ended.
     fn log_new_state(&mut self, before: TransferState) {
         let state = self.transfer.state;
-        let transfer = &mut self.transfer;
 
         // The first report may already be `included` or `final`.
         let is_sent =
             state == TransferState::Sent || (state.is_broadcast() && !before.is_broadcast());
-        let mut is_logged = is_sent || state == TransferState::Unknown;
-        if is_logged && !state.is_terminal() && transfer.vouched_by() == Source::Relayer {
-            let count = &mut transfer.progress.reported_payment_events;
-            is_logged = *count < MAX_REPORTED;
-            *count = count.saturating_add(1);
+        if is_sent {
+            self.log_bounded("payment-sent", before);
+        } else if state == TransferState::Unknown {
+            self.log_bounded("payment-unknown", before);
         }
 
-        if is_logged {
-            let event = if is_sent { "payment-sent" } else { "payment-unknown" };
-            self.log_payment(event, before, json!({}));
-        }
         if state.is_terminal() {
-            self.log_payment(&format!("payment-{}", state.as_str()), before, json!({}));
+            self.log(&format!("payment-{}", state.as_str()), detail(&self.transfer, before));
         }
     }
 
-    fn log_payment(&mut self, event: &str, before: TransferState, extra: Value) {
-        self.log(event, detail(&self.transfer, before, extra));
+    /// Logs an event, unless the relayer's reports have already caused [`MAX_REPORTED`] of them. A
+    /// terminal state is reached only once, so it needs no bound.
+    fn log_bounded(&mut self, event: &str, before: TransferState) {
+        let transfer = &mut self.transfer;
+        if !transfer.state.is_terminal() && transfer.vouched_by() == Source::Relayer {
+            let earlier = transfer.progress.reported_payment_events;
+            transfer.progress.reported_payment_events = earlier.saturating_add(1);
+            if earlier >= MAX_REPORTED {
+                return;
+            }
+        }
+        self.log(event, detail(&self.transfer, before));
     }
 }
 
-/// Returns the details of an event, without empty ones. Those in `extra` take precedence.
-fn detail(transfer: &TransferRecord, before: TransferState, extra: Value) -> Value {
+/// Returns the details that every event has, without empty ones.
+fn detail(transfer: &TransferRecord, before: TransferState) -> Value {
+    detail_with(transfer, before, json!({}))
+}
+
+/// Like [`detail`], with further ones, which take precedence.
+fn detail_with(transfer: &TransferRecord, before: TransferState, extra: Value) -> Value {
     let intent = transfer.signed.intent();
     let inclusion = transfer.inclusion();
     let received = transfer.progress.received.as_ref();

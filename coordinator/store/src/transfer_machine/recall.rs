@@ -5,6 +5,9 @@
 //! nodes' copies. That comparison is a *recall*. In this file, `started_ms` is the time of that
 //! start.
 //!
+//! An *attempt* is the relayer's request to sign a transaction. Those of one *round* share a
+//! *conflict key*, such as a nonce, so that at most one pays.
+//!
 //! Nodes return no signature. A round in which they may have signed therefore has a *lost
 //! signature*: the round counts as signed, and the relayer finds its transaction on the chain.
 //!
@@ -116,6 +119,8 @@ impl Transition {
             return Err(TransitionError::OtherConflictKey);
         }
 
+        // A node that was no signer adds nothing to a stored attempt. The mark lets a signer's
+        // later answer still be used.
         let is_known = self.transfer.attempt(request.id).is_some();
         if is_known && !may_be_signed {
             self.transfer.update_round(claim.round(), |round| round.is_recalled = true);
@@ -162,7 +167,7 @@ impl Transition {
     /// Makes a transfer that was stored from a node's copy wait for its repetition.
     pub(super) fn on_recalled_unasked(&mut self) -> Result<(), TransitionError> {
         self.transfer.progress.is_unrepeated = true;
-        self.update_state(None)
+        self.update_state()
     }
 
     /// Ends the wait for a repetition.
@@ -171,12 +176,12 @@ impl Transition {
             return Ok(());
         }
         self.transfer.progress.is_unrepeated = false;
-        self.update_state(None)
+        self.update_state()
     }
 
     /// Ends a recall. `started_ms` is zero if too few nodes answered, so that it remains due.
     pub(super) fn on_recalled(&mut self, started_ms: u64) -> Result<(), TransitionError> {
         self.transfer.progress.recalled_ms = started_ms.max(self.transfer.progress.recalled_ms);
-        self.update_state(None)
+        self.update_state()
     }
 }

@@ -8,6 +8,11 @@
 //! Each transfer, attempt and retry is stored as a request, whose `State` differs from the
 //! `TransferState`. The request of a transfer or retry stays `Announced` while it is in use, even
 //! once it is approved.
+//!
+//! An *observation* is an observer's signed statement that a round can never pay. A transfer or
+//! attempt is *relearnt* if a restored store has copied it from the nodes. An attempt is *possibly
+//! signed* from the start of its signing until the nodes have committed that they released no
+//! share.
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
@@ -43,8 +48,8 @@ pub fn kind_of(request: &Record) -> Option<PayloadKind> {
     PayloadKind::of(&signed.intent().raw_tx)
 }
 
-/// Returns whether a request is a transfer or retry that meets every condition of the policy. Any
-/// other request waits for a reason.
+/// Returns whether a request is an open transfer or retry that meets every condition of the policy.
+/// A raw request that meets them is signed at once, and a stopped transfer has no `needs`.
 #[must_use]
 pub fn is_ready(status: &v1::RequestStatus) -> bool {
     status.state() == RequestState::Announced && status.needs.is_some() && status.reasons.is_empty()
@@ -85,6 +90,11 @@ pub struct Round {
 }
 
 impl Round {
+    /// Returns whether `end` proves that it can never pay. A retry ends it without proof.
+    pub(super) const fn has_ended_with_proof(&self) -> bool {
+        !self.end.is_empty() && self.retry.is_empty()
+    }
+
     pub(super) fn decoded_observations(&self) -> impl Iterator<Item = SignedObservation> {
         self.observations.iter().filter_map(|bytes| SignedObservation::decode(bytes).ok())
     }
@@ -225,8 +235,8 @@ impl TransferRecord {
     /// Returns whether further attempts may be signed, now or later.
     #[must_use]
     pub fn accepts_attempts(&self) -> bool {
-        // `event` names the cause of the transfer's stop, and is empty until then.
-        self.request.state == State::Announced && self.closing.detail.event.is_empty()
+        let is_stopped = !self.closing.detail.event.is_empty();
+        self.request.state == State::Announced && !is_stopped
     }
 
     /// Returns the attempts for which a node may have released a share.
@@ -304,14 +314,17 @@ impl TransferRecord {
             return &self.request.status;
         }
 
-        let retry = self
-            .waiting_retry()
-            .or_else(|| self.used_retries().find(|retry| retry.state.is_final()));
-        retry.map_or(&self.request.status, |retry| &retry.status)
+        if let Some(waiting) = self.waiting_retry() {
+            return &waiting.status;
+        }
+
+        // Later attempts need the approvals of earlier retries, so one that has ended blocks them.
+        let ended = self.used_retries().find(|retry| retry.state.is_final());
+        ended.map_or(&self.request.status, |retry| &retry.status)
     }
 
-    /// Returns whether the transfer and its retries meet every condition of the policy, and it
-    /// awaits no repetition.
+    /// Returns whether the transfer and its retries meet every condition of the policy. A relearnt
+    /// transfer must also have been submitted again.
     pub(crate) fn is_allowed(&self) -> bool {
         !self.awaits_repetition()
             && is_ready(&self.request.status)

@@ -43,8 +43,8 @@ pub struct NewReport {
 }
 
 impl NewReport {
-    /// Returns whether the nodes may be asked for non-signing commitments for a round: the report
-    /// is recent, comes from the wallet's relayer, and says that the round is blocked.
+    /// Returns whether the nodes may be asked to commit never to sign in a round: the report is
+    /// recent, comes from the wallet's relayer, and says that the round is blocked.
     #[must_use]
     pub fn permits_ending_round(&self, transfer: &TransferRecord, round: u32, now_ms: u64) -> bool {
         let status = &transfer.request.status;
@@ -57,14 +57,15 @@ impl NewReport {
         is_blocked && is_recent && self.wallets.contains(&status.wallet)
     }
 
-    /// Returns whether an `unpaid` entry is about the conflict key of its round. An older relayer
-    /// names no key, and may have chosen another one than that of a relearnt attempt.
+    /// Returns whether an `unpaid` entry is about the conflict key of its round.
     fn is_about_round_key(&self, transfer: &TransferRecord, entry: &v1::ChainReport) -> bool {
         let Ok(number) = u8::try_from(entry.round) else { return false };
         let Some(round) = transfer.round_at(number) else { return false };
 
         match self.unpaid.iter().find(|unpaid| unpaid.transfer_id == entry.transfer_id) {
             Some(named) => named.conflict_key == round.conflict_key,
+            // An older relayer names no key. It means the round's, unless a restored store has
+            // copied that key from the nodes, and the relayer may have chosen another.
             None => !round.is_recalled,
         }
     }
@@ -88,6 +89,7 @@ impl Transition {
             return Err(TransitionError::OtherConflictKey);
         }
 
+        // The attempt with the reported hash determines the round, whatever the entry says.
         let entry = v1::ChainReport { round, ..entry.clone() };
         let is_repeat = transfer.progress.report.as_ref() == Some(&entry);
         if let Err(refusal) = check_order(transfer, report.issued_ms, outcome) {
@@ -109,16 +111,19 @@ impl Transition {
         }
 
         self.record_entry(report, entry, outcome);
-        self.update_state(None)
+        self.update_state()
     }
 
     /// Replaces the stored entry with a later one that differs from it.
     fn record_entry(&mut self, report: &NewReport, entry: v1::ChainReport, outcome: ReportOutcome) {
         self.log_report(&report.relayer, &entry);
+
+        // If a restore has lost the signature, only this report lets a search by hash find it.
         if outcome == ReportOutcome::Final && self.transfer.has_lost_signature() {
             self.writes.push(StoreWrite::Hash(entry.transaction_hash.clone()));
         }
 
+        // `report` is the latest entry, and `chain_state` the latest that is about the chain.
         let progress = &mut self.transfer.progress;
         progress.reported_by.clone_from(&report.relayer);
         if outcome != ReportOutcome::Blocked {
@@ -134,8 +139,8 @@ impl Transition {
         progress.report = Some(entry);
     }
 
-    /// Drops a `blocked` report, which a newly signed attempt has outdated. The relayer repeats an
-    /// obstacle that remains, because it compares its reports with the stored one.
+    /// Goes back to the latest report about the chain, because a newly signed attempt outdates a
+    /// `blocked` one. A relayer that is still blocked sees that, and reports it again.
     pub(super) fn clear_blocked_report(&mut self) {
         let progress = &mut self.transfer.progress;
         progress.report.clone_from(&progress.chain_state);

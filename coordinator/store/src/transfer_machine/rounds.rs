@@ -38,6 +38,7 @@ pub enum RoundSigning {
 }
 
 impl TransferRecord {
+    /// Returns whether a node may have released a signature share in a round.
     #[must_use]
     pub fn round_signing(&self, round: u8) -> RoundSigning {
         let attempts: Vec<_> =
@@ -84,12 +85,17 @@ impl Transition {
         }
 
         let mut observations: Vec<_> = round.decoded_observations().filter(is_valid).collect();
-        // An unpaid round takes new observations if its stored ones no longer suffice, because
-        // nodes close a transfer only on those that their current policy accepts.
-        let needs_renewal =
-            transfer.needs_closing() && !round.observations.is_empty() && !is_enough(&observations);
-        if (round.is_unpaid && !needs_renewal) || transfer.state.is_terminal() {
+        if transfer.state.is_terminal() {
             return if round.is_unpaid { Ok(()) } else { Err(TransitionError::Ended) };
+        }
+
+        // A round that is proven unpaid needs no more observations, with one exception. The nodes
+        // commit never to sign a stopped transfer only on those that their current policy accepts,
+        // and a new policy may no longer accept the stored ones.
+        let is_proof_outdated = !round.observations.is_empty() && !is_enough(&observations);
+        let needs_new_proof = is_proof_outdated && transfer.needs_closing();
+        if round.is_unpaid && !needs_new_proof {
+            return Ok(());
         }
 
         let is_new = observations.iter().all(|known| known.observation.observer != new.observer);
@@ -108,9 +114,10 @@ impl Transition {
         } else if !is_new {
             return Ok(());
         }
-        self.update_state(None)
+        self.update_state()
     }
 
+    /// Ends the current round with the nodes' non-signing commitments.
     pub(super) fn on_round_unsigned(
         &mut self,
         round: u8,
@@ -126,7 +133,7 @@ impl Transition {
         let evidence =
             RoundEnd::Waived(commitments.iter().map(|commitment| commitment.to_vec()).collect());
         self.end_unpaid(round, &evidence);
-        self.update_state(None)
+        self.update_state()
     }
 
     /// Ends the current round if its retry is approved, or undoes the effect of a withdrawn retry.
@@ -140,7 +147,7 @@ impl Transition {
             return Ok(());
         }
 
-        // A reorg or a late inclusion holds the retry back.
+        // A reorg or a late inclusion can replace the report on which the retry was based.
         if transfer.chain_outcome() != Some(ReportOutcome::Unpaid) {
             return Ok(());
         }
@@ -161,6 +168,7 @@ impl Transition {
         Ok(())
     }
 
+    /// Makes a round current again, because the retry that ended it was withdrawn.
     fn reopen(&mut self, round: u8) {
         self.transfer.update_round(round, |round| {
             round.end = Bytes::new();
@@ -182,15 +190,19 @@ impl Transition {
         let transfer = &mut self.transfer;
         transfer.update_round(round, |round| {
             round.is_unpaid = true;
-            if !round.end.is_empty() && round.retry.is_empty() {
+            // New proof replaces old proof. A retry stays, because later attempts embed it.
+            if round.has_ended_with_proof() {
                 round.end = evidence.encode().into();
             }
         });
 
-        // With this evidence, the closing of a stopped transfer is scheduled anew.
+        // The nodes may have lacked this proof, so a stopped transfer is scheduled anew for them.
         transfer.closing.due_ms = None;
+        // The proof overrides what the relayer has reported about the round.
         transfer.progress.chain_state.take_if(|report| report.round == u32::from(round));
-        if round != transfer.round() || round.saturating_add(1) >= MAX_ROUNDS {
+
+        let is_last = round.saturating_add(1) >= MAX_ROUNDS;
+        if round != transfer.round() || is_last {
             return;
         }
 

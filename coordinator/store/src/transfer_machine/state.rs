@@ -59,6 +59,7 @@ impl TransferRecord {
     /// Returns the party that vouches for the state.
     #[must_use]
     pub fn vouched_by(&self) -> Source {
+        // Only these two reasons are statements of the nodes about a possible payment.
         let is_refused = matches!(
             self.unknown_reason(),
             Some(UnknownReason::KeyTaken | UnknownReason::MayBeSigned)

@@ -1,11 +1,20 @@
 //! Stops a transfer, and ends its request and those of its retries.
 //!
-//! Callers refund a request that is denied, cancelled or expired, so only a void transfer's request
-//! reaches those states. It stays announced until the nodes have answered. If the transfer is not
-//! void then, it ends as released or failed, outside the state machine of requests.
+//! A transfer has a `TransferState`, and the request that carries it has a `State`, in which
+//! *announced* means open and *released* means signed. A denial, cancellation or expiry only
+//! *stops* a transfer: it accepts no more *attempts*, the relayer's requests to sign. It is `void`
+//! once the nodes have committed never to sign it. A *retry* is a request that permits another
+//! round of attempts. A *remedy* is the advice that comes with a reason for a denial.
 //!
-//! A *stopped* transfer accepts no more attempts. A *retry* is a request that permits another round
-//! of attempts. Among the states of requests, *announced* means open, and *released* means signed.
+//! Callers refund a request that is denied, cancelled or expired, so only a void transfer's request
+//! reaches those states. The request of a stopped transfer ends as follows:
+//!
+//! | The transfer | Its request |
+//! |---|---|
+//! | has a signature that can pay | released |
+//! | is void | denied, cancelled or expired, as the event that stopped it says |
+//! | has any other answer from the nodes | failed |
+//! | has no answer yet | stays announced |
 
 use quorate_policy::internal::transfers::MAX_ROUNDS;
 use quorate_proto::v1::{self, Failure, FailureCode};
@@ -80,6 +89,7 @@ impl Transition {
         }
     }
 
+    /// Stops a transfer for which the nodes will never acknowledge another attempt.
     pub(super) fn on_refused_by_nodes(&mut self) -> Result<(), TransitionError> {
         if !self.transfer.accepts_attempts() {
             return Ok(());
@@ -88,37 +98,44 @@ impl Transition {
             reason("transfer_stopped", "the nodes accept no more attempts");
         self.stop(Event::Fail);
         self.write_request();
-        self.update_state(None)
+        self.update_state()
     }
 
-    /// Ends the transfer's request, or corrects its end, once the transfer's state determines it.
+    /// Ends the transfer's request by the table above. A failed request can still get another end,
+    /// when the nodes answer after all or a signature appears.
     pub(super) fn settle_request(&mut self) {
         let transfer = &self.transfer;
         if transfer.request.state == State::Released {
             return;
         }
 
-        let state = transfer.state;
-        // An attempt that was being signed when the transfer stopped may have been released since.
-        let is_signed = state == TransferState::Final
-            || (!transfer.accepts_attempts() && transfer.has_payable_signature());
-        let is_answered = transfer.is_closed() || transfer.closing_obstacle().is_some();
-        let stop_event = transfer.closing.detail.stop_event();
-        let cause = stop_event.map_or_else(|| state.as_str(), Event::as_str);
-
-        if is_signed {
+        // An attempt that was being signed when the transfer stopped may have been signed since.
+        let is_stopped_but_signed =
+            !transfer.accepts_attempts() && transfer.has_payable_signature();
+        let state_name = transfer.state.as_str();
+        if transfer.state == TransferState::Final || is_stopped_but_signed {
             self.transfer.request.status.reasons.clear();
-            self.end_request(State::Released, state.as_str());
-        } else if state == TransferState::Void
-            && let Some(end) = stop_event.and_then(|event| State::Announced.after(event))
-        {
-            self.end_void_request(end, cause);
-        } else if is_answered && transfer.request.state != State::Failed {
-            self.end_request(State::Failed, cause);
-        } else {
+            self.end_request(State::Released, state_name);
+            self.write_request();
             return;
         }
-        self.write_request();
+
+        // A refusal by the nodes is no denial, cancellation or expiry, so it gives no end here.
+        let stop_event = transfer.closing.detail.stop_event();
+        if transfer.state == TransferState::Void
+            && let Some(event) = stop_event
+            && let Some(end) = State::Announced.after(event)
+        {
+            self.end_void_request(end, event.as_str());
+            self.write_request();
+            return;
+        }
+
+        let have_nodes_answered = transfer.is_closed() || transfer.closing_obstacle().is_some();
+        if have_nodes_answered && transfer.request.state != State::Failed {
+            self.end_request(State::Failed, stop_event.map_or(state_name, Event::as_str));
+            self.write_request();
+        }
     }
 
     /// Gives the request of a void transfer the end and the remedies that its stop set aside.

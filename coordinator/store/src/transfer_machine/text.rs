@@ -115,6 +115,11 @@ const fn describe_unknown(reason: UnknownReason) -> Explanation {
     Explanation { description, next_step }
 }
 
+/// Completes the next step for a transfer that may still be paid.
+fn with_warning(step: &str) -> String {
+    format!("{step}; {DO_NOT_PAY_AGAIN}.")
+}
+
 /// Describes the approvals that a request lacks.
 pub(crate) fn describe_needs(needs: &v1::Needs) -> Vec<String> {
     let describe =
@@ -156,12 +161,12 @@ impl TransferRecord {
     #[must_use]
     pub fn reasons(&self) -> Vec<v1::Reason> {
         let mut reasons = self.obstacle().reasons.clone();
-        let keeps_remedy = |reason: &v1::Reason| {
-            (self.state == TransferState::Void && self.is_closed())
-                || reason.code.starts_with("approval")
-        };
-        for reason in reasons.iter_mut().filter(|reason| !keeps_remedy(reason)) {
-            reason.remedy.clear();
+        let can_never_pay = self.state == TransferState::Void && self.is_closed();
+        for reason in &mut reasons {
+            // The remedy for a missing approval suggests no new request.
+            if !can_never_pay && !reason.code.starts_with("approval") {
+                reason.remedy.clear();
+            }
         }
 
         if self.awaits_repetition() {
@@ -174,14 +179,13 @@ impl TransferRecord {
         reasons
     }
 
-    /// Returns one sentence about the state.
-    #[must_use]
-    pub fn detail(&self) -> String {
+    /// Describes the state alone, without a full stop.
+    fn describe_state(&self) -> String {
         let reason = self.obstacle().reasons.first().map(|reason| reason.message.as_str());
         let chain_state = self.progress.chain_state.as_ref();
         let block = chain_state.map_or(0, |report| report.block);
 
-        let mut text = match (self.state, self.unknown_reason()) {
+        match (self.state, self.unknown_reason()) {
             (TransferState::Waiting, _) if !self.accepts_attempts() => {
                 describe_unknown(UnknownReason::Closing).description.to_owned()
             }
@@ -226,7 +230,13 @@ impl TransferRecord {
             (TransferState::Unknown, reason) => {
                 describe_unknown(reason.unwrap_or(UnknownReason::Closing)).description.to_owned()
             }
-        };
+        }
+    }
+
+    /// Returns one sentence about the state and what holds the transfer up.
+    #[must_use]
+    pub fn detail(&self) -> String {
+        let mut text = self.describe_state();
 
         // The id of another request that has this transfer's idempotency key.
         let key_holder = &self.closing.detail.key_holder;
@@ -256,58 +266,76 @@ impl TransferRecord {
     /// Returns the next step, or nothing if nobody has to act.
     #[must_use]
     pub fn next_step(&self) -> String {
-        let missing = self.missing_approvals().join(" and ");
-        let step = match self.state {
-            TransferState::Included | TransferState::Final => return String::new(),
-            TransferState::Void | TransferState::Failed if !self.is_closed() => {
-                return "The nodes have not confirmed this state; check their audit logs and the chain before you refund it or pay again."
-                    .to_owned();
+        match self.state {
+            TransferState::Included | TransferState::Final => String::new(),
+            TransferState::Void | TransferState::Failed if self.is_closed() => {
+                "To pay, send a new transfer with a new idempotency key.".to_owned()
             }
             TransferState::Void | TransferState::Failed => {
-                return "To pay, send a new transfer with a new idempotency key.".to_owned();
-            }
-            // An idempotency key prevents a second payment only for its own initiator, and a
-            // backend with a new key may be another initiator.
-            _ if self.awaits_repetition() && self.is_initiator_refused() => {
-                "The policy refuses its initiator's key, so cancel it and wait until it has ended"
+                "The nodes have not confirmed this state; check their audit logs and the chain before you refund it or pay again."
                     .to_owned()
             }
-            _ if self.awaits_repetition() => {
-                "If it is still wanted, repeat it with the same initiator and idempotency key, or else cancel it"
-                    .to_owned()
-            }
-            // The missing approvals are those of a retry, not of the transfer itself.
-            _ if !missing.is_empty() && self.obstacle() != &self.request.status => {
-                format!("Look up the nonce or coin that the retry shows; the retry needs {missing}")
-            }
-            TransferState::Waiting if !missing.is_empty() && self.attempts.is_empty() => {
-                return format!("It needs approval by {missing}.");
+            _ if self.awaits_repetition() => self.next_step_after_restore(),
+            _ => self.next_step_while_open(),
+        }
+    }
+
+    /// Returns the next step for a relearnt transfer that its initiator has not repeated.
+    fn next_step_after_restore(&self) -> String {
+        // An idempotency key prevents a second payment only for its own initiator, and a backend
+        // with a new key may be another initiator. So a repetition is not suggested to it.
+        with_warning(if self.is_initiator_refused() {
+            "The policy refuses its initiator's key, so cancel it and wait until it has ended"
+        } else {
+            "If it is still wanted, repeat it with the same initiator and idempotency key, or else cancel it"
+        })
+    }
+
+    /// Returns the next step for any other transfer that may still be paid.
+    fn next_step_while_open(&self) -> String {
+        let missing = self.missing_approvals().join(" and ");
+        let lacks_approvals = !missing.is_empty();
+        let is_held_by_retry = self.obstacle() != &self.request.status;
+        if lacks_approvals && is_held_by_retry {
+            let step = "Look up the nonce or coin that the retry shows";
+            return with_warning(&format!("{step}; the retry needs {missing}"));
+        }
+
+        match self.state {
+            TransferState::Waiting if lacks_approvals && self.attempts.is_empty() => {
+                format!("It needs approval by {missing}.")
             }
             TransferState::Waiting if !self.accepts_attempts() => {
-                describe_unknown(UnknownReason::Closing).next_step.to_owned()
+                with_warning(describe_unknown(UnknownReason::Closing).next_step)
             }
+            // Only the nodes' acknowledgements are missing.
             TransferState::Waiting if self.is_allowed() => {
-                "Check the nodes with `quorate cluster status`".to_owned()
+                with_warning("Check the nodes with `quorate cluster status`")
             }
-            TransferState::Unknown if self.accepts_attempts() && self.has_used_marker() => {
-                "Look up the transaction that funded its marker, after which no retry can pay"
-                    .to_owned()
+            TransferState::Unknown => self.next_step_while_unknown(),
+            _ if lacks_approvals => {
+                with_warning(&format!("Another attempt needs approval by {missing}"))
             }
-            TransferState::Unknown => match self.unknown_reason().unwrap_or(UnknownReason::Closing)
-            {
-                reason @ UnknownReason::AttemptPayable => {
-                    let step = describe_unknown(reason).next_step;
-                    return format!("{step}; {DO_NOT_PAY_AGAIN} while one can be paid.");
-                }
-                reason => describe_unknown(reason).next_step.to_owned(),
-            },
-            _ if !missing.is_empty() => format!("Another attempt needs approval by {missing}"),
             _ => match self.blocked() {
-                Some(report) => describe_problem(&report.problem).next_step.to_owned(),
-                None => return String::new(),
+                Some(report) => with_warning(describe_problem(&report.problem).next_step),
+                None => String::new(),
             },
-        };
+        }
+    }
 
-        format!("{step}; {DO_NOT_PAY_AGAIN}.")
+    fn next_step_while_unknown(&self) -> String {
+        if self.accepts_attempts() && self.has_used_marker() {
+            return with_warning(
+                "Look up the transaction that funded its marker, after which no retry can pay",
+            );
+        }
+
+        let reason = self.unknown_reason().unwrap_or(UnknownReason::Closing);
+        let step = describe_unknown(reason).next_step;
+        if reason == UnknownReason::AttemptPayable {
+            format!("{step}; {DO_NOT_PAY_AGAIN} while one can be paid.")
+        } else {
+            with_warning(step)
+        }
     }
 }

@@ -24,7 +24,7 @@ const UNKNOWN_MS: u64 = 7 * 86_400_000;
 
 /// An input of the state machine. The caller has verified its signatures.
 pub(crate) enum TransferEvent<'a> {
-    /// A majority of quota holders has bound the idempotency key.
+    /// A majority of the nodes has bound the idempotency key to this transfer.
     Announced,
     /// The request of the transfer, of an attempt or of a retry has changed. The record shows it.
     RequestChanged,
@@ -32,7 +32,8 @@ pub(crate) enum TransferEvent<'a> {
     AttemptAdmitted(&'a Claim),
     /// Like [`Self::RequestChanged`], for an attempt that has just been released.
     AttemptSigned(RequestId),
-    /// The nodes have this attempt. The caller stores it, and [`Self::Recalled`] must follow.
+    /// The nodes have this attempt, which a restore may have lost. The caller stores it, and
+    /// [`Self::Recalled`] must follow.
     AttemptRecalled(&'a RecalledAttempt),
     /// The attempts that the nodes have are stored. The value is the coordinator's start time in
     /// Unix milliseconds, or zero if some nodes' answers are missing.
@@ -47,8 +48,8 @@ pub(crate) enum TransferEvent<'a> {
     Observed(&'a SignedObservation, ObserverRules<'a>),
     /// All members of the key have given non-signing commitments for a round.
     RoundUnsigned { round: u8, commitments: &'a [Bytes] },
-    /// The transfer's request is being denied, cancelled or expired. The caller stores that request,
-    /// and [`Self::RequestChanged`] must follow.
+    /// The transfer's request is being denied, cancelled or expired. The caller stores that
+    /// request, and [`Self::RequestChanged`] must follow.
     Stopped(Event),
     /// The nodes will never acknowledge another attempt.
     RefusedByNodes,
@@ -129,11 +130,11 @@ pub(crate) fn apply(
     let mut transition = Transition { transfer, writes: Vec::new(), now_ms };
     match event {
         TransferEvent::Announced => transition.on_announced()?,
-        TransferEvent::RequestChanged => transition.update_state(None)?,
+        TransferEvent::RequestChanged => transition.update_state()?,
         TransferEvent::AttemptAdmitted(claim) => transition.fix_conflict_key(claim),
         TransferEvent::AttemptSigned(attempt) => {
             transition.clear_blocked_report();
-            transition.update_state(Some(attempt))?;
+            transition.update_state_and_log(Some(attempt))?;
         }
         TransferEvent::AttemptRecalled(attempt) => transition.on_attempt_recalled(attempt)?,
         TransferEvent::Recalled(started_ms) => transition.on_recalled(started_ms)?,
@@ -163,20 +164,26 @@ impl Transition {
     }
 
     /// Derives the state from the facts, and applies its consequences. Nothing else sets the state.
-    /// `signed` is an attempt that has just been released.
-    pub(super) fn update_state(
-        &mut self,
-        signed: Option<RequestId>,
-    ) -> Result<(), TransitionError> {
+    pub(super) fn update_state(&mut self) -> Result<(), TransitionError> {
+        self.update_state_and_log(None)
+    }
+
+    /// Like [`Self::update_state`], and logs the signature of an attempt that has just been
+    /// released.
+    fn update_state_and_log(&mut self, signed: Option<RequestId>) -> Result<(), TransitionError> {
         let before = self.transfer.state;
+
+        // A rule of the policy may have changed the expiry. Zero means that none has set one.
         if let Some(needs) = &self.transfer.request.status.needs
             && needs.expires_ms > 0
         {
             self.transfer.progress.expires_ms = needs.expires_ms;
         }
 
-        // The nodes can contradict a `void` or `failed` of an earlier release.
-        if !before.is_terminal() || self.transfer.closing_obstacle().is_some() {
+        // A terminal state stays, with one exception. An earlier release set `void` and `failed`
+        // without closing, and the nodes may now refuse to confirm that.
+        let is_contradicted = self.transfer.closing_obstacle().is_some();
+        if !before.is_terminal() || is_contradicted {
             self.apply_retries()?;
             self.stop_after_last_round();
             self.transfer.state = self.transfer.derive_state();
@@ -199,14 +206,17 @@ impl Transition {
         let transfer = &mut self.transfer;
         let now_ms = self.now_ms;
         transfer.updated_ms = transfer.updated_ms.max(now_ms);
-        transfer.closes_ms = match transfer.state {
-            // The store sets it to its change counter when the transfer ends.
-            state if state.is_terminal() => transfer.closes_ms,
-            TransferState::Unknown if !transfer.accepts_attempts() => match transfer.closes_ms {
-                Some(closes_ms) if before == TransferState::Unknown => Some(closes_ms),
-                _ => Some(now_ms.saturating_add(UNKNOWN_MS)),
-            },
-            _ => None,
-        };
+
+        // The store sets `closes_ms` of a transfer that has ended.
+        if transfer.state.is_terminal() {
+            return;
+        }
+
+        // A stopped transfer may stay `unknown` for ever, so relayers get it for a limited time.
+        if transfer.state != TransferState::Unknown || transfer.accepts_attempts() {
+            transfer.closes_ms = None;
+        } else if before != TransferState::Unknown || transfer.closes_ms.is_none() {
+            transfer.closes_ms = Some(now_ms.saturating_add(UNKNOWN_MS));
+        }
     }
 }

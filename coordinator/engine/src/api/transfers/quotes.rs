@@ -1,4 +1,8 @@
 //! The calls about relayers' quotes, and about the amounts that recipients got.
+//!
+//! A *quote* is a relayer's statement of an address's balance and of the current fee for a
+//! transfer. A caller's request marks it as *wanted* in the store, where the relayer finds it. A
+//! *child* is the index of a deposit address.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -46,6 +50,7 @@ fn check_query(document: &Document, query: &QuoteQuery) -> Result<QuoteQuery, Fa
     }
     let selector = WalletSelector::parse(&query.wallet).map_err(|_| invalid())?;
     let asset = Asset::parse(&query.asset).map_err(|_| invalid())?;
+    // A quote is about the sender alone, so it names no recipient.
     if selector.to_child.is_some() {
         return Err(invalid());
     }
@@ -72,12 +77,13 @@ impl Calls {
         loop {
             let now_ms = clock::now_ms();
             let stored = store.quote(query.clone(), now_ms).await.map_err(from_store)?;
-            let is_awaited = stored.wanted_ms.is_some_and(|ms| now_ms.abs_diff(ms) < QUOTE_WAIT_MS);
-            if stored.quote.is_some()
-                || !is_awaited
-                || !self.pause_within(CALLER_INTERVAL, started, wait).await
-            {
+            if stored.quote.is_some() {
                 return Ok(QuoteAnswer { quote: stored.quote });
+            }
+
+            let is_awaited = stored.wanted_ms.is_some_and(|ms| now_ms.abs_diff(ms) < QUOTE_WAIT_MS);
+            if !is_awaited || !self.pause_within(CALLER_INTERVAL, started, wait).await {
+                return Ok(QuoteAnswer { quote: None });
             }
         }
     }
@@ -116,6 +122,7 @@ impl Calls {
             && self.api.stopping.run_until_cancelled(sleep(interval)).await.is_some()
     }
 
+    /// Returns the amount that a recipient got; empty unless it differs from the amount sent.
     pub(super) async fn received_amount(
         &self,
         query: ReceivedAmountQuery,

@@ -1,4 +1,8 @@
 //! The calls of relayers and observers.
+//!
+//! An *observer* is an independent service that confirms from the chain that a transaction can
+//! never pay. Both *poll* for the transfers of their wallets. A relayer may run as several
+//! *instances*: the one that holds its *lease* gets the work, and the others stand by.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -22,6 +26,8 @@ use crate::{
 
 /// The longest wait of a poll.
 const MAX_WAIT: Duration = Duration::from_secs(30);
+/// The part of a call's timeout that a wait leaves for the answer.
+const ANSWER_TIME: Duration = Duration::from_millis(750);
 /// The longest name of an instance, in bytes.
 const MAX_INSTANCE: usize = 64;
 /// The most transfers on a page of work.
@@ -48,12 +54,12 @@ pub(super) fn served_wallets(
 }
 
 impl Calls {
-    /// Takes a watcher slot, and returns it with the time for which a call may wait. Without a slot
-    /// the call returns at once. It must also end before its timeout.
+    /// Takes one of the slots that bound the number of waiting calls. Returns it with the time for
+    /// which the call may wait, which is zero if no slot is free.
     pub(super) fn wait_slot(&self, wanted: Duration) -> (Option<OwnedSemaphorePermit>, Duration) {
         let Ok(slot) = self.api.watcher() else { return (None, Duration::ZERO) };
         let timeout = self.api.config().limits.call_timeout;
-        let longest = MAX_WAIT.min(timeout.saturating_sub(Duration::from_millis(750)));
+        let longest = MAX_WAIT.min(timeout.saturating_sub(ANSWER_TIME));
         (Some(slot), wanted.min(longest))
     }
 
@@ -69,6 +75,7 @@ impl Calls {
             return Err(refuse(message, "check `id` in its configuration"));
         };
 
+        // The work includes signed transactions, so the caller must be allowed those of this name.
         if !self.signatures.allows(Some(name)) {
             let message = "this certificate is issued to another name in the policy";
             return Err(refuse(message, "use a certificate that is issued to this id"));
@@ -76,6 +83,7 @@ impl Calls {
         Ok(audience)
     }
 
+    /// Returns one page of the caller's work, or tells an instance without the lease to stand by.
     pub(super) async fn poll_transfers(
         &self,
         query: v1::PollTransfersQuery,
@@ -121,6 +129,7 @@ impl Calls {
         })
     }
 
+    /// Stores a relayer's account of the chain.
     pub(super) async fn report_chain_state(
         &self,
         report: v1::SignedRelayerReport,
@@ -129,6 +138,8 @@ impl Calls {
         self.api.run_to_completion(async move { requests.report_chain_state(&report).await }).await
     }
 
+    /// Ends a round of attempts in which nothing was signed, so that the relayer can choose another
+    /// nonce or coin.
     pub(super) async fn waive_round(
         &self,
         request: v1::WaiveRoundRequest,
@@ -139,6 +150,7 @@ impl Calls {
         Ok(self.transfer_status(id).await?.status)
     }
 
+    /// Stores an observer's signed statement, and returns the status of its transfer.
     pub(super) async fn submit_observation(
         &self,
         signed: Bytes,

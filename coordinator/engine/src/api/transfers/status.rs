@@ -1,6 +1,9 @@
 //! Converts a stored transfer to the status that a caller may see.
+//!
+//! Whoever has a signed transaction can broadcast it, so not every caller gets it. An *attempt* is
+//! the relayer's request to sign a transaction for the transfer. An *observer* is an independent
+//! service that confirms from the chain that attempts can never pay.
 
-use prost::bytes::Bytes;
 use quorate_coordinator_store::transfer_machine::{
     LinkedRequest, TRANSFER_CLOSED, TransferRecord, UnknownReason,
 };
@@ -19,7 +22,7 @@ const SIGNATURE_LOST: &str = "signature_lost";
 /// The kind of caller that a status is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Audience {
-    /// Gets signed transactions if it may have the signatures of the initiator or the relayer.
+    /// Gets signed transactions if its certificate allows those of the initiator or the relayer.
     Client,
     /// Gets all signed transactions, also those of an earlier relayer of the wallet.
     Relayer,
@@ -80,13 +83,11 @@ impl Calls {
     fn shows_hashes(&self, transfer: &TransferRecord, audience: Audience) -> bool {
         let is_signature = Chain::parse(&transfer.signed.intent().chain)
             .is_ok_and(|chain| implementation(chain.family()).info().hash_is_signature);
-        !is_signature
-            || audience != Audience::Client
-            || transfer.state.is_broadcast()
-            || transfer
-                .attempts
-                .iter()
-                .all(|attempt| self.shows_signature(transfer, attempt, audience))
+        let is_public = !is_signature || transfer.state.is_broadcast();
+        if is_public || audience != Audience::Client {
+            return true;
+        }
+        transfer.attempts.iter().all(|attempt| self.shows_signature(transfer, attempt, audience))
     }
 
     /// Returns a transfer's fee cap under the policy in force, or else its own.
@@ -107,6 +108,34 @@ impl Calls {
         }
     }
 
+    fn show_attempts(
+        &self,
+        transfer: &TransferRecord,
+        audience: Audience,
+    ) -> Vec<v1::TransferAttempt> {
+        let shows_hashes = self.shows_hashes(transfer, audience);
+        let mut attempts = Vec::new();
+        for attempt in &transfer.attempts {
+            let mut shown = v1::TransferAttempt {
+                request_id: attempt.status.request_id.clone(),
+                state: attempt.state.wire().into(),
+                round: attempt.round.into(),
+                signed_intent: attempt.status.signed_intent.clone(),
+                created_ms: attempt.status.created_ms,
+                failure: attempt.status.failure.clone(),
+                ..v1::TransferAttempt::default()
+            };
+            if self.shows_signature(transfer, attempt, audience) {
+                shown.signed_tx = attempt.status.signed_tx.clone();
+            }
+            if shows_hashes {
+                shown.transaction_hash = attempt.transaction_hash.clone().unwrap_or_default();
+            }
+            attempts.push(shown);
+        }
+        attempts
+    }
+
     pub(super) fn show_transfer(
         &self,
         transfer: &TransferRecord,
@@ -114,33 +143,15 @@ impl Calls {
     ) -> v1::TransferStatus {
         let intent = transfer.signed.intent();
         let payment = &transfer.payment;
-        let shows_hashes = self.shows_hashes(transfer, audience);
-        let shown_hash = |hash: Option<&str>| match hash {
-            Some(hash) if shows_hashes => hash.to_owned(),
+        let fee_cap = self.fee_cap_of(transfer);
+        let transaction_hash = match transfer.transaction_hash() {
+            Some(hash) if self.shows_hashes(transfer, audience) => hash.to_owned(),
             _ => String::new(),
         };
-
-        let attempt = |attempt: &LinkedRequest| v1::TransferAttempt {
-            request_id: attempt.status.request_id.clone(),
-            state: attempt.state.wire().into(),
-            round: attempt.round.into(),
-            signed_intent: attempt.status.signed_intent.clone(),
-            signed_tx: if self.shows_signature(transfer, attempt, audience) {
-                attempt.status.signed_tx.clone()
-            } else {
-                Bytes::new()
-            },
-            transaction_hash: shown_hash(attempt.transaction_hash.as_deref()),
-            created_ms: attempt.status.created_ms,
-            failure: attempt.status.failure.clone(),
-        };
-
-        let fee_cap = self.fee_cap_of(transfer);
-        let transaction_hash = shown_hash(transfer.transaction_hash());
         let explorer_url = self.api.config().explorer_url(&intent.chain, &transaction_hash);
         let retry_id = transfer.waiting_retry().map(|retry| retry.status.request_id.clone());
 
-        // The store does not know which nodes are connected.
+        // The stored description cannot name missing nodes, because the store does not know them.
         let mut detail = transfer.detail();
         if audience == Audience::Client
             && let Some(missing) = self.api.engine.requests.describe_missing_nodes(transfer)
@@ -173,7 +184,7 @@ impl Calls {
             may_attempt: self.api.engine.requests.may_attempt(transfer),
             round: transfer.round().into(),
             round_ends: transfer.round_ends().cloned().collect(),
-            attempts: transfer.attempts.iter().map(attempt).collect(),
+            attempts: self.show_attempts(transfer, audience),
             transaction_hash,
             explorer_url: explorer_url.unwrap_or_default(),
             report: transfer.progress.report.clone(),

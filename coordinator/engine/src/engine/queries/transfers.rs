@@ -1,4 +1,11 @@
 //! Reads transfers and balances, and hands work to relayers and observers.
+//!
+//! The store may have been restored from a backup, so a transfer that it lacks may still exist. A
+//! lookup therefore fails only once the coordinator has *caught up*: it has copied the missing
+//! transfers from the nodes.
+//!
+//! An *observer* confirms from the chain that a transfer is unpaid. Of a relayer's processes, only
+//! the one with the *lease* gets work. The *change counter* rises with every change of a transfer.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -46,6 +53,7 @@ pub(crate) struct Poll {
 impl Queries {
     /// Returns a transfer by its id or that of one of its retries.
     pub(crate) async fn transfer(&self, id: RequestId) -> Result<TransferRecord, Failure> {
+        // Read first, because the transfer may be copied just after the lookup has missed it.
         let has_caught_up = self.requests.has_caught_up();
         match self.transfers.transfer(id).await {
             Err(StoreError::NotFound) if !has_caught_up => self.requests.await_catch_up().await?,
@@ -63,7 +71,9 @@ impl Queries {
             Err(StoreError::NotFound) => self.requests.await_catch_up().await?,
             found => return found.map_err(from_store),
         }
-        // Older nodes have no index, and none lists a transfer that was closed unannounced.
+
+        // Catching up copies only what the nodes list. Older builds list nothing, and no node lists
+        // a transfer that ended before it was sent to them. So they are also asked for this key.
         self.requests.recall_by_key(&key, None).await?;
         self.transfers.transfer_by_key(key).await.map_err(from_store)
     }
@@ -82,7 +92,8 @@ impl Queries {
         filter: TransferFilter,
         bounds: PageBounds,
     ) -> Result<TransferPage, Failure> {
-        // A search by hash is a lookup. Other lists must work while the nodes are down.
+        // An empty result for a hash says that no such payment exists, so it needs all transfers.
+        // Other lists must work while the nodes are down.
         if filter.transaction_hash.is_some() {
             self.requests.await_catch_up().await?;
         }
@@ -102,8 +113,8 @@ impl Queries {
         self.transfers.balances(wallet).await.map_err(from_store)
     }
 
-    /// Returns one page of work, waiting for a change if there is none. Returns `None` while another
-    /// instance holds the lease.
+    /// Returns one page of work, waiting for a change if there is none. Returns `None` while
+    /// another instance holds the lease.
     pub(crate) async fn poll_transfers(&self, poll: Poll) -> Result<Option<TransferPage>, Failure> {
         let Poll { lease, wallets, is_observer, mut since, wait, bounds } = poll;
         let deadline = Instant::now().checked_add(wait).unwrap_or_else(Instant::now);
@@ -114,18 +125,20 @@ impl Queries {
             return Ok(None);
         }
 
-        // A relayer would give the conflict key of a forgotten transfer to another one.
+        // A relayer could give the nonce or coin of a missing transfer to another one.
         if !is_observer {
             self.requests.await_catch_up().await?;
         }
 
         let mut changes = self.requests.watch_transfers();
         loop {
+            // No transfer has aged out at time zero, so an observer gets them all.
             let open_at_ms = if is_observer { 0 } else { clock::now_ms() };
             let page = self.transfers.poll(wallets.clone(), since, bounds, open_at_ms);
             let page = page.await.map_err(from_store)?;
 
-            // Only the first page of changes is worth waiting for.
+            // Only an empty first page of changes waits. A full list or a later page has its
+            // answer.
             let may_wait = since > 0 && bounds.after.is_none();
             if !may_wait || !page.transfers.is_empty() || page.next.is_some() {
                 return Ok(Some(page));

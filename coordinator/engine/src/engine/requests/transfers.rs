@@ -1,7 +1,13 @@
 //! Submits transfers, attempts and retries, and keeps the evaluation of transfers up to date.
 //!
-//! A transfer's request stays announced for as long as an attempt may be signed. It is evaluated,
-//! approved and expired like any other, but never signed itself.
+//! A transfer's request stays open for as long as an attempt may be signed. It is evaluated,
+//! approved and expired like any other, but never signed itself. It is *ready* while it meets every
+//! condition of the policy.
+//!
+//! An *attempt* is the relayer's request to sign a transaction for transfers. A *retry* is a
+//! request to pay an unpaid transfer again. *Payload* means any of the three kinds, and an
+//! [`Intake`] is a submitted request that has been authenticated. To *announce* a transfer is to
+//! send it to the nodes, and to *close* it is to collect their commitments never to sign it.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -90,7 +96,8 @@ fn amount_text(policy: &Installed, signed: &SignedIntent) -> String {
     format_amount(policy.document(), chain, payment.asset, payment.amount)
 }
 
-/// Returns whether an intent is a transfer with the idempotency key and the payment of a stored one.
+/// Returns whether an intent is a transfer with the idempotency key and the payment of a stored
+/// one.
 pub(crate) fn is_same_payment(stored: &TransferRecord, signed: &SignedIntent) -> bool {
     let intent = signed.intent();
     let stored_intent = stored.signed.intent();
@@ -135,8 +142,8 @@ fn check_recipient(policy: &Installed, intake: &Intake) -> Result<(), Failure> {
 }
 
 /// Returns an evaluator that keeps a request waiting and asks for no approvals, because the policy
-/// in force does not accept its initiator or wallet. `expires_ms` is the expiry that a rule has
-/// given it, or zero.
+/// in force does not accept its initiator or wallet. A later policy may, so it is not denied.
+/// `expires_ms` is the expiry that a rule has given it, or zero.
 pub(super) fn hold_back(failure: Failure, expires_ms: u64) -> Judge {
     let reason = if failure.code() == FailureCode::NotAuthorised {
         v1::Reason {
@@ -168,7 +175,8 @@ fn attempt_unavailable() -> Failure {
 }
 
 impl Requests {
-    /// Adds the stored transfers and retries of an attempt, whose approvals count for it.
+    /// Loads the transfers and retries that an attempt embeds, because their approvals count for
+    /// it.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
@@ -211,6 +219,8 @@ impl Requests {
             return Err(failure.into());
         }
 
+        // A passkey's signature is elsewhere in the intent, and this field is zero. Its counter
+        // must rise with each new request, or the request is a replay.
         let is_by_passkey = *intake.signed.signature() == [0; 64];
         if is_by_passkey && self.is_new(intake).await {
             self.governance.record_initiator_sign_count(&intake.signed).await?;
@@ -219,6 +229,9 @@ impl Requests {
         let row = intake.row(policy, self.live_bound(intake.kind));
         let amount = amount_text(policy, &intake.signed);
         let decided = self.transfers.submit(row, amount, evaluator, now_ms).await;
+
+        // The idempotency key may belong to a transfer that a restored store has copied from the
+        // nodes. That one waits until its initiator submits it again.
         if intake.kind == Some(PayloadKind::Transfer) {
             match &decided {
                 Ok(Decided { changed: false, .. }) => self.on_repeated(intake.id, intake).await?,
@@ -235,12 +248,10 @@ impl Requests {
             self.on_attempt_denied(policy, intake, status).await;
 
             // A missing node is no denial by the policy, so the relayer must try again.
-            if let Some(reason) =
-                status.reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS)
-            {
-                return Err(
-                    Failure { message: reason.message.clone(), ..attempt_unavailable() }.into()
-                );
+            let missing_node = status.reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS);
+            if let Some(reason) = missing_node {
+                let failure = Failure { message: reason.message.clone(), ..attempt_unavailable() };
+                return Err(failure.into());
             }
         }
         Ok(decided)
@@ -259,8 +270,9 @@ impl Requests {
         check_recipient(policy, intake)
     }
 
+    /// Returns whether enough nodes are connected, and the store has been compared with their
+    /// records. Until then, the attempt may be one that they signed before a restore.
     async fn can_sign_attempt(&self, attempt: &Intake) -> bool {
-        // A relayer with a restored journal repeats attempts that the nodes may have signed.
         let awaits_recall = attempt.embedded.iter().any(|record| self.recalls.is_queued(record.id));
         !awaits_recall
             && self.signing.has_quorum(&attempt.key)
@@ -285,7 +297,7 @@ impl Requests {
             self.reevaluate_wallet(&status.wallet);
         }
 
-        // A budget also covers other wallets.
+        // A budget, which bounds the payments that need no approval, can cover other wallets too.
         if names_budget(policy.document(), &status.reasons) {
             self.budget_check_due.notify_one();
         }
@@ -305,25 +317,26 @@ impl Requests {
     }
 
     /// Evaluates the ready transfers of a wallet again, in the background. Otherwise the relayer
-    /// would try each of them, and every denied attempt costs its transfer a round.
+    /// would try each of them, and use up one of its limited rounds of attempts.
     fn reevaluate_wallet(self: &Arc<Self>, wallet: &str) {
-        let mut next = self.next_wallet_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pauses = self.next_wallet_check.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        next.retain(|_, at| *at > now);
-        if next.contains_key(wallet) {
+        pauses.retain(|_, end| *end > now);
+        if pauses.contains_key(wallet) {
             return;
         }
+
         let ready = self.ready_transfers(|status| status.wallet == wallet);
-        next.insert(wallet.to_owned(), next_check_at(ready.len()));
+        pauses.insert(wallet.to_owned(), next_check_at(ready.len()));
         let check = Arc::clone(self).reevaluate_all(ready);
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(check));
     }
 
-    /// Evaluates the ready transfers again when the available nodes have changed and one is missing.
-    /// Otherwise the relayer would give a nonce to a transfer that needs this node, and all later
-    /// payments of the account would wait behind it.
+    /// Evaluates the ready transfers again when the available nodes have changed and one is
+    /// missing. Otherwise the relayer would give a nonce to a transfer that needs this node, and
+    /// all later payments of the account would wait behind it.
     pub(super) async fn follow_availability(self: Arc<Self>) {
-        let mut known = Vec::new();
+        let mut previously_available = Vec::new();
         let mut is_due = false;
         let mut next_at = Instant::now();
         loop {
@@ -334,11 +347,12 @@ impl Requests {
             available.retain(|node| self.signing.is_available(*node));
             if available == members {
                 is_due = false;
-            } else if available != known {
-                // A connection counts too: without a quorum, an evaluation assumes all nodes.
+            } else if available != previously_available {
+                // A node that connects counts too: while too few were available to sign, the
+                // evaluations assumed all nodes.
                 is_due = true;
             }
-            known = available;
+            previously_available = available;
 
             if is_due && Instant::now() >= next_at {
                 let ready = self.ready_transfers(|_| true);

@@ -1,7 +1,11 @@
 //! Loads a transfer, applies an event with [`transfer_machine`], and stores the result.
 //!
 //! A function named `ask` issues its queries and returns a [`Deferred`] result, so that several
-//! reads share one round trip. A *link* is a row that ties an attempt or a retry to a transfer.
+//! reads share one round trip.
+//!
+//! An *attempt* is the relayer's request to sign a transaction, with one *claim* for each transfer
+//! that it pays. A *retry* is a request to pay an unpaid transfer again. A *link* is a row that
+//! ties either to a transfer.
 
 use std::collections::BTreeMap;
 
@@ -39,13 +43,22 @@ mod writes;
 
 const UNREADABLE: StoreError = StoreError::Damaged("a stored transfer cannot be decoded");
 
-/// Selects the attempts and retries of transfer `?1`, oldest first. It includes the attempts'
-/// signed intents only if `?2` is true.
-const LINKS: &str = "SELECT linked, is_retry, round, transaction_hash, state, initiator, detail, length(signed_intent), \
-     (SELECT count(*) FROM spent WHERE spent.request = linked), CASE WHEN is_retry < ?2 THEN signed_intent END, \
-     CASE WHEN is_retry = 1 AND state = 'announced' THEN signed_intent END \
-     FROM transfer_link JOIN request ON request.id = linked WHERE transfer = ?1 ORDER BY request.rowid";
+/// Selects one transfer. The first four columns are those that [`closing::read`] decodes.
+const TRANSFER: &str = "SELECT due_ms, coalesce(tries, 0), detail, waivers, \
+     state, updated_ms, closes_ms, progress \
+     FROM transfer LEFT JOIN transfer_closing USING (id) WHERE id = ?";
 
+/// Selects the attempts and retries of transfer `?1`, oldest first. Signed intents are large, so it
+/// includes those of attempts only if `?2` is 1, and that of a retry only while it is open.
+const LINKS: &str = "SELECT linked, is_retry, round, transaction_hash, state, initiator, detail, \
+     length(signed_intent) AS intent_bytes, \
+     (SELECT count(*) FROM spent WHERE spent.request = linked) AS reservations, \
+     CASE WHEN is_retry = 0 AND ?2 = 1 THEN signed_intent END AS signed_attempt, \
+     CASE WHEN is_retry = 1 AND state = 'announced' THEN signed_intent END AS signed_retry \
+     FROM transfer_link JOIN request ON request.id = linked \
+     WHERE transfer = ?1 ORDER BY request.rowid";
+
+/// Selects the change counter, which rises with every change of a transfer.
 const LAST_CHANGE: &str = "SELECT changed FROM transfer ORDER BY changed DESC LIMIT 1";
 
 /// Whether to read the signed intents of a transfer's attempts.
@@ -76,6 +89,7 @@ pub(super) struct TransferBatch<'db> {
 
 impl<'db> TransferBatch<'db> {
     fn ask(db: &'db dyn Database, ids: &[TransferId]) -> Result<Self, StoreError> {
+        // Storing a change needs the last event and the change counter, so they are asked for now.
         if !ids.is_empty() {
             event_table::prefetch(db)?;
             db.prefetch_last_row(LAST_CHANGE)?;
@@ -106,11 +120,7 @@ fn ask(
     id: RequestId,
     intents: Intents,
 ) -> Result<Deferred<'_, Option<TransferRecord>>, StoreError> {
-    let sql = format!(
-        "SELECT {}, state, updated_ms, closes_ms, progress FROM transfer LEFT JOIN transfer_closing USING (id) WHERE id = ?",
-        closing::COLUMNS
-    );
-    let row = db.ask_row(&sql, params![id.as_bytes()])?;
+    let row = db.ask_row(TRANSFER, params![id.as_bytes()])?;
     let request = requests::ask_shown(db, id)?;
     let links = db.ask(LINKS, params![id.as_bytes(), intents == Intents::Include])?;
 
@@ -120,6 +130,7 @@ fn ask(
     }))
 }
 
+/// Decodes a row of [`TRANSFER`], and adds the transfer's request and links.
 fn decode(
     mut row: Row,
     request: Record,
@@ -159,12 +170,16 @@ fn read_link(mut row: Row) -> Result<LinkedRequest, StoreError> {
     status.request_id = Bytes::copy_from_slice(id.as_bytes());
     status.signed_intent = row.take::<Option<Bytes>>(9)?.unwrap_or_default();
 
+    // A failed attempt may be signed for as long as its amount counts against the limits.
+    let is_reserved = row.take(8)?;
+    let signature = SignatureStatus::of(state, is_reserved);
+
     Ok(LinkedRequest {
         id,
         round: u8::try_from(row.count(2)?).map_err(|_| UNREADABLE)?,
         state,
         initiator: row.take(5)?,
-        may_be_signed: SignatureStatus::of(state, row.take(8)?) >= SignatureStatus::PossiblySigned,
+        may_be_signed: signature >= SignatureStatus::PossiblySigned,
         transaction_hash: row.take(3)?,
         intent_bytes: usize::try_from(row.count(7)?).map_err(|_| UNREADABLE)?,
         status,
@@ -182,6 +197,7 @@ pub(in crate::store) fn change_counter(db: &dyn Database) -> Result<u64, StoreEr
 
 /// Returns whether an attempt of the transfer's current round counts against the limits.
 pub(super) fn is_reserved(db: &dyn Database, id: TransferId) -> Result<bool, StoreError> {
+    // Most transfers that are evaluated have no attempt, and need not be loaded.
     let has_links =
         exists(db, "SELECT 1 FROM transfer_link WHERE transfer = ?", params![id.as_bytes()])?;
     Ok(has_links && load(db, id)?.is_reserved())
@@ -245,8 +261,7 @@ pub(super) fn on_request_changed(
     Ok(())
 }
 
-/// Records the transaction hash of an attempt that has just been released, and updates its
-/// transfers.
+/// Records the transaction hash of an attempt that has just been signed, and updates its transfers.
 pub(super) fn on_attempt_signed(
     db: &dyn Database,
     attempt_id: RequestId,

@@ -1,5 +1,11 @@
 //! Announces a transfer until a majority of quota holders has bound its idempotency key.
 //!
+//! To *announce* a transfer is to send it to the nodes. A node that acknowledges it *binds* the
+//! idempotency key, by refusing any other request with it, and signs the time at which it *first
+//! saw* the transfer, from which delays count. The *quota holders* are the nodes among which limits
+//! are divided. A *live* request is one that has not ended and is kept in memory. A *stopped*
+//! transfer accepts no more *attempts*, the relayer's requests to sign.
+//!
 //! # Invariants
 //!
 //! 1. **An open transfer is announced until the answers decide**: either its key is bound, so that
@@ -8,7 +14,7 @@
 //! 2. **The outcome is stored before the announcement counts as done.**
 //! 3. **The nodes' records override the store**, which may have been restored from an older copy.
 //!    A transfer is therefore announced again at startup and whenever signing an attempt fails,
-//!    each time after a [recall](super::recall).
+//!    each time after a [recall](super::recall), which copies what the store lacks from the nodes.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -43,7 +49,7 @@ pub(in crate::engine::requests) const FIRST_REPEAT_MS: u64 = 1_000;
 /// This process's knowledge about the announcement of a live transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::engine::requests) enum AnnouncementState {
-    /// The nodes must be asked.
+    /// This coordinator must ask the nodes.
     Due,
     /// Another coordinator accepted it, and the store shows whether that one has announced it.
     Delegated,
@@ -119,26 +125,18 @@ impl Requests {
     /// Asks the nodes if that is needed, and stores the outcome. Returns false if their answers
     /// decide nothing.
     async fn announce_transfer(self: &Arc<Self>, id: RequestId) -> Result<bool, StoreError> {
-        let open = self.open_transfer(id);
-        let is_due = match &open {
-            Some(open) => self.is_announcement_due(open).await?,
-            None => false,
-        };
+        let Some(open) = self.open_transfer(id) else { return self.recall_stopped(id).await };
+        let is_due = self.is_announcement_due(&open).await?;
+        let record = open.record;
 
-        // A transfer that has stopped since the start may still have attempts to relearn.
         if is_due || self.recalls.is_queued(id) {
-            let request = match &open {
-                Some(open) => Arc::clone(&open.record),
-                None => Arc::new(self.store.request(id).await?),
-            };
-            match self.recall(&request, None).await? {
+            match self.recall(&record).await? {
                 RecallOutcome::Settled => {}
                 RecallOutcome::Unsettled => return Ok(false),
                 RecallOutcome::Replaced => return Ok(true),
             }
         }
 
-        let Some(OpenTransfer { record, .. }) = open else { return Ok(true) };
         if is_due || self.lacks_first_seen_times(&record) {
             let transfer_id = TransferId::from_request(id);
             let tally = self.ask_for_majority(&record).await;
@@ -154,11 +152,22 @@ impl Requests {
             self.feed.notify();
         }
 
+        // A node refuses approvals for a request that it does not know, so they follow now.
         self.set_announcement(id, AnnouncementState::Done);
         if let Some(record) = self.peek(id) {
             self.forward_approvals(&record);
         }
         Ok(true)
+    }
+
+    /// Makes the queued recall of a transfer that has stopped, since the nodes may have signed an
+    /// attempt before. Returns false if too few of them answer.
+    async fn recall_stopped(&self, id: RequestId) -> Result<bool, StoreError> {
+        if !self.recalls.is_queued(id) {
+            return Ok(true);
+        }
+        let request = self.store.request(id).await?;
+        Ok(self.recall(&request).await? != RecallOutcome::Unsettled)
     }
 
     /// Returns a live transfer unless it has stopped, which removes the `needs` from its status.
@@ -172,7 +181,7 @@ impl Requests {
     }
 
     /// Returns whether the nodes must be asked. Queues another coordinator's transfer for a recall
-    /// if it predates this start.
+    /// if it is older than this process.
     async fn is_announcement_due(&self, open: &OpenTransfer) -> Result<bool, StoreError> {
         match open.announcement {
             AnnouncementState::Due => Ok(true),
@@ -234,6 +243,9 @@ impl Requests {
     ) -> Result<(), StoreError> {
         log::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
         self.transfers.stop_refused(id, clock::now_ms()).await?;
+
+        // If another request has its idempotency key, that one may have paid. The store must know,
+        // so that this transfer never becomes `void`.
         if let Some(obstacle) = tally.closing_obstacle() {
             let outcome = ClosingOutcome::Open(obstacle);
             self.transfers.record_closing(id, outcome, clock::now_ms()).await?;

@@ -1,7 +1,13 @@
 //! Collects the closing commitments for stopped transfers.
 //!
-//! The store holds the schedule, so that any coordinator can continue. Nodes repeat their answers,
-//! so two tries at once do no harm.
+//! A *stopped* transfer was denied, cancelled or has expired. It may be refunded only once it is
+//! *closed*: a quorum of the *quota holders*, the nodes among which limits are divided, has given a
+//! *closing commitment* never to sign it. A node gives one only with evidence that each *round*, a
+//! group of conflicting transactions that it has acknowledged, can never pay. An *obstacle* is the
+//! reason why a try has failed.
+//!
+//! The store holds the schedule, so that any coordinator can continue; one of them is the *leader*.
+//! Nodes repeat their answers, so two tries at once do no harm.
 
 use std::{
     collections::BTreeSet,
@@ -31,7 +37,7 @@ use quorate_proto::{
     versions::CLOSING,
 };
 
-use super::{BACKGROUND_CALLS, recall::RecallOutcome};
+use super::{BACKGROUND_CALLS, recall::RecallOutcome, rounds::RequiredNodes};
 use crate::{
     clock,
     engine::requests::Requests,
@@ -43,7 +49,8 @@ use crate::{
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for which commitments beyond the quorum are awaited. A client may demand them.
 const LATE_ANSWER_WAIT: Duration = Duration::from_millis(250);
-/// The longest wait of a call that has stopped a transfer. It exceeds the grace period.
+/// The longest wait of a call that has stopped a transfer. It exceeds [`CLOSING_GRACE_MS`], after
+/// which missing nodes make the transfer `unknown`.
 const CALLER_WAIT: Duration = Duration::from_secs(8);
 /// Interval for reading the schedule.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -75,7 +82,7 @@ impl Requests {
         let mut status = self.watch(record.id).await?;
         let published = Box::pin(async {
             self.try_closing(TransferId::from_request(record.id)).await;
-            // The feed misses a request that ended before it entered the live table.
+            // A request that ended before it was loaded into memory causes no notification.
             self.refresh(record.id).await;
             drop(status.wait_for(|latest| latest.state() != RequestState::Announced).await);
         });
@@ -131,7 +138,8 @@ impl Requests {
             return Ok(true);
         }
 
-        // Only between passes, so that a node that keeps reconnecting starves no transfer.
+        // A node that has connected may complete a quorum, so all scheduled tries become due. That
+        // happens only while none is, so that a node that keeps reconnecting starves no transfer.
         if self.has_new_node.swap(false, Ordering::Relaxed)
             && let Err(error) = self.transfers.reset_closing_back_off(clock::now_ms()).await
         {
@@ -155,7 +163,7 @@ impl Requests {
         if is_starting { None } else { Some(CLOSING_GRACE_MS) }
     }
 
-    /// Returns whether the result was stored.
+    /// Makes one try, and returns whether its result was stored.
     async fn try_closing(&self, id: TransferId) -> bool {
         let stored = self.close_transfer(id).await.inspect_err(|error| {
             log::warn!(request = %id, %error, "failed to close a transfer; will retry");
@@ -165,12 +173,13 @@ impl Requests {
     }
 
     async fn close_transfer(&self, id: TransferId) -> Result<(), StoreError> {
+        // A restored store may lack a signed attempt, so it is compared with the nodes first.
         let request = self.store.request(id.request()).await?;
-        let recalled = self.recall(&request, None).await?;
+        let recalled = self.recall(&request).await?;
 
         let transfer = self.transfers.transfer(id.request()).await?;
         if transfer.id() != id {
-            // It was a repetition, and the original has taken its place.
+            // The nodes had the same payment under another id, which has taken this one's place.
             return Ok(());
         }
         if !transfer.needs_closing() {
@@ -180,7 +189,8 @@ impl Requests {
 
         let mut outcome = self.run_closing(self.begin_closing(transfer)).await;
         if let ClosingOutcome::Open(obstacle) = &mut outcome {
-            // A conclusive obstacle can end the tries for good, so it needs a settled recall.
+            // A conclusive obstacle can end the tries for good, so enough nodes must have answered
+            // that comparison.
             obstacle.is_conclusive &= recalled == RecallOutcome::Settled;
         }
         self.transfers.record_closing(id, outcome, clock::now_ms()).await
@@ -189,13 +199,14 @@ impl Requests {
     fn begin_closing(&self, transfer: TransferRecord) -> ClosingRun {
         let holders = self.current_holders();
         let active = holders.iter().filter(|node| !self.links.is_retired(**node));
-        let identities = active.filter_map(|node| Some(self.cluster.node(*node)?.identity));
-        let identities = identities.collect();
+        let entries = active.filter_map(|node| self.cluster.node(*node));
+        let identities = entries.map(|entry| entry.identity).collect();
         let strict_threshold = self.strict_threshold(&transfer);
         ClosingRun::new(transfer, holders, identities, strict_threshold)
     }
 
-    /// Returns the signing threshold, if a strict rule may apply to a transfer.
+    /// Returns the signing threshold if a strict rule may apply to a transfer. Such a rule needs
+    /// the commitments of that many nodes, even if a majority is fewer.
     fn strict_threshold(&self, transfer: &TransferRecord) -> Option<u16> {
         if !self.may_be_strict(&transfer.signed) {
             return None;
@@ -206,6 +217,8 @@ impl Requests {
         Some(key_threshold.max(self.cluster.threshold))
     }
 
+    /// Asks for closing commitments. Nodes that were upgraded too late give none, so the fallback
+    /// is a statement by every member of the key that it has signed nothing and never will.
     async fn run_closing(&self, mut run: ClosingRun) -> ClosingOutcome {
         let _slot = self.node_calls.all.acquire().await;
         if self.reach_quorum(&mut run).await {
@@ -214,18 +227,20 @@ impl Requests {
         if let Err(obstacle) = run.begin_fallback(clock::now_ms()) {
             return ClosingOutcome::Open(obstacle);
         }
-        let answer = self.prove_unsigned(&run.subject(None), false).await;
+        let answer = self.prove_unsigned(&run.transfer_subject(), RequiredNodes::KeyMembers).await;
         run.finish_fallback(answer)
     }
 
-    /// Collects commitments, and the evidence that nodes lack. Returns whether the quorum committed.
+    /// Collects commitments, and returns whether the quorum gave them. If nodes refuse for lack of
+    /// evidence about a round, tries to prove that round unsigned, and asks again.
     async fn reach_quorum(&self, run: &mut ClosingRun) -> bool {
         let mut asked_rounds = BTreeSet::new();
         while !self.collect_commitments(run).await {
             let mut has_new_evidence = false;
             for round in run.open_rounds() {
                 if asked_rounds.insert(round) {
-                    let answer = self.prove_unsigned(&run.subject(Some(round)), true).await;
+                    let subject = run.round_subject(round);
+                    let answer = self.prove_unsigned(&subject, RequiredNodes::All).await;
                     has_new_evidence |= run.add_round_answer(round, answer);
                 }
             }
@@ -244,6 +259,7 @@ impl Requests {
         };
         let mut answers: FuturesUnordered<_> = self.links.all().into_iter().map(ask).collect();
 
+        // Only answers to the same call count together.
         run.refusals.causes.clear();
         run.commitments.clear();
         while !run.is_closed() {
@@ -258,6 +274,8 @@ impl Requests {
         true
     }
 
+    /// Records a valid commitment, or a refusal with a definite cause. Anything else counts as no
+    /// answer.
     fn add_answer(&self, run: &mut ClosingRun, link: &Link, answer: Result<Bytes, CallError>) {
         let id = run.transfer.id();
         let node = link.index();

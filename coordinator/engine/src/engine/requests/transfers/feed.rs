@@ -1,5 +1,6 @@
 //! Follows the changes of transfers in the store, whichever coordinator or step made them: wakes
-//! watchers and polls, reloads the requests that ended as a side effect, and updates the metrics.
+//! the callers that wait for one, reloads the requests that ended as a side effect, and updates the
+//! metrics. The store's *change counter* rises with every change of a transfer.
 
 use std::{
     collections::BTreeMap,
@@ -45,10 +46,12 @@ pub(in crate::engine::requests) struct TransferFeed {
     start: u64,
     /// Signalled when a transfer may have changed.
     changed: Notify,
+    /// Wakes the subscribers to all transfers.
     any: watch::Sender<()>,
+    /// Wakes the subscribers to one transfer.
     watchers: Mutex<BTreeMap<RequestId, watch::Sender<()>>>,
     open: Mutex<Vec<OpenCount>>,
-    /// By wallet, each with the start of the wallet's stall.
+    /// The oldest unmined transfer of each wallet, with the time since which its queue has stalled.
     heads: Mutex<BTreeMap<String, QueueHead>>,
     ended: Tally<TransferState>,
 }
@@ -100,7 +103,8 @@ impl Requests {
         }
     }
 
-    /// Handles the changes after `since`, and returns the new counter.
+    /// Handles the changes after `since`, and returns the new counter. A tick of the interval also
+    /// updates the metrics.
     async fn apply_changes(&self, since: u64, is_tick: bool) -> Result<u64, StoreError> {
         if is_tick {
             self.feed.watchers().retain(|_, watcher| !watcher.is_closed());
@@ -120,6 +124,7 @@ impl Requests {
     }
 
     async fn apply_change(&self, change: &Change) {
+        // A request that has ended in the store must not stay open in memory.
         if change.is_request_final && self.peek(change.id).is_some() {
             self.refresh(change.id).await;
         }

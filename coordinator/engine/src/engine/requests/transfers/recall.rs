@@ -1,13 +1,21 @@
 //! Relearns from the nodes the transfers and attempts that a restored store has lost.
 //!
+//! The coordinator cannot tell a restore from a restart. A *recall* therefore asks the nodes for
+//! their *histories*: their copies of the transfer with one idempotency key, and of its *attempts*,
+//! the relayer's requests to sign. The store *adopts* the copies that it lacks. A recall is
+//! *settled* once a majority of the *quota holders*, who enforce the limits, has answered.
+//!
+//! An initiator may submit a lost payment again. The new request is the *repetition*, and the
+//! nodes' transfer with the same idempotency key is the *original*.
+//!
 //! # Invariants
 //!
 //! 1. **Only what an initiator or relayer has signed is adopted**, so one node's answer suffices.
-//!    [`copies`] has the rules for former keys.
+//!    [`copies`] has the rules for keys that have left the policy.
 //! 2. **A transfer is neither announced nor closed for good before the nodes have been asked**, and
-//!    a relayer gets no permission for an attempt on a transfer that predates this start.
+//!    a relayer gets no permission for an attempt on a transfer that is older than this process.
 //! 3. **A transfer replaces its repetition only if they are the same payment**, and the repetition
-//!    cannot have had a majority.
+//!    cannot have been acknowledged by a majority.
 //! 4. **A transfer is absent only if enough nodes say so.**
 //!
 //! [`catch_up`] finds the transfers for which nobody has asked.
@@ -58,7 +66,7 @@ pub(in crate::engine::requests) struct RecallQueue {
     pub(in crate::engine::requests) started_ms: u64,
     /// The transfers from before the start that are still to be recalled.
     transfers: Mutex<BTreeSet<TransferId>>,
-    /// The progress for each node that has connected since the start.
+    /// The progress of reading each node's list of transfers, from its first connection.
     indexes: watch::Sender<BTreeMap<u16, IndexProgress>>,
 }
 
@@ -103,7 +111,8 @@ impl RecallQueue {
 
     /// Returns whether enough quota holders have answered.
     fn are_enough(&self, holders: &BTreeSet<u16>, answers: AnswerCount) -> bool {
-        // Restored nodes never become complete, so their answers must do once the others are absent.
+        // Only nodes that have kept all their records count at first. A restored node never has, so
+        // its answer counts once no better one is to be expected.
         let expects_no_more = answers.answered == holders.len() || self.has_waited_for_nodes();
         let counted = if expects_no_more { answers.answered } else { answers.complete };
         counted >= majority_of(holders)
@@ -134,31 +143,37 @@ impl Requests {
         transfer.may_attempt() && !transfer.needs_recall(self.recalls.started_ms)
     }
 
-    /// Adopts what the nodes have under the idempotency key of a stored transfer. `witness` is a
-    /// node that has listed it, and must answer.
-    pub(super) async fn recall(
+    /// Adopts what the nodes have under the idempotency key of a stored transfer.
+    pub(super) async fn recall(&self, request: &Record) -> Result<RecallOutcome, StoreError> {
+        self.recall_listed(request, None).await
+    }
+
+    /// Like [`Self::recall`]. A node that has listed the transfer must be among those that answer.
+    async fn recall_listed(
         &self,
         request: &Record,
-        witness: Option<u16>,
+        listed_by: Option<u16>,
     ) -> Result<RecallOutcome, StoreError> {
         let id = TransferId::from_request(request.id);
         let signed_transfer = request.status.signed_intent.clone();
         let query = HistoryQuery { signed_transfer, ..HistoryQuery::default() };
-        let histories = self.ask_for_histories(query, witness).await;
+        let histories = self.ask_for_histories(query, listed_by).await;
         let outcome =
             if histories.is_settled { RecallOutcome::Settled } else { RecallOutcome::Unsettled };
 
-        // After a correction of the clock, a new transfer seems to predate the start too.
+        // An older transfer must be marked as recalled even if the nodes add nothing. The queue
+        // alone misses a new one that seems older after a correction of the clock.
         let predates_start = self.recalls.is_queued(request.id)
             || request.status.created_ms < self.recalls.started_ms;
-        if !predates_start && histories.transfers().is_empty() && histories.attempts(id).is_empty()
-        {
+        let has_copies = !histories.transfers().is_empty() || !histories.attempts(id).is_empty();
+        if !predates_start && !has_copies {
             return Ok(outcome);
         }
 
         // The id of a repetition that has been replaced finds the original.
         let transfer = self.transfers.transfer(request.id).await?;
-        if transfer.id() != id || self.replace_repetition(&transfer, &histories).await? {
+        let was_replaced = transfer.id() != id;
+        if was_replaced || self.replace_repetition(&transfer, &histories).await? {
             self.recalls.dequeue(id);
             return Ok(RecallOutcome::Replaced);
         }
@@ -171,21 +186,22 @@ impl Requests {
         Ok(outcome)
     }
 
-    /// Adopts the transfer that the nodes have under an idempotency key which the store lacks.
+    /// Adopts the transfer that the nodes have under an idempotency key which the store lacks. A
+    /// node that has listed it must be among those that answer.
     ///
     /// # Errors
     /// `UNAVAILABLE` unless the store now has all that enough nodes have (invariant 4).
     pub(in crate::engine) async fn recall_by_key(
         &self,
         key: &IdempotencyKey,
-        witness: Option<u16>,
+        listed_by: Option<u16>,
     ) -> Result<(), Failure> {
         let query = HistoryQuery {
             initiator: key.initiator.clone(),
             idempotency_key: key.key.clone(),
             ..HistoryQuery::default()
         };
-        let histories = self.ask_for_histories(query, witness).await;
+        let histories = self.ask_for_histories(query, listed_by).await;
         if !histories.is_settled {
             return Err(still_relearning());
         }
@@ -195,17 +211,19 @@ impl Requests {
             .find(|copy| IdempotencyKey::of(copy.signed.intent()) == *key);
         let Some(original) = original else { return Ok(()) };
 
-        // An empty store recovers its keys from the nodes too, and needs them for the summary.
-        let has_key = self.key_lifecycle.keys().of_intent(&original.signed).is_some();
-        if !has_key && !self.recalls.has_waited_for_nodes() {
+        // The text that approvers read depends on the wallet's public key, which an empty store may
+        // still be recovering from the nodes.
+        let has_wallet_key = self.key_lifecycle.keys().of_intent(&original.signed).is_some();
+        if !has_wallet_key && !self.recalls.has_waited_for_nodes() {
             return Err(still_relearning());
         }
 
         match self.adopt_transfer(original, None, &histories).await {
-            // Another request has taken the key. It may be a repetition, which the original replaces.
+            // Another request has taken the idempotency key in the meantime. It may be a
+            // repetition, which the original replaces.
             Err(StoreError::Conflict { existing }) => {
                 if let Some(holder) = self.transfers.find(existing).await.map_err(from_store)? {
-                    self.recall(&holder.request, witness).await.map_err(from_store)?;
+                    self.recall_listed(&holder.request, listed_by).await.map_err(from_store)?;
                 }
                 Ok(())
             }
@@ -213,7 +231,8 @@ impl Requests {
         }
     }
 
-    /// Lets a relearnt transfer continue, if this authenticated submission repeats it.
+    /// Lets an adopted transfer continue, if this authenticated submission repeats it. It waits for
+    /// that because the store may have lost its cancellation too.
     pub(super) async fn on_repeated(
         &self,
         stored_id: RequestId,
@@ -227,7 +246,8 @@ impl Requests {
         Ok(())
     }
 
-    /// Returns whether the original of a transfer has taken its place (invariant 3).
+    /// Replaces a transfer with its original if it is a repetition (invariant 3), and returns
+    /// whether it did.
     async fn replace_repetition(
         &self,
         transfer: &TransferRecord,
@@ -250,7 +270,7 @@ impl Requests {
         Ok(true)
     }
 
-    /// Stores a forgotten transfer with its attempts, and has it announced.
+    /// Stores a lost transfer with its attempts, in place of its repetition if it has one.
     async fn adopt_transfer(
         &self,
         original: AuthenticCopy,
@@ -260,14 +280,16 @@ impl Requests {
         let AuthenticCopy { signed, row, intake } = original;
         let id = row.id;
         let policy = self.governance.policy().map_err(|_| StoreError::NotFound)?;
-        let judge = match intake {
+        let evaluator = match intake {
             // It was accepted before, so neither a used-up limit nor a freeze may end it now.
             Ok(intake) => self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake)),
+            // The policy no longer accepts it, so it only waits, and no rule shortens its life.
             Err(failure) => hold_back(failure, 0),
         };
 
         let amount = amount_text(&policy, &signed);
-        let decided = self.transfers.adopt(row, amount, repetition, judge, clock::now_ms()).await?;
+        let decided =
+            self.transfers.adopt(row, amount, repetition, evaluator, clock::now_ms()).await?;
         if decided.changed {
             log::warn!(request = %id, "relearnt a transfer from the nodes");
             self.schedule(&self.update_or_admit(decided.record));
@@ -301,7 +323,8 @@ impl Requests {
         Ok(())
     }
 
-    /// Submits the observations in relearnt attempts. Only verified ones show that a round is unpaid.
+    /// Submits the observers' statements that attempts carry as proof that earlier attempts can
+    /// never pay. They count only once they are verified like new ones.
     async fn adopt_observations(&self, transfer: &TransferRecord, histories: &Histories) {
         let mut encoded = BTreeSet::new();
         for attempt in histories.attempts(transfer.id()).into_keys() {

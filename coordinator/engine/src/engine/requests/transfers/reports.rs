@@ -1,4 +1,8 @@
 //! Authenticates, validates and stores the reports of relayers.
+//!
+//! A *report* is a relayer's signed account of the chain. It lists the progress of transfers,
+//! balances, *quotes* (an address's balance and current fee), and the amounts that recipients got
+//! where a token has delivered another amount than was sent.
 
 use prost::Message as _;
 use quorate_coordinator_store::{
@@ -64,6 +68,7 @@ fn check_balance(
     balance: &v1::Balance,
 ) -> Result<Option<v1::Balance>, Failure> {
     let selector = WalletSelector::parse(&balance.wallet).map_err(|_| malformed("wallet"))?;
+    // A selector can also name a recipient, which a balance does not have.
     require("wallet", selector.to_child.is_none())?;
     let asset = Asset::parse(&balance.asset).map_err(|_| malformed("asset"))?;
     let amount = Amount::parse(&balance.amount).map_err(|_| malformed("amount"))?;
@@ -120,7 +125,8 @@ fn signer_of<'d>(
     relayers(document).find(|relayer| relayer.id.as_str() == name)
 }
 
-/// Validates the lists of an authentic report. `encoded` also has those that `v1` lacks.
+/// Validates the lists of an authentic report. Three lists were added after the message `v1` was
+/// released, and are decoded from the same bytes, `encoded`.
 fn validate(
     document: &Document,
     relayer: &Relayer,

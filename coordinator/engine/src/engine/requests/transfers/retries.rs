@@ -1,4 +1,9 @@
 //! Names the conflict key that a retry must show to its approvers.
+//!
+//! A *round* is a transfer's *attempts* (transactions to sign) that share a *conflict key*, such as
+//! a nonce, so the chain confirms at most one. A *retry* asks approvers to allow another round. It
+//! names the key, so that they can check on the chain that it has not paid. An *unverified* retry,
+//! the only kind that older nodes can read, names none.
 
 use quorate_coordinator_store::transfer_machine::TransferRecord;
 use quorate_policy::{
@@ -24,7 +29,7 @@ impl Requests {
         &self,
         transfer: &TransferRecord,
     ) -> Result<Option<RoundKey>, Failure> {
-        if !self.nodes_bind_retries() {
+        if !self.nodes_read_conflict_keys() {
             return Ok(None);
         }
 
@@ -50,7 +55,8 @@ impl Requests {
     /// `VERSION`.
     pub(super) fn check_retry_support(&self, signed: &SignedIntent) -> Result<(), Failure> {
         let retry = RetryIntent::decode(&signed.intent().raw_tx);
-        if retry.is_ok_and(|retry| retry.conflict_key.is_some()) && !self.nodes_bind_retries() {
+        let names_key = retry.is_ok_and(|retry| retry.conflict_key.is_some());
+        if names_key && !self.nodes_read_conflict_keys() {
             let message = "a node's build cannot read a retry that names a conflict key";
             return Err(Failure::new(FailureCode::Version, message)
                 .hint("upgrade every node, then request the retry again"));
@@ -58,8 +64,9 @@ impl Requests {
         Ok(())
     }
 
-    /// Absent nodes do not count, or one that is down would make every retry unverified.
-    fn nodes_bind_retries(&self) -> bool {
+    /// Returns whether every connected node can read a retry that names a conflict key. Absent
+    /// nodes do not count, or one that is down would make every retry unverified.
+    fn nodes_read_conflict_keys(&self) -> bool {
         self.links.all().iter().all(|link| link.version() >= versions::CLOSING)
     }
 }

@@ -1,5 +1,13 @@
-//! Collects the evidence that a round or a whole transfer can never pay: observations, and the
-//! nodes' non-signing commitments.
+//! Collects the evidence that a round or a whole transfer can never pay.
+//!
+//! A *round* is a transfer's *attempts* (transactions to sign) that share a *conflict key*, such as
+//! a nonce. The relayer may choose another key only once the round has ended, or both could pay.
+//! There are two kinds of evidence:
+//!
+//! - An *observation* is an independent observer's signed statement that the chain can no longer
+//!   confirm the round.
+//! - A *non-signing commitment* is a node's signed promise that it has released no signature share
+//!   for it, and never will. To *waive* a round is to end it with these.
 
 use std::sync::Arc;
 
@@ -25,6 +33,15 @@ use quorate_proto::{
 
 use crate::{clock, engine::requests::Requests};
 
+/// The nodes that must all give a non-signing commitment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RequiredNodes {
+    /// The nodes that hold a share of the signing key now.
+    KeyMembers,
+    /// Every node that is not retired, since a former member may have kept its share.
+    All,
+}
+
 fn is_by_observer(policy: &Installed, signed: &SignedObservation) -> bool {
     let key = observer_key(policy.document(), &signed.observation.observer);
     key.is_some_and(|key| signed.is_signed_by(&key))
@@ -47,9 +64,9 @@ impl Requests {
     /// Stores an observation, and returns the id of its transfer.
     ///
     /// # Errors
-    /// `MALFORMED`; `NOT_AUTHORISED` unless an observer of the policy signed it; `UNKNOWN`; `DENIED`
-    /// if the wallet's relayer has no observers; `CONFLICT` if the transfer has ended or the round
-    /// does not have that conflict key.
+    /// `MALFORMED`; `NOT_AUTHORISED` unless an observer of the policy signed it; `UNKNOWN`;
+    /// `DENIED` if the wallet's relayer has no observers; `CONFLICT` if the transfer has ended or
+    /// the round does not have that conflict key.
     pub(crate) async fn observe(&self, bytes: &[u8]) -> Result<RequestId, Failure> {
         let signed = SignedObservation::decode(bytes).map_err(|error| {
             Failure::new(FailureCode::Malformed, error.to_string()).hint("check its encoding")
@@ -73,8 +90,10 @@ impl Requests {
             return Err(Failure::new(FailureCode::Denied, message).hint(hint));
         }
 
-        let current = Arc::clone(&policy);
-        let is_valid = move |signed: &SignedObservation| is_by_observer(&current, signed);
+        // The store applies the policy's rules to all observations of the round, in one
+        // transaction.
+        let policy_copy = Arc::clone(&policy);
+        let is_valid = move |signed: &SignedObservation| is_by_observer(&policy_copy, signed);
         let is_enough = move |all: &[SignedObservation]| {
             observations_end_round(policy.document(), &transfer, round, all).is_some()
         };
@@ -89,7 +108,7 @@ impl Requests {
         Ok(id)
     }
 
-    /// Ends a round in which nothing was signed.
+    /// Ends a round in which nothing was signed. `id` is that of the transfer or of a retry.
     ///
     /// # Errors
     /// Those of [`Self::verify_report`]; `NOT_AUTHORISED` unless the report is recent and says that
@@ -111,6 +130,7 @@ impl Requests {
 
         let round = transfer.round();
         if request.round < u32::from(round) || !transfer.accepts_attempts() {
+            // The round has already ended, or no further one can begin.
             return Ok(());
         }
         if request.round > u32::from(round) {
@@ -123,12 +143,14 @@ impl Requests {
         self.check_round_unsigned(&transfer, round).await?;
 
         let transfer_id = transfer.id();
-        let needs_all_nodes = self.may_be_strict(&transfer.signed);
+        let is_strict = self.may_be_strict(&transfer.signed);
+        let required = if is_strict { RequiredNodes::All } else { RequiredNodes::KeyMembers };
         let subject = NonSigningSubject { signed: transfer.signed, round: Some(round) };
-        let commitments = match self.prove_unsigned(&subject, needs_all_nodes).await {
+        let commitments = match self.prove_unsigned(&subject, required).await {
             NonSigningOutcome::Committed(commitments) => commitments,
             NonSigningOutcome::MayBeSigned { .. } => {
-                // The signers may have been down when a restored store relearnt the round.
+                // A node has signed an attempt that the store lacks, as after a restore. Announcing
+                // the transfer copies the nodes' attempts first.
                 self.announce_again(transfer_id.request());
                 return Err(may_be_signed());
             }
@@ -141,8 +163,10 @@ impl Requests {
         Ok(())
     }
 
-    /// Checks that the store knows of no share released in a round. Failed attempts are refunded
-    /// first, which proves them unsigned.
+    /// Checks that the store knows of no share released in a round.
+    ///
+    /// A failed attempt counts as possibly signed until its amount is refunded to the limits. That
+    /// takes every member's non-signing commitment for it, so a refund proves it unsigned.
     async fn check_round_unsigned(
         &self,
         transfer: &TransferRecord,
@@ -164,32 +188,34 @@ impl Requests {
         if signing == RoundSigning::Unsigned { Ok(()) } else { Err(may_be_signed()) }
     }
 
+    /// Returns whether a *strict* rule of the policy may apply to a transfer. Such a rule demands
+    /// that a second payment takes a threshold of dishonest nodes, so more nodes must commit.
     pub(super) fn may_be_strict(&self, transfer: &SignedIntent) -> bool {
         let Ok(policy) = self.governance.policy() else { return true };
         may_be_strict(policy.document(), transfer)
     }
 
-    /// Collects the commitments of the key's members and of any other node that gives one. With
-    /// `needs_all_nodes`, every node that is not retired must, since a former member may still hold
-    /// a share. A node that commits refuses the subject for good, so none is asked while a needed
-    /// one is disconnected.
+    /// Collects the commitments of the required nodes and of any other that gives one. A node that
+    /// commits refuses the subject for good, so none is asked while a required one is disconnected.
     pub(super) async fn prove_unsigned(
         &self,
         subject: &NonSigningSubject,
-        needs_all_nodes: bool,
+        required: RequiredNodes,
     ) -> NonSigningOutcome {
         let Some(key) = self.key_lifecycle.keys().of_intent(&subject.signed) else {
             return NonSigningOutcome::Unknown;
         };
 
+        // The collection itself insists on the key's members. These nodes are checked here.
         let mut needed = Vec::new();
-        if needs_all_nodes {
+        if required == RequiredNodes::All {
             for index in self.links.members() {
                 let Some(link) = self.links.get(index.get()) else {
                     return NonSigningOutcome::Unknown;
                 };
                 // An older build gives no commitment for a key that it does not know.
-                if link.version() < CLOSING && key.package.index_of(&link.node()).is_none() {
+                let is_member = key.package.index_of(&link.node()).is_some();
+                if link.version() < CLOSING && !is_member {
                     return NonSigningOutcome::Unknown;
                 }
                 needed.push(link.node());

@@ -1,4 +1,8 @@
 //! Checks a new transfer, attempt or retry against the stored transfers, and adds its rows.
+//!
+//! An *attempt* is the relayer's request to sign a transaction, with one *claim* for each transfer
+//! that it pays. A *retry* asks for a new *round*: a set of attempts that share a *conflict key*,
+//! such as a nonce.
 
 use prost::Message as _;
 use quorate_policy::internal::transfers::Payload;
@@ -85,6 +89,8 @@ pub(in crate::store::steps) fn insert(
     match payload {
         Payload::Transfer(_) => {
             let (state, progress) = admission::initial(record, amount_text);
+            // The other columns come from its request. The change counter is set by the first
+            // event.
             db.change(
                 "INSERT INTO transfer (id, number, wallet, state, state_since_ms, updated_ms, changed, progress) \
                  SELECT id, rowid, wallet, ?, created_ms, created_ms, 1, ? FROM request WHERE id = ?",

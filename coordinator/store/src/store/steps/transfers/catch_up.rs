@@ -1,19 +1,27 @@
 //! Compares the store with the nodes' indexes of transfers and attempts.
 //!
-//! The cursors are stored with the transfers, so a restore takes both back to the same moment.
+//! A store that was restored from a backup may lack some. An *attempt* is the relayer's request to
+//! sign a transaction, with one *claim* for each transfer that it pays. A node's *index* lists both
+//! in order of arrival, and a *cursor* marks how far the store has read it. The cursors are stored
+//! with the transfers, so a restore takes both back to the same moment.
 
 use std::collections::BTreeMap;
 
 use quorate_policy::{intent::SignedIntent, internal::transfers::Payload};
 use quorate_proto::internal::link::CopyCursor;
 
-use super::{Database, StoreError, exists, params};
+use super::{Database, RequestId, StoreError, exists, params};
 use crate::ids::{TransferId, request_id_of};
 
 /// An archived transfer still has this row.
 const HAS_REQUEST: &str = "SELECT 1 FROM request WHERE id = ?";
-/// The transfers of one attempt are relearnt one by one, so the attempt's own row proves nothing.
+/// An attempt is copied from the nodes separately for each of its transfers, so its own row does
+/// not show that this transfer has it.
 const HAS_ATTEMPT: &str = "SELECT 1 FROM transfer_link WHERE transfer = ? AND linked = ?";
+
+fn has_attempt(db: &dyn Database, id: TransferId, attempt: RequestId) -> Result<bool, StoreError> {
+    exists(db, HAS_ATTEMPT, params![id.as_bytes(), attempt.as_bytes()])
+}
 
 /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
 pub(in crate::store) fn forgotten(
@@ -33,12 +41,7 @@ pub(in crate::store) fn forgotten(
             Ok(Some(Payload::Attempt(attempt))) => {
                 for claim in attempt.claims {
                     let transfer_id = TransferId::of(&claim.transfer);
-                    let is_linked = exists(
-                        db,
-                        HAS_ATTEMPT,
-                        params![transfer_id.as_bytes(), request_id.as_bytes()],
-                    )?;
-                    if !is_linked {
+                    if !has_attempt(db, transfer_id, request_id)? {
                         transfers.insert(transfer_id, claim.transfer);
                     }
                 }

@@ -1,4 +1,8 @@
 //! Reads and writes the table `transfer_closing`: the nodes' answers, and the schedule of tries.
+//!
+//! *Closing* asks the nodes to commit never to sign a transfer that has been denied, cancelled or
+//! has expired. It is repeated with a back-off. Older nodes give *non-signing commitments* instead,
+//! which are stored as `waivers`.
 
 use prost::{Message as _, bytes::Bytes};
 use serde::Deserialize;
@@ -9,15 +13,13 @@ use crate::{
     transfer_machine::{Closing, ClosingDetail, TransferRecord, non_signing_detail},
 };
 
-/// The columns that [`read`] expects at the start of a row.
-pub(super) const COLUMNS: &str = "due_ms, coalesce(tries, 0), detail, waivers";
-
-/// The details of the event `transfer-waived`.
+/// The JSON in the column `waivers`.
 #[derive(Deserialize)]
 struct NonSigningDetail {
     waivers: Vec<String>,
 }
 
+/// Decodes a row that begins with `due_ms`, `tries`, `detail` and `waivers`.
 pub(super) fn read(row: &mut Row) -> Result<Closing, StoreError> {
     let detail = row.take::<Option<Bytes>>(2)?.unwrap_or_default();
     let waivers = match row.take::<Option<String>>(3)? {
@@ -48,8 +50,9 @@ pub(super) fn write(db: &dyn Database, transfer: &TransferRecord) -> Result<(), 
     };
 
     db.change(
-        "INSERT INTO transfer_closing (id, due_ms, tries, detail, waivers) VALUES (?, ?, ?, ?, ?) ON CONFLICT (id) \
-         DO UPDATE SET due_ms = excluded.due_ms, tries = excluded.tries, detail = excluded.detail, waivers = excluded.waivers",
+        "INSERT INTO transfer_closing (id, due_ms, tries, detail, waivers) VALUES (?, ?, ?, ?, ?) \
+         ON CONFLICT (id) DO UPDATE SET due_ms = excluded.due_ms, tries = excluded.tries, \
+         detail = excluded.detail, waivers = excluded.waivers",
         params![
             transfer.id().as_bytes(),
             closing.due_ms.map(to_sql).transpose()?,
@@ -72,6 +75,7 @@ pub(in crate::store) fn due(
     rows.into_iter().map(|mut row| row.take(0)).collect()
 }
 
+/// Makes every scheduled closing due now, and shortens its next pause again.
 pub(in crate::store) fn reset_back_off(db: &dyn Database, now_ms: u64) -> Result<(), StoreError> {
     let sql = "UPDATE transfer_closing SET due_ms = ?1, tries = 1 WHERE due_ms > ?1";
     db.change(sql, params![to_sql(now_ms)?])

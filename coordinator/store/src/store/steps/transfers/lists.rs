@@ -1,4 +1,11 @@
 //! Finds, lists and counts transfers. Each list reads one index from its cursor.
+//!
+//! The column `number` orders transfers by creation. The column `changed` has the *change counter*
+//! of a transfer's last change, and rises across all transfers. `transfer_link` ties a transfer to
+//! its *retries*, the requests to pay it again. `bound` clamps a number to SQL's range.
+//!
+//! The column `closes_ms` has two uses. Until a transfer ends, it is the time from which relayers
+//! no longer get it, if there is one. Afterwards it is the change counter of its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +28,24 @@ use crate::{
     transfer_machine::{TransferProgress, TransferRecord, TransferState},
 };
 
-/// Selects the transfers that relayers still get at the time `?`. It matches `transfer_open`.
+/// The condition for the transfers that relayers still get. Its one parameter is the current time.
+/// The first part is that of the index `transfer_open`.
 const OPEN: &str =
     "state NOT IN ('final', 'void', 'failed') AND (closes_ms IS NULL OR closes_ms > ?)";
 
 /// The most by which a block's time is ahead of the coordinator's clock. Bitcoin allows two hours.
 const MAX_BLOCK_TIME_LEAD_MS: u64 = 2 * 3_600_000;
 
+/// The kind of page to read.
+#[derive(Clone, Copy)]
+enum PageKind<'a> {
+    /// Every selected transfer, without the signed intents of its attempts.
+    List,
+    /// Only the transfers of these wallets, with those intents, which a relayer needs.
+    Poll(&'a BTreeSet<String>),
+}
+
+/// Returns a transfer by its id or by that of one of its retries.
 pub(in crate::store) fn by_id(
     db: &dyn Database,
     id: RequestId,
@@ -65,6 +83,7 @@ pub(in crate::store) fn among(
     Ok(transfers)
 }
 
+/// Returns one page of transfers, newest first.
 pub(in crate::store) fn list(
     db: &dyn Database,
     filter: &TransferFilter,
@@ -103,7 +122,7 @@ pub(in crate::store) fn list(
     let sql = format!(
         "SELECT id, number, wallet FROM transfer {index} WHERE {conditions} ORDER BY number DESC LIMIT ?"
     );
-    page(db, db.rows(&sql, &values)?, None, bounds)
+    page(db, db.rows(&sql, &values)?, PageKind::List, bounds)
 }
 
 /// Returns the clause that selects the index for a list.
@@ -156,9 +175,11 @@ pub(in crate::store) fn unbooked(
             break;
         }
     }
-    page(db, rows, None, bounds).map(Some)
+    page(db, rows, PageKind::List, bounds).map(Some)
 }
 
+/// Returns one page of these wallets' transfers: those that changed after the counter `since`, or
+/// for zero all open ones.
 pub(in crate::store) fn poll(
     db: &dyn Database,
     wallets: &BTreeSet<String>,
@@ -169,9 +190,10 @@ pub(in crate::store) fn poll(
     let limit = bounds.limit.saturating_add(1);
     let after = bound(bounds.after.unwrap_or(since));
     let rows = if since == 0 {
-        // A transfer keeps its place when it changes, so paging misses none.
+        // A transfer keeps its number when it changes, so paging misses none.
         let sql = format!(
-            "SELECT id, number, wallet FROM transfer INDEXED BY transfer_open WHERE number > ? AND {OPEN} ORDER BY number LIMIT ?"
+            "SELECT id, number, wallet FROM transfer INDEXED BY transfer_open \
+             WHERE number > ? AND {OPEN} ORDER BY number LIMIT ?"
         );
         db.rows(&sql, params![after, bound(now_ms), limit])?
     } else {
@@ -179,48 +201,65 @@ pub(in crate::store) fn poll(
             "SELECT id, changed, wallet FROM transfer WHERE changed > ? ORDER BY changed LIMIT ?";
         db.rows(sql, params![after, limit])?
     };
-    page(db, rows, Some(wallets), bounds)
+    page(db, rows, PageKind::Poll(wallets), bounds)
 }
 
-/// Reads the transfers of rows with id, cursor and wallet. A poll names its wallets.
+/// Reads the transfers of rows with id, cursor and wallet, until the page is full.
 fn page(
     db: &dyn Database,
     rows: Vec<Row>,
-    polled: Option<&BTreeSet<String>>,
+    kind: PageKind<'_>,
     bounds: PageBounds,
 ) -> Result<TransferPage, StoreError> {
     let mut page = TransferPage { as_of: change_counter(db)?, ..TransferPage::default() };
-    let intents = if polled.is_some() { Intents::Include } else { Intents::Omit };
     let mut remaining_bytes = bounds.bytes;
-    let mut cursor = None;
+    let mut last_cursor = None;
 
     for (count, mut row) in (0..).zip(rows) {
+        let id = row.take(0)?;
+        let cursor = row.count(1)?;
         let wallet: String = row.take(2)?;
         if count >= bounds.limit {
-            page.next = cursor;
+            page.next = last_cursor;
             break;
         }
 
-        if polled.is_none_or(|wallets| wallets.contains(&wallet)) {
-            let transfer = ask(db, row.take(0)?, intents)?.wait()?.ok_or(UNREADABLE)?;
-            if transfer.size() > remaining_bytes && !page.transfers.is_empty() {
-                page.next = cursor;
-                break;
+        let intents = match kind {
+            PageKind::List => Intents::Omit,
+            PageKind::Poll(wallets) if wallets.contains(&wallet) => Intents::Include,
+            PageKind::Poll(_) => {
+                last_cursor = Some(cursor);
+                continue;
             }
-            remaining_bytes = remaining_bytes.saturating_sub(transfer.size());
-            page.transfers.push(transfer);
+        };
+
+        // The first transfer is included whatever its size, or paging would never pass it.
+        let transfer = ask(db, id, intents)?.wait()?.ok_or(UNREADABLE)?;
+        if transfer.size() > remaining_bytes && !page.transfers.is_empty() {
+            page.next = last_cursor;
+            break;
         }
-        cursor = Some(row.count(1)?);
+        remaining_bytes = remaining_bytes.saturating_sub(transfer.size());
+        page.transfers.push(transfer);
+        last_cursor = Some(cursor);
     }
     Ok(page)
 }
 
-/// Selects the transfers that changed after the counter `?1`, and their retries. For a transfer in
-/// a terminal state, `closes_ms` is the counter at which it ended, so each end is listed once.
-const CHANGES: &str = "SELECT transfer.id, request.state, CASE WHEN closes_ms > ?1 THEN transfer.state END \
-     FROM transfer INDEXED BY transfer_changed JOIN request ON request.id = transfer.id WHERE changed > ?1 \
-     UNION ALL SELECT linked, request.state, NULL FROM transfer INDEXED BY transfer_changed \
-     CROSS JOIN transfer_link CROSS JOIN request WHERE changed > ?1 AND transfer_link.transfer = transfer.id AND is_retry = 1 \
+/// Selects the transfers that changed after the counter `?1`, each with the state of its request.
+/// The second `SELECT` adds their retries. Its `CROSS JOIN` makes SQLite begin with the few changed
+/// transfers.
+///
+/// `ended_as` is the transfer's state if it ended after that counter, so that a later change does
+/// not report its end again. For a transfer that has not ended, it means nothing.
+const CHANGES: &str = "SELECT transfer.id, request.state, \
+     CASE WHEN closes_ms > ?1 THEN transfer.state END AS ended_as \
+     FROM transfer INDEXED BY transfer_changed JOIN request ON request.id = transfer.id \
+     WHERE changed > ?1 \
+     UNION ALL \
+     SELECT linked, request.state, NULL \
+     FROM transfer INDEXED BY transfer_changed CROSS JOIN transfer_link CROSS JOIN request \
+     WHERE changed > ?1 AND transfer_link.transfer = transfer.id AND is_retry = 1 \
      AND request.id = linked";
 
 pub(in crate::store) fn changes(db: &dyn Database, since: u64) -> Result<ChangeList, StoreError> {
@@ -241,6 +280,7 @@ pub(in crate::store) fn changes(db: &dyn Database, since: u64) -> Result<ChangeL
     Ok(list)
 }
 
+/// Returns each wallet's oldest transfer that is approved and not yet in a block.
 pub(in crate::store) fn queue_heads(
     db: &dyn Database,
     now_ms: u64,
@@ -264,7 +304,8 @@ pub(in crate::store) fn open_counts(
     now_ms: u64,
 ) -> Result<Vec<OpenCount>, StoreError> {
     let sql = format!(
-        "SELECT state, count(*), min(state_since_ms) FROM transfer INDEXED BY transfer_open WHERE {OPEN} GROUP BY state"
+        "SELECT state, count(*), min(state_since_ms) FROM transfer INDEXED BY transfer_open \
+         WHERE {OPEN} GROUP BY state"
     );
 
     let mut counts = Vec::new();

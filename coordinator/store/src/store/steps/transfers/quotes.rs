@@ -1,5 +1,9 @@
 //! Passes callers' requests for quotes to relayers, and the quotes back. They go through the store
 //! because a caller and a relayer may be connected to different coordinators.
+//!
+//! A *quote* is a relayer's statement of the balance and the current fee of one asset at one
+//! address, the `account`. `wanted_ms` is the time since which callers wait for a newer one; the
+//! relayer's report clears it. `touched_ms` is the time of the last request that was stored.
 
 use std::collections::BTreeSet;
 
@@ -40,22 +44,23 @@ struct QuoteRow {
 }
 
 impl QuoteRequest {
-    /// Returns the stored quote; `None` if the request must be stored first.
+    /// Returns the stored quote if the request needs no write, because a newer quote is already
+    /// wanted or has just arrived.
     pub(in crate::store) fn check(
         &self,
         db: &dyn Database,
     ) -> Result<Option<StoredQuote>, StoreError> {
         let Some(QuoteRow { stored, touched_ms }) = self.read(db)? else { return Ok(None) };
 
-        let is_current = if stored.wanted_ms.is_some() {
+        let needs_no_write = if stored.wanted_ms.is_some() {
             self.age_ms(touched_ms) < RENEWAL_MS
         } else {
             stored.quote.as_ref().is_some_and(|quote| self.age_ms(quote.reported_ms) < REFRESH_MS)
         };
-        if is_current { Ok(Some(stored)) } else { Ok(None) }
+        if needs_no_write { Ok(Some(stored)) } else { Ok(None) }
     }
 
-    /// Stores the request, and returns the stored quote.
+    /// Marks a newer quote as wanted, and returns the stored one.
     pub(in crate::store) fn store(&self, db: &dyn Database) -> Result<StoredQuote, StoreError> {
         let QuoteQuery { wallet: account, asset } = &self.query;
         let now = to_sql(self.now_ms)?;
@@ -63,14 +68,17 @@ impl QuoteRequest {
         db.change("DELETE FROM quote WHERE touched_ms < ?", params![oldest])?;
 
         let changed = db.change_counted(
-            "UPDATE quote SET wanted_ms = coalesce(wanted_ms, ?), touched_ms = ? WHERE account = ? AND asset = ?",
+            "UPDATE quote SET wanted_ms = coalesce(wanted_ms, ?), touched_ms = ? \
+             WHERE account = ? AND asset = ?",
             params![now, now, account, asset],
         )?;
         if changed.wait()? == 0 {
             check_not_full(db)?;
+            let no_quote: Vec<u8> = Vec::new();
             db.change(
-                "INSERT INTO quote (account, asset, wallet, wanted_ms, touched_ms, issued_ms, quote) VALUES (?, ?, ?, ?, ?, 0, ?)",
-                params![account, asset, wallet_id(account), now, now, Vec::<u8>::new()],
+                "INSERT INTO quote (account, asset, wallet, wanted_ms, touched_ms, issued_ms, quote) \
+                 VALUES (?, ?, ?, ?, ?, 0, ?)",
+                params![account, asset, wallet_id(account), now, now, no_quote],
             )?;
         }
 
@@ -117,7 +125,8 @@ pub(in crate::store) fn wanted(
     now_ms: u64,
 ) -> Result<Vec<QuoteQuery>, StoreError> {
     let rows = db.rows(
-        "SELECT account, asset, wallet FROM quote INDEXED BY quote_wanted WHERE wanted_ms IS NOT NULL AND touched_ms > ? ORDER BY wanted_ms DESC",
+        "SELECT account, asset, wallet FROM quote INDEXED BY quote_wanted \
+         WHERE wanted_ms IS NOT NULL AND touched_ms > ? ORDER BY wanted_ms DESC",
         params![to_sql(now_ms.saturating_sub(WANTED_MS))?],
     )?;
 
@@ -134,7 +143,7 @@ pub(in crate::store) fn wanted(
     Ok(queries)
 }
 
-/// Stores the quotes of a report that a caller has asked for.
+/// Stores the quotes of a report that a caller has asked for, unless a later report's are stored.
 pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Result<(), StoreError> {
     let issued = to_sql(report.issued_ms)?;
     for quote in &report.quotes {
@@ -144,7 +153,8 @@ pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Resul
 
         let encoded = Quote { reported_ms: now_ms, ..quote.clone() }.encode_to_vec();
         db.change(
-            "UPDATE quote SET wanted_ms = NULL, issued_ms = ?, quote = ? WHERE account = ? AND asset = ? AND issued_ms < ?",
+            "UPDATE quote SET wanted_ms = NULL, issued_ms = ?, quote = ? \
+             WHERE account = ? AND asset = ? AND issued_ms < ?",
             params![issued, encoded, quote.wallet, quote.asset, issued],
         )?;
     }

@@ -1,4 +1,8 @@
-//! Stores the transfers and attempts that a restored store relearns from the nodes.
+//! Stores the transfers and attempts that a restored store copies from the nodes.
+//!
+//! An *attempt* is the relayer's request to sign a transaction. Those of one round must share a
+//! *conflict key*, such as a nonce, so that at most one pays. `started_ms` is the time at which the
+//! coordinator started, and a [`Judge`] evaluates a request under the policy.
 //!
 //! An initiator may submit a payment again that the store has forgotten. The new request is the
 //! *repetition*, and the nodes' transfer with the same idempotency key is the *original*.
@@ -20,7 +24,7 @@ use crate::{
 
 /// Adds attempts to a transfer, in this order. Stops it if one that may be signed contradicts the
 /// stored ones, because the relayer would then track the wrong conflict key.
-pub(in crate::store) fn attempts(
+pub(in crate::store) fn add_attempts(
     db: &dyn Database,
     id: TransferId,
     attempts: &[RecalledAttempt],
@@ -60,10 +64,13 @@ fn add_attempt(
             apply(db, load(db, id)?, TransferEvent::RefusedByNodes, now_ms)?;
             return Ok(());
         }
+        // The transfer has ended, or the store's own records disprove the attempt.
         Err(_) => return Ok(()),
     };
     writes::store(db, transition)?;
 
+    // The nodes return no signature, so a new attempt is stored as failed. Its round records
+    // whether it may be signed.
     if !is_linked {
         let message = "a restore of the coordinator has lost the result of this attempt";
         let failure = Failure::new(FailureCode::Conflict, message).hint("follow its transfer");
@@ -73,8 +80,9 @@ fn add_attempt(
     Ok(())
 }
 
-/// Stores a forgotten transfer that nobody has repeated.
-pub(in crate::store) fn track(
+/// Stores a forgotten transfer that nobody has repeated. It gets no attempt until somebody does,
+/// because its cancellation may be forgotten too.
+pub(in crate::store) fn insert_unrepeated(
     db: &dyn Database,
     original: &NewRequest,
     amount_text: &str,
@@ -93,8 +101,9 @@ pub(in crate::store) fn track(
 /// Stores a forgotten transfer in place of its repetition, whose id then finds it.
 ///
 /// # Errors
-/// [`StoreError::NotFound`] if the repetition has been announced or replaced in the meantime.
-pub(in crate::store) fn replace(
+/// [`StoreError::NotFound`] if the nodes have acknowledged the repetition, or it was replaced, in
+/// the meantime.
+pub(in crate::store) fn replace_repetition(
     db: &dyn Database,
     repetition: TransferId,
     original: &NewRequest,
@@ -111,7 +120,8 @@ pub(in crate::store) fn replace(
     end_repetition(db, repetition, original_id, now_ms)?;
     let mut decided = requests::submit(db, original, amount_text, judge, Reach::Sign, now_ms)?;
 
-    // The repetition is linked as a retry, because the id of a retry finds its transfer.
+    // Its initiator knows only the repetition's id. A lookup follows the links of retries, so it is
+    // linked as one, in the first round.
     admission::link(db, original_id, repetition.request(), LinkKind::Retry, 0)?;
 
     // Both are the same payment, so withdrawing the repetition has withdrawn the original.

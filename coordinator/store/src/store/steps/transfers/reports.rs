@@ -1,5 +1,7 @@
 //! Stores relayers' reports and their leases.
 //!
+//! A *report* is a relayer's account of the chain, with one *entry* for each transfer.
+//!
 //! Several instances of one relayer may run. The instance that holds the *lease* is active, and the
 //! others stand by.
 

@@ -1,4 +1,4 @@
-//! Makes the writes that the state machine returns.
+//! Makes the writes that the state machine of transfers returns.
 
 use prost::Message as _;
 
@@ -32,6 +32,7 @@ pub(super) fn log(db: &dyn Database, entry: &LogEntry, now_ms: u64) -> Result<()
     event_table::append(db, &entry.kind, Some(entry.request), &entry.detail, now_ms)
 }
 
+/// Copies the end of a retry, a request to pay a transfer again, into its full stored request.
 fn save_retry(db: &dyn Database, retry: LinkedRequest, now_ms: u64) -> Result<(), StoreError> {
     let mut request = requests::load(db, retry.id)?;
     request.state = retry.state;
@@ -46,6 +47,7 @@ fn save_progress(db: &dyn Database, transfer: &TransferRecord) -> Result<(), Sto
     db.change(sql, params![transfer.progress.encode_to_vec(), transfer.id().as_bytes()])
 }
 
+/// Stores a transfer with a new *change counter*, by which waiting callers find what has changed.
 fn save(
     db: &dyn Database,
     transfer: &mut TransferRecord,
@@ -55,14 +57,16 @@ fn save(
     // All writers hold one lock, so the counter follows the order of commits whatever their clocks.
     let changed = now_ms.max(change_counter(db)?.saturating_add(1));
     if is_new_state && transfer.state.is_terminal() {
-        // The list of changes compares this with a counter, to report each end once.
+        // For a transfer that has ended, this column holds the counter of its end, so that the list
+        // of changes reports that end only once.
         transfer.closes_ms = Some(changed);
     }
     let state_since_ms = if is_new_state { Some(to_sql(now_ms)?) } else { None };
 
     db.change(
-        "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, transaction_hash = ?, \
-         progress = ?, state_since_ms = coalesce(?, state_since_ms) WHERE id = ?",
+        "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, \
+         transaction_hash = ?, progress = ?, state_since_ms = coalesce(?, state_since_ms) \
+         WHERE id = ?",
         params![
             transfer.state.as_str(),
             to_sql(transfer.updated_ms)?,
@@ -74,6 +78,8 @@ fn save(
             transfer.id().as_bytes()
         ],
     )?;
+
+    // The counter is cached, and would otherwise be read again for the next change.
     db.set_last_row(LAST_CHANGE, params![to_sql(changed)?]);
     Ok(())
 }

@@ -1,8 +1,13 @@
-//! Follows each node's index of transfers and attempts, and relearns those that the store lacks.
+//! Copies from the nodes the transfers and attempts that a restored store lacks.
 //!
-//! **No relayer gets work, and no attempt is accepted, until a majority's indexes have been read to
-//! their end.** A majority has acknowledged every signed attempt, so the store then has the conflict
-//! key of each one. One of those nodes may lie, so every other connected node is awaited for a while.
+//! Each node has an *index*: the transfers and *attempts* (the relayer's requests to sign) that it
+//! has acknowledged, in order of arrival. The store keeps a *cursor* into each index. To *relearn*
+//! an entry is to ask all nodes for their copies, and to store the authentic ones.
+//!
+//! **No relayer gets work, and no attempt is accepted, until the coordinator has *caught up*: a
+//! majority's indexes have been read to their end.** A majority has acknowledged every signed
+//! attempt, so the store then knows each nonce or coin in use. One of those nodes may lie, so every
+//! other connected node is awaited for a *grace time*.
 //!
 //! The cursors keep advancing while the coordinator runs, so an ordinary restart reads only a few
 //! seconds' entries. Each node has its own task, so a slow or endless index holds up no other.
@@ -13,7 +18,10 @@ use std::{
 };
 
 use quorate_coordinator_store::{failure::from_store, ids::IdempotencyKey, log, store::StoreError};
-use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::{
+    document::Document,
+    intent::{Intent, SignedIntent},
+};
 use quorate_proto::{
     internal::{
         COPY_INDEX, COPY_PAGE_ENTRIES,
@@ -39,13 +47,13 @@ const CONCURRENT_RECALLS: usize = 16;
 const CALLER_WAIT: Duration = Duration::from_secs(2);
 /// The time for which a node beyond the majority is awaited.
 const GRACE_TIME: Duration = Duration::from_secs(20);
-/// For this long after the first connection, each entry that a node adds renews that time.
+/// The time after the first connection in which a node can renew its grace time.
 const RENEWAL_TIME: Duration = Duration::from_secs(600);
 
 /// The progress of reading one node's index for the first time since the start.
 #[derive(Clone, Copy)]
 pub(super) enum IndexProgress {
-    /// It is awaited from this time.
+    /// The node's grace time runs from this instant.
     Awaited(Instant),
     /// The node has failed to answer, and is no longer awaited.
     Interrupted,
@@ -53,7 +61,7 @@ pub(super) enum IndexProgress {
     Read { is_complete: bool },
 }
 
-async fn ask(link: &Link, cursor: CopyCursor) -> Result<CopyPage, Failure> {
+async fn ask_for_page(link: &Link, cursor: CopyCursor) -> Result<CopyPage, Failure> {
     // An older build has no index. Its transfers are relearnt by their idempotency keys.
     if link.version() < COPY_INDEX {
         return Ok(CopyPage { is_complete: true, ..CopyPage::default() });
@@ -64,6 +72,14 @@ async fn ask(link: &Link, cursor: CopyCursor) -> Result<CopyPage, Failure> {
         }
         _ => Err(still_relearning()),
     }
+}
+
+/// Returns whether the store should still have a transfer. It deletes one that has expired and
+/// whose idempotency key is no longer retained.
+fn is_retained(document: &Document, transfer: &Intent) -> bool {
+    let key_retention = document.names();
+    let retained_until_ms = transfer.created_ms.saturating_add(key_retention.as_ms());
+    clock::now_ms() <= transfer.expires_ms.max(retained_until_ms)
 }
 
 impl Requests {
@@ -90,6 +106,7 @@ impl Requests {
         matches!(self.recalls.indexes.borrow().get(&node), Some(IndexProgress::Read { .. }))
     }
 
+    /// Records a node's progress. Once its index has been read, that stays so.
     fn note_progress(&self, node: u16, progress: IndexProgress) {
         if !self.has_read_index(node) {
             self.recalls.indexes.send_modify(|indexes| {
@@ -123,6 +140,7 @@ impl Requests {
     /// Makes passes over a node's index until the link is closed or replaced.
     async fn read_index_repeatedly(self: Arc<Self>, link: Arc<Link>) {
         let node = link.index();
+        // A gap on any page makes the whole index incomplete, so this outlives the passes.
         let mut is_complete = true;
         while self.links.get(node).is_some_and(|current| Arc::ptr_eq(&current, &link)) {
             if let Err(failure) = Box::pin(self.read_index(&link, &mut is_complete)).await {
@@ -140,11 +158,11 @@ impl Requests {
     async fn read_index(&self, link: &Link, is_complete: &mut bool) -> Result<(), Failure> {
         let node = link.index();
         let started = Instant::now();
-        let stored = self.transfers.cursor(node).await.map_err(from_store)?;
+        let stored_cursor = self.transfers.cursor(node).await.map_err(from_store)?;
 
-        let mut cursor = stored;
+        let mut cursor = stored_cursor;
         for _ in 0..PASS_PAGES {
-            let page = ask(link, cursor)
+            let page = ask_for_page(link, cursor)
                 .await
                 .inspect_err(|_| self.note_progress(node, IndexProgress::Interrupted))?;
             self.relearn_page(node, &page).await?;
@@ -160,7 +178,7 @@ impl Requests {
             }
         }
 
-        if cursor != stored {
+        if cursor != stored_cursor {
             self.transfers.save_cursor(node, cursor).await.map_err(from_store)?;
         }
         Ok(())
@@ -171,9 +189,8 @@ impl Requests {
     async fn relearn_page(&self, node: u16, page: &CopyPage) -> Result<(), Failure> {
         let listed = page.signed_intents.iter().filter_map(|copy| SignedIntent::decode(copy).ok());
         let listed: Vec<SignedIntent> = listed.collect();
-        let mut forgotten = self.transfers.forgotten(listed.clone()).await.map_err(from_store)?;
-        let mut lacking = forgotten.len();
-        if lacking == 0 {
+        let mut missing = self.missing_transfers(&listed).await?;
+        if missing.is_empty() {
             return Ok(());
         }
 
@@ -183,28 +200,31 @@ impl Requests {
             return Err(still_relearning());
         }
 
-        // The store deletes an archived transfer when the retention of its idempotency key ends.
-        let retention_ms = policy.document().names().as_ms();
-        forgotten.retain(|signed| {
-            let Intent { created_ms, expires_ms, .. } = *signed.intent();
-            clock::now_ms() <= expires_ms.max(created_ms.saturating_add(retention_ms))
-        });
-
-        for batch in forgotten.chunks(CONCURRENT_RECALLS) {
-            for result in
-                join_all(batch.iter().map(|signed| self.relearn(node, signed.intent()))).await
-            {
+        let mut missing_before = missing.len();
+        missing.retain(|transfer| is_retained(policy.document(), transfer.intent()));
+        for batch in missing.chunks(CONCURRENT_RECALLS) {
+            let recalls = batch.iter().map(|transfer| self.relearn(node, transfer.intent()));
+            for result in join_all(recalls).await {
                 result?;
             }
 
-            // Only stored entries earn more time, so a node cannot stall with forged ones.
-            let left = self.transfers.forgotten(listed.clone()).await.map_err(from_store)?.len();
-            if left < lacking {
+            // An honest node may have much to add, so it is awaited while the store gains from it.
+            // Forged entries are never stored, and so earn a node no time.
+            let missing_after = self.missing_transfers(&listed).await?.len();
+            if missing_after < missing_before {
                 self.renew_grace_time(node);
             }
-            lacking = left;
+            missing_before = missing_after;
         }
         Ok(())
+    }
+
+    /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
+    async fn missing_transfers(
+        &self,
+        listed: &[SignedIntent],
+    ) -> Result<Vec<SignedIntent>, Failure> {
+        self.transfers.forgotten(listed.to_vec()).await.map_err(from_store)
     }
 
     fn renew_grace_time(&self, node: u16) {
@@ -214,12 +234,12 @@ impl Requests {
         }
     }
 
-    /// Adopts what the nodes have under the idempotency key of a listed transfer.
+    /// Stores what the nodes have under the idempotency key of a listed transfer.
     async fn relearn(&self, node: u16, listed: &Intent) -> Result<(), Failure> {
         let key = IdempotencyKey::of(listed);
         match self.transfers.transfer_by_key(key.clone()).await {
             Ok(stored) => {
-                match self.recall(&stored.request, Some(node)).await.map_err(from_store)? {
+                match self.recall_listed(&stored.request, Some(node)).await.map_err(from_store)? {
                     RecallOutcome::Settled | RecallOutcome::Replaced => Ok(()),
                     RecallOutcome::Unsettled => Err(still_relearning()),
                 }

@@ -1,8 +1,13 @@
-//! Decides which of the nodes' copies of transfers and attempts are adopted.
+//! Decides which of the nodes' copies of transfers and attempts a restored store adopts.
 //!
-//! Invariant: only what an initiator or relayer has signed is adopted. A former or suspended key
-//! may be stolen, so its signature counts only for tracking, and only where a restore can explain
-//! it.
+//! Invariant: only what an initiator or relayer has signed is adopted. A *former key*, which is
+//! suspended or has left the policy, may be stolen. What it has signed is adopted only if it may
+//! have been accepted before the restore, and then only to follow it on the chain.
+//!
+//! An *attempt* is the relayer's request to sign a transaction. Its *claim* names the transfer and
+//! the *round*: the attempts that share a *conflict key*, such as a nonce, so that at most one
+//! pays. A *witness* of a copy is a node that has returned it. A copy *may be acknowledged*
+//! unless so many nodes deny having seen it that the others are no majority.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +33,7 @@ use crate::{
 /// A node's copy of a transfer or attempt that its initiator has signed.
 pub(super) struct AuthenticCopy {
     pub(super) signed: SignedIntent,
+    /// The request as the store takes it.
     pub(super) row: NewRequest,
     /// The validated request, or the reason why the policy in force no longer accepts it.
     pub(super) intake: Result<Intake, Failure>,
@@ -70,16 +76,17 @@ impl Requests {
     ) -> Vec<RecalledAttempt> {
         let mut candidates = Vec::new();
         for (bytes, signed_rounds) in histories.attempts(transfer.id()) {
-            if let Some(candidate) =
-                self.check_attempt_copy(transfer, bytes, &signed_rounds, histories)
-            {
+            let checked = self.check_attempt_copy(transfer, bytes, &signed_rounds, histories);
+            if let Some(candidate) = checked {
                 candidates.push(candidate);
             }
         }
 
-        // The first attempt of a round fixes its conflict key, so a signed one must come first.
+        // The first attempt of a round fixes its conflict key. So those that may be signed come
+        // first, then the trustworthy ones, then the oldest.
         candidates.sort_by_key(|candidate| {
-            (!candidate.attempt.may_be_signed, candidate.is_doubtful, candidate.created_ms)
+            let is_unsigned = !candidate.attempt.may_be_signed;
+            (is_unsigned, candidate.is_doubtful, candidate.created_ms)
         });
         candidates.into_iter().map(|candidate| candidate.attempt).collect()
     }
@@ -101,9 +108,12 @@ impl Requests {
             return None;
         }
 
-        // One node with a former key must neither stop the transfer nor end its current round.
         let copy = self.authenticate_copy(bytes, &transfer.signed, histories)?;
-        let is_doubtful = copy.intake.is_err() && !self.has_honest_witness(bytes, histories);
+        let is_by_former_key = copy.intake.is_err();
+        let is_doubtful = is_by_former_key && !self.has_honest_witness(bytes, histories);
+
+        // Another conflict key would stop the transfer, and a later round would end the current
+        // one. A dishonest node with a stolen key must be able to do neither.
         let contradicts = transfer.has_other_conflict_key(claim.round(), &claim.conflict_key);
         let skips_round = claim.round() > transfer.round() && !histories.may_be_acknowledged(bytes);
         if is_doubtful && (contradicts || skips_round) {
@@ -118,7 +128,7 @@ impl Requests {
         })
     }
 
-    /// Authenticates a node's copy of a transfer, or of one of its attempts.
+    /// Authenticates `bytes`, a node's copy of `transfer` or of one of its attempts.
     fn authenticate_copy(
         &self,
         bytes: &Bytes,
@@ -133,6 +143,7 @@ impl Requests {
         match intake::read(cluster_id, &policy, keys, bytes.clone()) {
             Ok(intake) => {
                 let intake = intake.in_version(&policy, self.summary_version(&policy));
+                // It was accepted before, so the bound on open requests does not apply.
                 let row = intake.row(&policy, usize::MAX);
                 Some(AuthenticCopy { signed, row, intake: Ok(intake) })
             }
@@ -140,6 +151,7 @@ impl Requests {
                 let id = request_id_of(&signed);
                 let mut row = intake::bare_row(id, signed.intent(), bytes.clone(), &policy);
                 if let Some(key) = keys.of_intent(&signed) {
+                    // The lines are the summary that people read.
                     let (lines, _conflict_keys) =
                         intake::describe(policy.document(), signed.intent(), &key);
                     row.lines = lines;
@@ -163,20 +175,27 @@ impl Requests {
             return false;
         }
 
-        // Only the signers have an attempt, so after a restore one honest node must suffice.
-        let created_ms = transfer.intent().created_ms;
-        let is_earlier_attempt = signed != transfer && created_ms < self.recalls.started_ms;
-        if !is_earlier_attempt && !histories.may_be_acknowledged(bytes) {
+        // A copy that most nodes deny having seen was never accepted. That does not hold for an
+        // attempt, which only its signers have. So for an attempt it suffices that its transfer is
+        // older than this process, and a restore can have lost it.
+        let transfer_created_ms = transfer.intent().created_ms;
+        let is_attempt = signed != transfer;
+        let is_attempt_of_old_transfer =
+            is_attempt && transfer_created_ms < self.recalls.started_ms;
+        let is_plausible = histories.may_be_acknowledged(bytes) || is_attempt_of_old_transfer;
+        if !is_plausible {
             return false;
         }
 
-        // An attempt states its own time, so a key that ended before its transfer must not count.
-        let since_ms = created_ms.saturating_sub(MAX_SKEW_MS);
+        // Without an honest witness, the key must have been in a policy since the transfer's
+        // creation. An attempt's own time is not used, because a thief could back-date it.
+        let since_ms = transfer_created_ms.saturating_sub(MAX_SKEW_MS);
         self.has_honest_witness(bytes, histories)
             || was_authentic(&self.governance.book(), signed, since_ms)
     }
 
-    /// Returns whether so many nodes have a copy that an honest one has authenticated it.
+    /// Returns whether a threshold of nodes has a copy. Fewer are dishonest, so an honest one has
+    /// authenticated it.
     fn has_honest_witness(&self, copy: &Bytes, histories: &Histories) -> bool {
         histories.witnesses(copy) >= self.cluster.threshold.into()
     }

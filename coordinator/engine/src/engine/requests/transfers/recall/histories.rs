@@ -1,4 +1,11 @@
-//! Collects the nodes' answers about one idempotency key.
+//! Collects the nodes' answers about one idempotency key, for a store that may have been restored.
+//!
+//! A node's *history* names the request to which it has *bound* the key, and has *copies* of that
+//! transfer and of its *attempts*, the relayer's requests to sign. It is *complete* unless the node
+//! may have lost records. Majorities are of the *quota holders*, the nodes that enforce the limits.
+//!
+//! `listed_by` is a node that has told the coordinator about the transfer. It may be the only
+//! honest one that has it, so its answer is always awaited.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,8 +27,8 @@ use crate::{engine::requests::Requests, links::Link};
 
 /// Timeout for a node to read its copies.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for a node that has listed the transfer. It may be the only honest one that has it.
-const WITNESS_TIMEOUT: Duration = Duration::from_secs(15);
+/// The same for the node that has listed the transfer.
+const LISTING_NODE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time for which answers beyond a majority's are awaited. Only a signer knows that it has signed.
 const LATE_ANSWER_WAIT: Duration = Duration::from_millis(500);
 
@@ -60,8 +67,9 @@ impl Histories {
         self.holders.iter().filter(|node| self.by_node.get(node).is_some_and(&filter)).count()
     }
 
-    fn has_answered(&self, witness: Option<u16>) -> bool {
-        witness.is_none_or(|node| self.by_node.contains_key(&node))
+    /// Returns whether the node that has listed the transfer, if any, has answered.
+    fn has_answered(&self, listed_by: Option<u16>) -> bool {
+        listed_by.is_none_or(|node| self.by_node.contains_key(&node))
     }
 
     fn answer_count(&self) -> AnswerCount {
@@ -71,9 +79,9 @@ impl Histories {
         }
     }
 
-    /// Returns whether the witness has answered, and a majority that has kept all its records.
-    fn has_complete_majority(&self, witness: Option<u16>) -> bool {
-        self.has_answered(witness) && self.answer_count().complete >= majority_of(&self.holders)
+    /// Returns whether no more answers are needed: the listing node's and a complete majority's.
+    fn has_complete_majority(&self, listed_by: Option<u16>) -> bool {
+        self.has_answered(listed_by) && self.answer_count().complete >= majority_of(&self.holders)
     }
 
     /// Returns whether any node has returned a transfer or an attempt.
@@ -93,7 +101,8 @@ impl Histories {
         self.count(|history| has_copy(history, copy))
     }
 
-    /// Returns whether a majority may ever have acknowledged a signed transfer or attempt.
+    /// Returns whether a majority may ever have acknowledged a signed transfer or attempt. Only a
+    /// complete history without it shows that a node has not.
     pub(super) fn may_be_acknowledged(&self, copy: &Bytes) -> bool {
         self.has_majority_without(|history| history.is_complete && !has_copy(history, copy))
     }
@@ -116,7 +125,8 @@ impl Histories {
         transfers
     }
 
-    /// Returns a transfer's attempts, each with the rounds in which a node that has it may have signed.
+    /// Returns a transfer's attempts, each with the rounds in which a node that has it may have
+    /// signed.
     pub(super) fn attempts(&self, id: TransferId) -> BTreeMap<&Bytes, BTreeSet<u32>> {
         let mut attempts: BTreeMap<_, BTreeSet<u32>> = BTreeMap::new();
         for history in self.by_node.values().filter(|history| is_key_holder(history, id)) {
@@ -129,14 +139,14 @@ impl Histories {
 }
 
 /// Asks one node. An older build has kept nothing, and so has nothing to add.
-async fn ask(link: Arc<Link>, query: HistoryQuery, witness: Option<u16>) -> NodeAnswer {
+async fn ask(link: Arc<Link>, query: HistoryQuery, listed_by: Option<u16>) -> NodeAnswer {
     let node = link.index();
     if link.version() < CERTIFICATES {
         let history = TransferHistory { is_complete: true, ..Default::default() };
         return NodeAnswer { node, history: Some(history) };
     }
 
-    let timeout = if witness == Some(node) { WITNESS_TIMEOUT } else { NODE_TIMEOUT };
+    let timeout = if listed_by == Some(node) { LISTING_NODE_TIMEOUT } else { NODE_TIMEOUT };
     match link.query(node_query::Kind::History(query), timeout).await {
         Ok(node_reply::Kind::History(history)) => NodeAnswer { node, history: Some(history) },
         _ => NodeAnswer { node, history: None },
@@ -144,20 +154,21 @@ async fn ask(link: Arc<Link>, query: HistoryQuery, witness: Option<u16>) -> Node
 }
 
 impl Requests {
-    /// Asks the connected nodes. Stops early if the witness and a majority have nothing to relearn.
+    /// Asks the connected nodes. Once enough have answered, waits briefly for the rest only if
+    /// there is something to copy.
     pub(super) async fn ask_for_histories(
         &self,
         query: HistoryQuery,
-        witness: Option<u16>,
+        listed_by: Option<u16>,
     ) -> Histories {
         let _slot = self.node_calls.all.acquire().await;
         let links = self.links.all().into_iter();
         let mut answers: FuturesUnordered<_> =
-            links.map(|link| ask(link, query.clone(), witness)).collect();
+            links.map(|link| ask(link, query.clone(), listed_by)).collect();
         let holders = self.current_holders();
         let mut histories = Histories { by_node: BTreeMap::new(), holders, is_settled: false };
 
-        while !histories.has_complete_majority(witness)
+        while !histories.has_complete_majority(listed_by)
             && let Some(answer) = answers.next().await
         {
             histories.add(answer);
@@ -170,7 +181,7 @@ impl Requests {
             }
         }
 
-        histories.is_settled = histories.has_answered(witness)
+        histories.is_settled = histories.has_answered(listed_by)
             && self.recalls.are_enough(&histories.holders, histories.answer_count());
         histories
     }
