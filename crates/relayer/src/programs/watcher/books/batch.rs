@@ -4,6 +4,10 @@
 //! A *holding* is one asset at one address. Its *difference* is its balance on the chain minus the
 //! sum of its rows. The *ledger* is the branch of blocks that is booked, and its *tip* the newest.
 //! A *check* is a stored reminder to compare a holding with the chain.
+//!
+//! An endpoint may only know that it has read a balance after one of the blocks in a range. A
+//! difference then certainly exists by the range's highest block, so it is dated to that one. The
+//! books are certainly right only up to the lowest, so later checks of the holding stay.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -240,10 +244,12 @@ impl BatchFindings {
     /// Adds the rows for a difference that was read at these heights.
     fn add_rows(&mut self, holding: Holding, heights: HeightRange, rows: DifferenceRows) {
         self.entries.extend(rows.entries);
-        self.finish(holding, heights.low.min(rows.through));
 
-        // The search has left out the newest block, so the holding needs another reading.
-        if rows.through < heights.high {
+        // The books are now right as far as both the reading and the rows reach.
+        self.finish(holding, heights.low.min(rows.last_block));
+
+        let has_left_out_newest_block = rows.last_block < heights.high;
+        if has_left_out_newest_block {
             self.postponed.push(holding);
         }
     }

@@ -8,7 +8,9 @@
 //! block that the search has reached, and its `dated` parts are changes whose blocks it has passed.
 //! At the end, it becomes an opening balance or an `unexplained` row.
 //!
-//! An *entry* is a row with its *anchor*: the block that must be final before the row is.
+//! An *entry* is a row with its *anchor*: the block that must be final before the row is. The
+//! remainder's anchor is the last block that the search accounts for. That is the block at which it
+//! has started, or the one before if it leaves that block to a later search.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -45,8 +47,8 @@ const MAX_UNEXPLAINED_BLOCKS: usize = 8;
 /// The rows for a difference.
 pub(super) struct DifferenceRows {
     pub(super) entries: Vec<Entry>,
-    /// The last block that they account for.
-    pub(super) through: u64,
+    /// The last block that they account for. A later one needs another comparison.
+    pub(super) last_block: u64,
 }
 
 /// Returns the rows for a difference that was read at the newest block. A rebasing token changes
@@ -79,7 +81,7 @@ pub(super) async fn rows_for(
         Search::new(investigation, SearchOrigin::NewestBlock, difference, floor).run().await?
     };
 
-    let through = remainder.anchor;
+    let last_block = remainder.anchor;
     let kind = if is_rebasing { RowKind::Adjustment } else { RowKind::Unexplained };
     let add_remainder = move |tx: &Tx<'_>| {
         if let Some(opening) = remainder.take_opening(tx, &directory, coverage)? {
@@ -90,7 +92,7 @@ pub(super) async fn rows_for(
         }
         Ok(entries)
     };
-    Ok(DifferenceRows { entries: database.transact(add_remainder).await?, through })
+    Ok(DifferenceRows { entries: database.transact(add_remainder).await?, last_block })
 }
 
 /// Searches again for the cause of an unexplained row. Returns its reversal and the rows that
@@ -146,8 +148,7 @@ pub(super) async fn replacement_for(
 enum SearchOrigin {
     /// A reading at the newest block.
     NewestBlock,
-    /// A row that is to be replaced. It is still booked, so differences from its block on lack its
-    /// amount.
+    /// A row that is to be replaced. The search treats it as removed, but it is still booked.
     UnexplainedRow,
 }
 
@@ -273,11 +274,12 @@ impl<'h, 'a> Search<'h, 'a> {
             return Ok(entries);
         }
 
-        // In the block of the row that is being replaced, that row covers a part of the change.
-        let is_block_of_row =
-            self.origin == SearchOrigin::UnexplainedRow && change.height == self.start.height;
-        let booked = if is_block_of_row { self.start.amount } else { SignedAmount::ZERO };
-        let expected = change.amount.saturating_sub(booked);
+        // `change` is measured against the books without the row that is being replaced, and new
+        // readings against the books with it. In that row's block, they show its amount less.
+        let mut expected = change.amount;
+        if self.origin == SearchOrigin::UnexplainedRow && change.height == self.start.height {
+            expected = expected.saturating_sub(self.start.amount);
+        }
         if !self.investigation.recurs(change.height, expected).await? {
             entries.retain(|entry| !is_untraced_deposit(entry));
         }
@@ -289,10 +291,12 @@ impl<'h, 'a> Search<'h, 'a> {
         let unexplained = change.amount.saturating_sub(total(&entries));
 
         // An endpoint can answer for its newest block with a part of the next one applied. Such a
-        // balance alone is no proof, so the search accounts only for the blocks before this one.
+        // balance alone is no proof.
         let rests_on_balance = !unexplained.is_zero() || entries.iter().any(is_from_balance);
         if rests_on_balance && self.is_newest_block(change.height) {
-            self.remainder.anchor = self.remainder.anchor.saturating_sub(1);
+            // Book nothing for this block. A later search finds its change again if it is real.
+            let previous_block = self.remainder.anchor.saturating_sub(1);
+            self.remainder.anchor = previous_block;
             return;
         }
 
