@@ -68,9 +68,9 @@ const OPEN_PAUSE: Duration = Duration::from_secs(10);
 /// The number of failed steps in a row after which transfers are reported as blocked.
 const TOLERATED_FAILURES: u32 = 3;
 /// The shortest interval of rebroadcasts and top-ups, in poll intervals.
-const SLOW_STEPS: u32 = 5;
+const REPEAT_INTERVALS: u32 = 5;
 /// The interval of balance reports and of looking up due cleanups, in poll intervals.
-const BALANCE_STEPS: u32 = 15;
+const BALANCE_INTERVALS: u32 = 15;
 
 /// The sender of one account's transfers.
 struct Worker {
@@ -211,7 +211,8 @@ impl Worker {
         self.report(jobs, stalled_at);
         self.state.forget_idle(now_ms());
 
-        if self.is_main_address() && self.balance_timer.fire(self.steps(BALANCE_STEPS)) {
+        if self.is_main_address() && self.balance_timer.fire(self.poll_intervals(BALANCE_INTERVALS))
+        {
             self.report_balances().await;
         }
         self.report_quotes().await;
@@ -232,7 +233,7 @@ impl Worker {
         started: Instant,
         inbox_filled: &Notify,
     ) -> Result<(), JournalError> {
-        let mut pause = self.steps(1);
+        let mut pause = self.poll_intervals(1);
         while let Some(rest) = pause.checked_sub(started.elapsed()) {
             tokio::select! {
                 () = sleep(rest) => break,
@@ -265,7 +266,7 @@ impl Worker {
     }
 
     /// Returns the duration of `count` poll intervals.
-    fn steps(&self, count: u32) -> Duration {
+    fn poll_intervals(&self, count: u32) -> Duration {
         self.open.account.settings.poll_interval.saturating_mul(count)
     }
 }

@@ -58,6 +58,7 @@ impl Worker {
             return;
         }
 
+        // All workers of a chain share its tracker, which therefore holds the permits.
         let permits = Arc::clone(&self.open.account.tracker.shared::<DepositPermits>().0);
         if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
             self.admission = Admission::of(Some(permit));
@@ -93,15 +94,19 @@ impl Worker {
 pub(super) fn keeps_permit(jobs: &[JobStatus], expects_top_up: bool, held: Duration) -> bool {
     let mut can_proceed = false;
     for JobStatus { job, problem } in jobs {
-        if job.progress != Progress::Pending {
+        let is_unmined = job.progress == Progress::Pending;
+        if !is_unmined {
             continue;
         }
 
-        if !blocks_address(*problem, expects_top_up) {
-            can_proceed = true;
-        } else if !job.attempts.is_empty() {
-            // A blocked attempt holds up the address's later nonces too.
+        // A blocked job without an attempt holds no nonce, so the other jobs decide. One with an
+        // attempt holds up all later nonces, and so the whole address.
+        let is_blocked = blocks_address(*problem, expects_top_up);
+        if is_blocked && !job.attempts.is_empty() {
             return held < BLOCKED_LIMIT;
+        }
+        if !is_blocked {
+            can_proceed = true;
         }
     }
     can_proceed && held < UNMINED_LIMIT
@@ -112,6 +117,7 @@ const fn blocks_address(problem: Option<Problem>, expects_top_up: bool) -> bool 
     match problem {
         // The next address would have the same problem, so passing the permit on gains nothing.
         None | Some(Problem::RateLimited | Problem::ChainStalled) => false,
+        // Gas that is on its way blocks nothing for long.
         Some(Problem::NoGas) => !expects_top_up,
         Some(_) => true,
     }

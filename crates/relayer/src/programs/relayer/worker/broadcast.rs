@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{SLOW_STEPS, Worker, round::Delivery, tasks::TaskResult};
+use super::{REPEAT_INTERVALS, Worker, round::Delivery, tasks::TaskResult};
 use crate::chains::{
     driver::{AttemptRecord, Digest, Job, Progress},
     rpc::{ErrorClass, Priority, RpcError, too_few},
@@ -54,10 +54,10 @@ impl BroadcastOutcome {
         for error in answers.into_iter().filter_map(Result::err) {
             // A duplicate counts as accepted, unless the attempt was rejected before: an endpoint
             // may remember a transaction that it has rejected, and then call it a duplicate.
-            if error.class() != ErrorClass::Duplicate {
-                errors.push(error);
-            } else if let Some(earlier) = earlier {
-                errors.push(earlier.clone());
+            match (error.class(), earlier) {
+                (ErrorClass::Duplicate, None) => {}
+                (ErrorClass::Duplicate, Some(rejection)) => errors.push(rejection.clone()),
+                _ => errors.push(error),
             }
         }
 
@@ -67,6 +67,7 @@ impl BroadcastOutcome {
         }
 
         // The combined error is a rejection only if a quorum has rejected the transaction.
+        // Otherwise one endpoint that has it suffices to get it mined.
         match too_few(accepted, quorum, errors) {
             error @ RpcError::Rejected { .. } => Self::Rejected(error),
             _ if accepted > 0 => Self::Accepted,
@@ -96,6 +97,7 @@ impl Worker {
         }
         attempts.extend(self.state.cancellation_records());
 
+        // The chain's driver names the attempts that need no rebroadcast for now.
         for attempt in attempts {
             if !self.skipped_broadcasts.contains(&attempt.id) {
                 self.broadcast(&attempt);
@@ -137,6 +139,7 @@ impl Worker {
         self.open.factory.has_expiring_attempts || can_cancel
     }
 
+    /// Notes the result of a broadcast in the attempt and in each round that it belongs to.
     pub(super) fn on_broadcast(&mut self, id: Digest, outcome: BroadcastOutcome) {
         self.schedule_rebroadcast(id, &outcome);
 
@@ -159,10 +162,10 @@ impl Worker {
     /// Notes the end of an attempt's broadcast, and doubles the pause before the next one.
     fn schedule_rebroadcast(&mut self, id: Digest, outcome: &BroadcastOutcome) {
         // A broadcast that no endpoint has accepted is repeated sooner.
-        let steps = if *outcome == BroadcastOutcome::Accepted { SLOW_STEPS } else { 1 };
-        let shortest = self.steps(steps);
-        // Only a poll of the chain starts a rebroadcast. With at most half of the longest pause
-        // between polls, one is due at each of those polls.
+        let intervals = if *outcome == BroadcastOutcome::Accepted { REPEAT_INTERVALS } else { 1 };
+        let shortest = self.poll_intervals(intervals);
+        // A rebroadcast starts only when the worker polls the chain. Its pause stays well below the
+        // longest one between polls, so that it cannot just miss a poll and wait twice as long.
         let longest = self.open.account.longest_pause().checked_div(2).unwrap_or_default();
 
         let last = self.broadcasts.entry(id).or_default();

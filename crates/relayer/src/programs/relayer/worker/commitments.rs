@@ -47,18 +47,19 @@ impl Worker {
         }
     }
 
-    /// Applies the coordinator's answer: whether the round or its transfer has ended.
+    /// Applies the answer to a request for commitments. `Ok(true)` means that the round has ended.
+    /// `Ok(false)` means that the coordinator has ignored the request, because it is ending the
+    /// whole transfer.
     pub(super) fn on_commitments(&mut self, id: RoundId, has_ended: &Result<bool, Error>) {
         let may_cancel = self.may_cancel();
         let Some(round) = self.state.round_mut(id.transfer, id.number) else { return };
 
         match has_ended {
-            // The coordinator has ignored the request, because it is ending the whole transfer. It
-            // may need proof that the conflict key is used up, so the round keeps the key for a
-            // cancellation: a transaction that uses it and pays nothing.
+            // To end the transfer, the coordinator may need proof that the conflict key is used up.
+            // The round keeps the key for a cancellation, which uses it and pays nothing.
             Ok(false) if may_cancel => round.commitments = CommitmentRequest::Refused,
-            // The round has ended; or the request was ignored, and without cancellations only the
-            // next transfer can use up the key. Either way the key is freed.
+            // The key is freed. That is right for an ignored request too: without cancellations,
+            // only the next transfer can use the key up.
             Ok(_) => {
                 // A transfer has few rounds, so each one waits longer before it starts.
                 let ended_rounds = u32::from(id.number).saturating_add(1);

@@ -79,8 +79,8 @@ async fn read_sources(
     threshold: Amount,
 ) -> Result<DepositSources, Error> {
     let client = &relayer.cluster.client;
-    // Block-listed sources are left out here, because nodes apply block lists only to a deposit
-    // address that the request names.
+    // The nodes check a deposit address against the block lists only if the request names it, and a
+    // consolidation names none. Its block-listed sources must therefore be left out here.
     let blocked = blocked_addresses(client).await?;
 
     let selector = |address: &FundedAddress| format!("{wallet}/{}", address.child);
@@ -100,6 +100,7 @@ async fn read_sources(
             Err(error) => return Err(error),
         };
         if Address::parse(&derived.address).is_ok_and(|address| !blocked.contains(&address)) {
+            // The watcher has checked the address's deposits up to this block only.
             addresses.push((derived, source.block));
         }
     }
@@ -136,6 +137,7 @@ impl Worker {
         });
     }
 
+    /// Stores the sources that were read, and has the worker plan with them at once.
     pub(super) fn on_sources(&mut self, result: Result<DepositSources, Error>) {
         if let Err(error) = &result {
             tracing::warn!(

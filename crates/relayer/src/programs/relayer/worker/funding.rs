@@ -13,7 +13,7 @@ use quorate_client::Error;
 use quorate_policy::{amount::Amount, document::Document, internal::deposit::WalletSelector};
 
 use super::{
-    SLOW_STEPS, Timer, Worker,
+    REPEAT_INTERVALS, Timer, Worker,
     status::JobStatus,
     tasks::{LOG_TARGET, TaskResult},
 };
@@ -128,7 +128,8 @@ impl Worker {
         self.funding.is_needed() && self.funding.failure.is_none()
     }
 
-    /// Starts a top-up for the oldest job without gas. `amount` is `None` if no gas is lacking.
+    /// Notes the jobs that lack gas, and requests a top-up for the oldest if one is due. `amount`
+    /// is the gas that the plan asks for, if any.
     pub(super) fn fund(&mut self, amount: Option<Amount>, unfunded: Vec<Digest>) {
         let may_top_up = !self.is_main_address() && self.relayer.gas_station.is_some();
         let amount = match amount {
@@ -140,13 +141,14 @@ impl Worker {
         };
         self.funding.unfunded = unfunded;
 
-        let min_pause = self.steps(SLOW_STEPS);
+        let min_pause = self.poll_intervals(REPEAT_INTERVALS);
         let Some(transfer) = self.funding.start_request(min_pause) else { return };
         let relayer = Arc::clone(&self.relayer);
         let account = self.name.clone();
         self.tasks.spawn(async move {
             let result = match &relayer.gas_station {
                 Some(station) => station.top_up(&relayer.cluster, &account, transfer, amount).await,
+                // `may_top_up` has ruled this out.
                 None => Ok(TopUp::Pending),
             };
             TaskResult::TopUp(result)
@@ -188,11 +190,14 @@ impl Worker {
     fn can_replace_top_up(&self, policy: &Document, job: &Job) -> bool {
         let Some(station) = &self.relayer.gas_station else { return false };
         let is_own = job.transfer.intent().initiator == station.initiator;
-        // An attempt has a nonce or coin, which only a cancellation frees.
+        // An attempt holds a nonce or coin. Only a cancellation frees that: a transaction that uses
+        // it and pays nothing, if the policy allows those.
         let can_stop = job.attempts.is_empty() || self.may_cancel();
-        is_own && can_stop && !job.is_abandoned && can_raise_cap(policy, &self.name, job.fee_cap)
+        let is_still_wanted = !job.is_abandoned;
+        is_own && can_stop && is_still_wanted && can_raise_cap(policy, &self.name, job.fee_cap)
     }
 
+    /// Notes the gas station's answer, and logs a failure unless it repeats the last one.
     pub(super) fn on_top_up(&mut self, result: Result<TopUp, Error>) {
         let failure = match result {
             Ok(TopUp::Submitted) => {

@@ -18,7 +18,9 @@ use quorate_policy::{
     amount::Amount, document::Document, id::WalletId, internal::deposit::wallet_id,
 };
 
-use super::{BALANCE_STEPS, Worker, admission::Admission, funding::funded_account, is_included};
+use super::{
+    BALANCE_INTERVALS, Worker, admission::Admission, funding::funded_account, is_included,
+};
 use crate::{
     chains::{
         driver::{Digest, Job, MAX_POLL_PAUSE, Plan, Workload},
@@ -39,7 +41,8 @@ impl Worker {
         let jobs = self.note_work();
 
         // Where blocks are rare, each one is worth a poll.
-        let awaits_block = !jobs.iter().all(is_included) || !self.state.cancellations.is_empty();
+        let has_unmined_job = !jobs.iter().all(is_included);
+        let awaits_block = has_unmined_job || !self.state.cancellations.is_empty();
         if self.open.factory.head.has_rare_blocks
             && awaits_block
             && let Ok(height) = self.open.account.tracker.height().await
@@ -57,7 +60,7 @@ impl Worker {
         self.poll(now).await
     }
 
-    /// Shows the open work to the schedule, and returns its jobs.
+    /// Returns the jobs, and has the schedule make a poll due if they have changed.
     fn note_work(&mut self) -> Vec<Job> {
         let jobs = self.state.jobs(now_ms());
         self.schedule.note_work(&jobs, &self.state.cancellation_records());
@@ -102,6 +105,7 @@ impl Worker {
         })
     }
 
+    /// Returns whether a full backlog holds this address back. It never holds a main address back.
     fn is_backlog_full(&self) -> bool {
         !self.is_main_address() && self.relayer.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG
     }
@@ -179,8 +183,9 @@ impl Worker {
             next_plan_ms: _,
         } = plan;
 
+        // Cleanups also become due with time, so the journal is asked now and then in any case.
         let has_cleanup_changes = !cleanups.is_empty() || !finished_cleanups.is_empty();
-        if has_cleanup_changes || self.cleanup_timer.fire(self.steps(BALANCE_STEPS)) {
+        if has_cleanup_changes || self.cleanup_timer.fire(self.poll_intervals(BALANCE_INTERVALS)) {
             let journal = &self.relayer.journal;
             self.due_cleanups =
                 journal.update_cleanups(&self.name, cleanups, finished_cleanups, now_ms()).await?;
@@ -210,7 +215,8 @@ impl Worker {
             return Ok(());
         }
         self.state.remove_cancellations(&finished);
-        self.relayer.journal.close(Vec::new(), finished).await
+        let closed_rounds = Vec::new();
+        self.relayer.journal.close(closed_rounds, finished).await
     }
 }
 

@@ -68,8 +68,8 @@ impl Worker {
         Ok(refused.into_iter().map(block).collect())
     }
 
-    /// Signs drafts as requests, except those that would start more rounds than the throttle
-    /// allows.
+    /// Signs drafts as requests. After a denial by the policy, the throttle lets only a few of them
+    /// start rounds, and the others are dropped.
     async fn sign_requests(&mut self, drafts: Vec<Draft>) -> Vec<SignedAttempt> {
         let mut free_slots = self.throttle.free_slots(self.state.signing_count(), now_ms());
         let mut attempts = Vec::new();
@@ -196,6 +196,7 @@ impl Worker {
         self.broadcast(&attempt);
     }
 
+    /// Notes that the cluster has not signed an attempt.
     pub(super) fn on_refusal(&mut self, id: Digest, refusal: &AttemptRefusal) {
         tracing::warn!(
             target: LOG_TARGET,
@@ -214,9 +215,9 @@ impl Worker {
             return;
         }
         if self.state.cancellations.contains(&id) {
-            // If a limit denies a cancellation, the only way left to free the nonce or coin is to
-            // broadcast the attempt that it was to replace. After a freeze or a deny rule, that
-            // attempt stays withheld, because those are meant to halt the wallet.
+            // The attempt that a cancellation replaces is kept off the chain meanwhile. If a limit
+            // denies the cancellation, only broadcasting that attempt can free its conflict key.
+            // A freeze or a deny rule is meant to halt the wallet, so it does not count.
             self.state.set_cancellation_denied(refusal.is_limit);
         } else {
             self.throttle.on_denied(now_ms());

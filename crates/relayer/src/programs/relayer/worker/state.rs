@@ -205,14 +205,17 @@ impl AccountState {
 
     /// Stores what the chain shows of a job. Returns the round's last report if a final block shows
     /// it paid or unpaid.
+    ///
+    /// `Pending` means that the conflict key is unused. `Used` means that it is used, but that the
+    /// round's outcome is still open.
     pub(super) fn set_progress(
         &mut self,
         mut job: Job,
         progress: Progress,
     ) -> Option<v1::ChainReport> {
         job.progress = match progress {
-            // An unpaid round stays open if non-signing commitments can still end it. After those,
-            // the next round starts by itself; after an unpaid round, it may need approvers.
+            // Non-signing commitments are the better end, because the next round then needs no
+            // approvers. An unpaid round therefore stays open while it can still get them.
             Progress::Unpaid(..) if self.can_end_unsigned(&job) => Progress::Used,
             other => other,
         };
@@ -224,6 +227,7 @@ impl AccountState {
         }
 
         // This round has no attempt yet, so the chain's answer is about those of earlier rounds.
+        // The round itself is neither paid nor unpaid, so it notes only whether a key is used.
         transfer.progress_before_attempt =
             if job.progress == Progress::Pending { Progress::Pending } else { Progress::Used };
         if !matches!(job.progress, Progress::Final(_)) {
@@ -231,7 +235,8 @@ impl AccountState {
         }
 
         // One of them has paid after all, which replaces the outcome of the latest earlier round.
-        job.round = *transfer.rounds.keys().next_back()?;
+        let (latest_round, _) = transfer.rounds.last_key_value()?;
+        job.round = *latest_round;
         report::settled(&job)
     }
 
@@ -262,14 +267,15 @@ impl AccountState {
         !attempt.claims.is_empty() && attempt.claims.iter().all(|(id, _)| is_stopped(id))
     }
 
-    /// Notes whether a limit has denied the latest cancellation. A denial counts only for the
-    /// transfers that are already stopped, so that a cancellation is tried for each later one.
+    /// Notes whether a limit of the policy has denied the latest cancellation. That is noted only
+    /// for the transfers that are stopped now. One that is stopped later gets its own try.
     pub(super) fn set_cancellation_denied(&mut self, is_denied: bool) {
         for transfer in self.transfers.values_mut() {
             transfer.is_cancellation_denied = is_denied && transfer.is_stopped;
         }
     }
 
+    /// Returns whether that denial is noted for a transfer that this attempt pays.
     pub(super) fn is_cancellation_denied(&self, attempt: &AttemptRecord) -> bool {
         let mut transfers = attempt.claims.iter().filter_map(|(id, _)| self.transfers.get(id));
         transfers.any(|transfer| transfer.is_cancellation_denied)
@@ -280,7 +286,8 @@ impl AccountState {
         records.all(|record| matches!(record.state, AttemptState::Refused { .. }))
     }
 
-    /// Returns whether the nodes can be asked to end a job's round: all its attempts were refused.
+    /// Returns whether the nodes can be asked for non-signing commitments for a job's round: they
+    /// have refused all its attempts, and have not refused such a request before.
     pub(super) fn can_end_unsigned(&self, job: &Job) -> bool {
         let Some(transfer) = self.transfers.get(&job.id) else { return false };
         let Some(round) = transfer.rounds.get(&job.round) else { return false };

@@ -118,7 +118,8 @@ impl Worker {
     fn should_send(&self, report: &v1::ChainReport, last: Option<&v1::ChainReport>) -> bool {
         // The first few failed reads of the chain are not reported, and neither is anything else
         // meanwhile: after a restart, the round's progress is unknown until a read succeeds.
-        if (1..TOLERATED_FAILURES).contains(&self.failures) {
+        let is_failure_tolerated = (1..TOLERATED_FAILURES).contains(&self.failures);
+        if is_failure_tolerated {
             return false;
         }
 

@@ -134,8 +134,8 @@ impl OpenTransfer {
 
     /// Returns whether the coordinator says that a round can never have a signed attempt.
     pub(super) fn is_ended_unsigned(&self, number: u8, round: &Round) -> bool {
-        // The coordinator's updates can skip the end of a transfer, so its answer to the request
-        // for commitments counts too.
+        // An update that reports the end may never arrive, so it also counts if the coordinator has
+        // granted this relayer's own request for the nodes' commitments.
         self.is_closed
             || round.commitments == CommitmentRequest::Granted
             || matches!(self.end_of(number), Some(RoundEnd::Waived(_)))
@@ -158,8 +158,8 @@ impl OpenTransfer {
         self.rounds.get(&number).map_or(&Delivery::NotSent, |round| &round.delivery)
     }
 
-    /// Returns the round to work on. A later round never starts while an earlier one can still pay,
-    /// even if approvers have allowed it.
+    /// Returns the round to work on: the oldest open one, or else the current one if it may start.
+    /// A round never starts while an earlier one can still pay, even if approvers have allowed it.
     pub(super) fn active_round(&self) -> Option<u8> {
         if let Some((number, _)) = self.rounds.iter().find(|(_, round)| round.is_open()) {
             return Some(*number);
@@ -167,16 +167,16 @@ impl OpenTransfer {
 
         let current = self.current_round();
         let is_new = self.rounds.keys().all(|number| *number < current);
-        let may_start =
-            is_new && self.is_allowed && !self.has_unchecked_round() && self.outcome().is_none();
+        let may_pay_twice = self.outcome().is_some() || self.has_unchecked_round();
+        let may_start = is_new && self.is_allowed && !may_pay_twice;
         if may_start { Some(current) } else { None }
     }
 
     /// Returns whether a retry has ended a round that the journal has as unsigned.
     ///
-    /// The relayer has only the coordinator's claim that such a round is unsigned. Normally the
-    /// nodes check the proof of that before they sign the next round, but a retry needs no proof.
-    /// A lying coordinator could then have both rounds pay.
+    /// The relayer has closed that round only because the coordinator says so. That is safe if the
+    /// nodes check the proof before they sign the next round. A retry needs no proof, so a lying
+    /// coordinator could have both rounds pay.
     fn has_unchecked_round(&self) -> bool {
         self.rounds.iter().any(|(number, round)| {
             // The journal stores an unsigned round with an empty outcome.
@@ -246,7 +246,7 @@ impl OpenTransfer {
             return None;
         }
 
-        // The nodes neither sign an unsignable round nor commit never to sign it.
+        // A round is unsignable if the nodes have refused to end it, and then refused to sign it.
         let has_signature = attempts.iter().any(|attempt| attempt.signed().is_some());
         let is_unsignable = !has_signature && round.is_some_and(|round| round.is_refused_again);
 
@@ -284,8 +284,8 @@ impl OpenTransfer {
 
     /// Returns whether the nodes may be asked to end a job's round.
     ///
-    /// Ending a transfer's last round ends its chance to be paid, so that round is kept until it is
-    /// abandoned. It must be ended then, because nothing else may free its conflict key.
+    /// A transfer has a limited number of rounds, and cannot be paid after the last. That one is
+    /// therefore ended only once it will get no further attempt, to free its conflict key.
     pub(super) fn may_give_up(&self, job: &Job) -> bool {
         let has_next_round = job.round.saturating_add(1) < MAX_ROUNDS;
         job.round == self.current_round() && (has_next_round || job.is_abandoned)
