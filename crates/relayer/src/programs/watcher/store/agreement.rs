@@ -146,8 +146,10 @@ fn append_block(
     let fallback_ms = old_tip.as_ref().map_or(now_ms, |tip| tip.time_ms);
     let time_ms = agreed_time_ms.unwrap_or(fallback_ms);
 
-    // Until its first block is final, a reorg can move the start of the books.
+    // `opened` is the last block before the books. If a reorg has removed all later ones, this
+    // block opens the books again.
     let is_first = extent.is_none_or(|extent| extent.tip == extent.opened);
+    // A skipped tip has no hash to contradict.
     let is_child = old_tip.is_none_or(|tip| tip.hash == header.parent || tip.hash == UNKNOWN_HASH);
     if is_first {
         let parent = LedgerBlock { height: header.parent_height, hash: header.parent, time_ms };

@@ -158,7 +158,7 @@ fn add_block(
     let hash = &block.hash;
 
     // The scope stands for the watched addresses and tokens, so only digests of one scope are
-    // comparable. The suffix sets aside those of earlier releases, which cover no postings.
+    // comparable. The suffix sets aside those of older versions, which cover no postings.
     let scope = format!("{} postings", directory.scope());
     let insert = "INSERT INTO block VALUES (:follower, :height, :hash, :scope, :digest)";
     execute(tx, insert, named![follower, height, hash, scope, digest])?;
@@ -201,8 +201,9 @@ fn verified_final_height(tx: &Tx<'_>, follower: i64, head: &Head, tip: u64) -> S
                 return Ok(head.final_height.min(tip));
             }
 
-            // The follower lacks the final block, so none of its blocks is proven final. Zero would
-            // mean that the endpoint reports no finality, so the result is just below its blocks.
+            // The follower lacks the final block, so none of its blocks is proven final. The result
+            // is therefore below its oldest one. It is not simply zero, because zero stands for an
+            // endpoint that reports no finality.
             let select = "SELECT height FROM block WHERE follower = :follower \
                 ORDER BY height LIMIT 1";
             let oldest_stored = query_value(tx, select, named![follower])?.map_or(0, unsigned);

@@ -54,6 +54,8 @@ pub(crate) fn exposure(
     heights: HeightRange,
     change: SignedAmount,
 ) -> Stored<BreachExposure> {
+    // A breach may lie within these heights, or an earlier one has left evidence: in a marked row
+    // of this holding, or in another holding's if this one was empty and could show nothing.
     if may_span_breach(tx, chain, heights, change)?
         || has_marked_difference(tx, chain, holding, REPLACED_BLOCK)?
         || was_emptied_before_loss(tx, chain, holding, REPLACED_BLOCK)?
@@ -80,12 +82,15 @@ pub(super) fn may_span_breach(
     let HeightRange { low, high } = heights;
     let is_loss = change.is_negative();
 
-    // A breach before a skip shows as a change in the first skipped block. If the range goes on
-    // beyond that block, only a loss is suspect, because deposits in the gap are expected.
     let select = "SELECT height FROM skip \
         WHERE chain = :chain AND height > :low AND height <= :high";
     let skip_starts: Vec<i64> = query_values(tx, select, named![chain, low, high])?;
-    if skip_starts.contains(&integer(high)) || (is_loss && !skip_starts.is_empty()) {
+
+    // A breach before a skip shows as a change in the first skipped block. If the range goes on
+    // beyond that block, only a loss is suspect, because deposits in the gap are expected.
+    let ends_at_skip = skip_starts.contains(&integer(high));
+    let is_loss_across_skip = is_loss && !skip_starts.is_empty();
+    if ends_at_skip || is_loss_across_skip {
         return Ok(true);
     }
 

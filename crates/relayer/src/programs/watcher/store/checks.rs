@@ -145,12 +145,15 @@ pub(crate) fn finish(tx: &Tx<'_>, chain: Chain, holding: Holding, height: u64) -
         WHERE chain = :chain AND address = :address AND asset = :asset AND height <= :height";
     let values = named![chain = chain_name, address, asset, height];
     let was_due = execute_changes(tx, delete, values)?;
+
+    // Without a check, it was the rotation that compared the holding. Unless that reads every
+    // address of the chain, its position proves nothing, so the holding needs its own mark too.
     if was_due || !passes::cover_all_addresses(chain) {
         return coverage::mark_read(tx, chain, holding);
     }
 
-    // The rotation has read it. It passes millions of empty holdings, so its position stands for
-    // their marks, and only a balance that is stored already gets one.
+    // A full rotation passes millions of empty holdings. Its position stands for their marks, so
+    // only a balance that is stored already gets one.
     let update = "UPDATE balance SET is_read = 1 \
         WHERE chain = :chain AND address = :address AND asset = :asset AND is_read IS NOT 1";
     execute(tx, update, named![chain = chain_name, address, asset])

@@ -51,6 +51,7 @@ pub(super) fn availability(
             return Ok(RequestAvailability::Used);
         }
 
+        // A quorum outweighs a rival without one, which a single endpoint may have made up.
         let outflow_prevails = outflow_has_quorum && !rival.has_quorum;
         if !outflow_prevails {
             availability = RequestAvailability::Contested;

@@ -5,7 +5,7 @@
 //! transaction gives the rows their request id, or a mark such as `unsigned`.
 //!
 //! Deposits and outflows are stored as *movements*. A *sighting* is one endpoint's report of a
-//! movement at a height.
+//! movement at a height. A row's *announcement* is the event that it raises once it is final.
 
 use std::collections::HashMap;
 
@@ -149,8 +149,10 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
         let mut row = entries::decode_row(&body)?;
         let mut announcement = decode_announcement(announcement.as_deref())?;
 
-        // No check of a transaction covers the coins that code at the address sent during it. Such
-        // a loss is booked as unsigned, and always raises its own alert.
+        // `Unverified` announces a loss that only reconciliation has found. Usually the endpoints
+        // have missed its transaction, and a verdict on that replaces the alert. A loss that is
+        // marked as unsigned was sent by code at the address. No verdict covers it, so it keeps its
+        // alert.
         let is_missed_withdrawal =
             announcement == Some(Announcement::Unverified) && !row.has_mark(UNSIGNED);
         if let Some(verdict) = verdicts.get(tx, chain, &row)? {

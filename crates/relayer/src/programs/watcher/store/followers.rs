@@ -175,6 +175,7 @@ pub(super) fn mark_replays(tx: &Tx<'_>) -> Stored<()> {
 fn majority_final_height(tx: &Tx<'_>, chain: &str) -> Stored<Option<i64>> {
     let select = "SELECT final FROM follower WHERE chain = :chain ORDER BY final DESC";
     let heights: Vec<i64> = query_values(tx, select, named![chain])?;
+    // The heights descend, so the middle one and all before it are a majority.
     Ok(heights.get(heights.len() / 2).copied())
 }
 
@@ -211,8 +212,9 @@ pub(crate) fn cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<FollowerC
         }
     };
 
-    // It lacks reports of the blocks before its first one, and of those that it passed in an
-    // earlier release or before the books were recovered.
+    // The ledger needs its report of every block that is not final, so it goes back to the first
+    // one without. That happens if it started later, or read the block before the watcher had books
+    // or before they were recovered.
     if let Some(ledger_final) = ledger_final {
         let unreported = first_unreported_height(tx, follower, ledger_final)?;
         if unreported < next {
@@ -268,8 +270,8 @@ fn delete_reports_from(tx: &Tx<'_>, follower: i64, height: i64) -> Stored<()> {
     execute(tx, delete, named![follower, height])
 }
 
-/// Forgets the reports of blocks that a follower no longer has. An earlier release follows reorgs
-/// without removing them.
+/// Forgets the reports of blocks that a follower no longer has. They remain if an older version of
+/// the watcher, which knows no reports, has followed a reorg in this journal.
 pub(crate) fn forget_stale_reports(tx: &Tx<'_>) -> Stored<()> {
     // The lowest report of each follower for which the join finds no block.
     let select = "SELECT follower, min(height) \

@@ -4,7 +4,8 @@
 //! A *pass* goes once over the addresses, in the order of their text, either for the coin or for
 //! the tokens. A complete pass is *pending* until the rows that it has found are final. Then the
 //! books count as *reconciled* through the height at which it began. The table `rotation` has that
-//! height in `pending`, and the height of the pass's last reading in `pending_end`.
+//! height in `pending`, and the height of the pass's last reading in `pending_end`. The table
+//! `due_check` has the single balances that must be compared again, apart from the rotation.
 
 use quorate_policy::chain::{Address, Chain, Family};
 

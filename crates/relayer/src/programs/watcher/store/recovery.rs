@@ -56,6 +56,7 @@ pub(crate) fn import(tx: &Tx<'_>, recovered: &[RecoveredPage]) -> Stored<()> {
 fn forget_unpaged_state(tx: &Tx<'_>) -> Stored<()> {
     for chain in query_values::<String>(tx, "SELECT chain FROM ledger", NO_VALUES)? {
         let chain = Chain::parse(&chain).map_err(storage)?;
+        // A row that a page has is in neither state. Height zero selects all blocks.
         entries::discard(tx, chain, EntryState::Provisional, 0)?;
         entries::discard(tx, chain, EntryState::Final, 0)?;
     }
@@ -71,8 +72,9 @@ fn forget_unpaged_state(tx: &Tx<'_>) -> Stored<()> {
 fn import_row(tx: &Tx<'_>, row: &Row, last_progress: &[ChainProgress]) -> Stored<()> {
     let chain = Chain::parse(&row.chain).map_err(storage)?;
 
-    // Only a deposit from contracts has a block's hash. It can lie after the block that its page
-    // states, and a replacement of its block matters just as much.
+    // A deposit from contracts, the only row with a block's hash, could be booked twice if the
+    // chain has replaced that block. The block can be later than the page's progress, so it is
+    // marked too.
     if row.block_hash.is_some() {
         mark_recovered(tx, &row.chain, row.block)?;
     }
@@ -117,7 +119,8 @@ fn resume(tx: &Tx<'_>, progress: &ChainProgress) -> Stored<()> {
     Ok(())
 }
 
-/// Records that a replacement of the blocks up to this height may have been forgotten.
+/// Records that the chain may have replaced final blocks up to this height. The lost journal would
+/// have known.
 fn mark_recovered(tx: &Tx<'_>, chain: &str, height: u64) -> Stored<()> {
     let upsert = "INSERT INTO recovery VALUES (:chain, :height) \
         ON CONFLICT DO UPDATE SET height = max(height, :height)";

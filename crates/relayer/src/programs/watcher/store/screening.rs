@@ -34,6 +34,7 @@ impl Screening<'_> {
     }
 }
 
+/// Screens all senders of one deposit. A Bitcoin transaction can have several.
 pub(crate) fn screen<'a>(
     tx: &Tx<'_>,
     directory: &Directory,
