@@ -125,34 +125,37 @@ impl Pass {
         let stuck_count = progress.spending.stuck_count(asset);
         let limit = slots.saturating_sub(stuck_count);
 
-        // The listing calls `is_due` for every balance but keeps only the highest, so the closure
-        // also notes what the pass needs to know about the others.
+        // The listing returns only the highest balances, so the others are classified as they pass.
+        let mut skipped = BTreeSet::new();
         let mut due = BTreeSet::new();
-        let mut token_holders = BTreeSet::new();
-        let is_due = |address: &FundedAddress| {
+        let classify = |address: &FundedAddress| {
             if address.amount <= target.threshold {
                 return false;
             }
-
-            let holding = DepositHolding { child: address.child, asset };
-            if asset != Asset::Native && !progress.spending.stuck.contains(&holding) {
-                token_holders.insert(address.child);
-            }
             if let Some(reason) = progress.skip_reason(address, asset) {
                 summary.skip(reason, wallet, address.child);
+                skipped.insert(address.child);
                 return false;
             }
             due.insert(address.child);
             true
         };
-        let addresses = funded_addresses(&self.client, (wallet, asset), limit, is_due).await?;
+        let addresses = funded_addresses(&self.client, (wallet, asset), limit, classify).await?;
 
         let selected: BTreeSet<u32> = addresses.iter().map(|address| address.child).collect();
         for child in due.difference(&selected) {
             summary.skip(SkipReason::Deferred, wallet, *child);
-            // A token that is stuck elsewhere may never get a slot, so these coins do not wait.
-            if stuck_count > 0 {
-                token_holders.remove(child);
+        }
+
+        let mut token_holders = BTreeSet::new();
+        if asset != Asset::Native {
+            // Stuck sweeps may keep their slots for long. A deferred address then cannot expect a
+            // sweep of this token soon, so only the selected ones keep their coins for it.
+            token_holders = if stuck_count > 0 { selected } else { due };
+            for child in skipped {
+                if !progress.spending.stuck.contains(&DepositHolding { child, asset }) {
+                    token_holders.insert(child);
+                }
             }
         }
         Ok(AddressSelection { addresses, token_holders })
