@@ -107,17 +107,14 @@ pub(crate) fn of_block(chain: Chain, block: &Block) -> Vec<Posting> {
     let mut postings = Vec::with_capacity(block.changes.len());
     for change in &block.changes {
         let counterparty = change.counterparty.map(|address| address.to_string());
-        let own_deposit = change.deposit.and_then(|position| block.movements.get(position));
 
-        // The spendable part of a held deposit has no movement of its own. It takes the deposit's
-        // id, under which earlier releases have confirmed it, and the held part gets another.
-        let deposit = own_deposit.or_else(|| held_deposits.with_spendable_part(change));
+        // A deposit with a held and a spendable part has one movement, and only the held part
+        // points to it. The spendable part finds it by its transaction and holding.
+        let own_movement = change.deposit.and_then(|position| block.movements.get(position));
+        let deposit = own_movement.or_else(|| held_deposits.with_spendable_part(change));
 
         let id = match deposit {
-            Some(deposit) if is_held(change.cause) => {
-                hex::encode(row_ids::toggle_held(deposit.id(chain)))
-            }
-            Some(deposit) => hex::encode(deposit.id(chain)),
+            Some(deposit) => deposit_row_id(chain, deposit, change.cause),
             None => change_ids.assign(chain, change, counterparty.as_deref().unwrap_or_default()),
         };
         postings.push(Posting {
@@ -129,10 +126,20 @@ pub(crate) fn of_block(chain: Chain, block: &Block) -> Vec<Posting> {
             transaction: change.transaction.clone(),
             counterparty,
             senders: deposit.map(|deposit| deposit.counterparties.clone()),
-            is_movement: own_deposit.is_some(),
+            is_movement: own_movement.is_some(),
         });
     }
     postings
+}
+
+/// Returns the id of the row for one part of a deposit.
+///
+/// Backends credit a deposit under its movement's id, so only spendable funds get that id. Held
+/// funds get another one, which is derived from it.
+fn deposit_row_id(chain: Chain, deposit: &Movement, cause: Cause) -> String {
+    let movement_id = deposit.id(chain);
+    let row_id = if is_held(cause) { row_ids::toggle_held(movement_id) } else { movement_id };
+    hex::encode(row_id)
 }
 
 impl Posting {
