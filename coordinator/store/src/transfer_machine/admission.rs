@@ -191,6 +191,7 @@ fn check_claim(
         return Err(AdmissionRefusal::AwaitsRepetition);
     }
 
+    // The claim must have the stored evidence for exactly the rounds that have ended.
     let round = transfer.round();
     let ends = transfer.round_ends().map(|end| end.to_vec());
     if !ends.eq(claim.ended.iter().map(RoundEnd::encode)) {
@@ -199,6 +200,8 @@ fn check_claim(
     if transfer.inclusion().is_some_and(|report| report.round != u32::from(round)) {
         return Err(AdmissionRefusal::PaidEarlier);
     }
+
+    // A round that a retry has opened is permitted only while that retry's request is open.
     if transfer.used_retries().any(|retry| retry.state.is_final()) {
         return Err(AdmissionRefusal::RetryEnded);
     }
@@ -239,8 +242,11 @@ fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Result<(), Adm
 
 /// Returns the reasons for refusing a new request without storing it, given the policy's decision.
 ///
-/// A stored attempt fixes the conflict key of its round, so it must not wait. A void transfer is
-/// void for good, so a freeze must not end one.
+/// - An attempt is stored only if it may be signed at once, because it fixes its round's conflict
+///   key.
+/// - A retry is stored unless it is denied.
+/// - A transfer is stored even if it is denied, and then becomes void for good. A freeze is
+///   temporary, so a transfer that only a freeze denies is not stored, and can be submitted again.
 pub(crate) fn refusal<'a>(payload: &Payload, decision: &'a Decision) -> Option<&'a [v1::Reason]> {
     let is_freeze = |reason: &v1::Reason| reason.code == Code::Frozen.as_str();
     match (payload, decision) {

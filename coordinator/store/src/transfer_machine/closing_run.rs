@@ -66,8 +66,9 @@ impl ClosingRun {
     ) -> Self {
         Self {
             identities,
-            // Each commitment names the larger quorum that a strict rule needs. A threshold of them
-            // includes an honest one, so that quorum cannot be understated.
+            // A strict rule may need more than a majority, and each commitment states how many.
+            // Dishonest nodes could state too few, so a threshold must commit: one of those is
+            // honest.
             needed: majority_of(&holders).max(strict_threshold.map_or(0, usize::from)),
             evidence: transfer.round_evidence(),
             commitments: BTreeMap::new(),

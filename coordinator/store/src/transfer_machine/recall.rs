@@ -71,7 +71,8 @@ impl TransferRecord {
     }
 
     /// Returns whether a forgotten transfer with the same idempotency key may take this one's
-    /// place. That requires that this one has not bound the key, has no attempt and is not closed.
+    /// place. That requires that this one has no attempt, is not closed, and is *unannounced*: no
+    /// majority of the nodes has bound the key to it.
     #[must_use]
     pub const fn is_replaceable(&self) -> bool {
         self.progress.is_unannounced && self.attempts.is_empty() && !self.is_closed()

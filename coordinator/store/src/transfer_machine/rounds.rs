@@ -6,7 +6,8 @@
 //! A *round* is a transfer's attempts that share a *conflict key*, such as a nonce, so the chain
 //! confirms at most one. An *observation* is an observer's signed statement about the chain. A
 //! *non-signing commitment* is a node's signed promise that it has released no signature share in
-//! the round, and never will.
+//! the round, and never will. A *retry* is a request for permission to begin the next round without
+//! such proof.
 
 use prost::bytes::Bytes;
 use quorate_policy::{

@@ -3,7 +3,11 @@
 //! A *round* is a group of attempts of which the chain confirms at most one. An attempt is
 //! *payable* if it may be signed and its round is not proven unpaid. A transfer is *closed* once
 //! the nodes have committed never to sign it, and *unannounced* until a majority has stored its
-//! idempotency key.
+//! idempotency key. One that accepts no more attempts is *stopped*. An *obstacle* is the reason why
+//! the nodes have not closed a stopped transfer.
+//!
+//! A closed transfer is `failed` if it was signed and *observers*, which read the chain apart from
+//! the relayer, have proven it unpaid. Otherwise it is `void`.
 
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
 
@@ -33,10 +37,13 @@ impl TransferRecord {
     pub(super) fn derive_state(&self) -> TransferState {
         // A transfer with a signature is closed only after observers have confirmed it unpaid.
         let is_observed = self.closing.detail.is_observed || self.has_signature();
-        // Clients stop waiting at `unknown`, so it is not shown before the nodes have been asked.
+
+        // Clients stop waiting at `unknown`. So a stopped transfer shows it only once a signature
+        // can pay or the nodes have given an obstacle, and then keeps it until more is known.
         let is_unknown = self.state == TransferState::Unknown
             || self.has_payable_signature()
             || self.closing_obstacle().is_some();
+
         let round = self.round();
         let is_signed =
             self.payable().any(|attempt| attempt.round == round && self.is_signed(attempt));

@@ -194,7 +194,8 @@ impl Transition {
     }
 }
 
-/// Returns whether an attempt that relies on a retry may have been signed.
+/// Returns whether an attempt that relies on a retry may have been signed. Every attempt of a later
+/// round than the retry's relies on it.
 fn is_used(transfer: &TransferRecord, retry: RequestId) -> bool {
     let retry = transfer.used_retries().find(|used| used.id == retry);
     retry.is_some_and(|retry| transfer.possibly_signed().any(|attempt| attempt.round > retry.round))
