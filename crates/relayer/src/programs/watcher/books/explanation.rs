@@ -124,6 +124,7 @@ impl<'a> HoldingInBlock<'a> {
         let moved = SignedAmount::from(transfer.amount);
         let amount = if is_incoming { moved } else { moved.negated() };
 
+        // A gain that is no deposit is the wallet's own money.
         let stays_inside = amount.is_positive() || self.directory.has(counterparty);
         let kind = if stays_inside { RowKind::Internal } else { RowKind::Withdrawal };
 

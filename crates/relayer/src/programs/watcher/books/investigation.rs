@@ -48,7 +48,7 @@ pub(super) struct BlockChange {
     pub(super) amount: SignedAmount,
 }
 
-/// The attempt that a search is, which decides what happens if the endpoints fail to answer.
+/// Whether a search can be repeated. That decides what happens if the endpoints fail to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SearchAttempt {
     /// The search fails, and is repeated later.
@@ -173,9 +173,10 @@ impl<'h, 'a> Investigation<'h, 'a> {
         Ok(vec![deposit])
     }
 
-    /// Returns the entries that the traces show of a block that names the address. There are none
-    /// if the coins may be the wallet's own, or be booked as a token. `read_at` is a block whose
-    /// balances the endpoints have.
+    /// Returns the traced entries of a *mention*: a block with a transaction that names the address
+    /// without a visible payment. `read_at` is a block whose balances the endpoints have.
+    ///
+    /// There are none if the coins may be the wallet's own, or may be booked as a token already.
     pub(super) async fn trace_mention(
         &mut self,
         height: u64,

@@ -52,6 +52,7 @@ impl BudgetPause {
 #[derive(Default)]
 pub(super) struct Rotation {
     pause: Option<BudgetPause>,
+    /// The number of the next step in its cycle of [`TURNS`].
     turn: u8,
 }
 

@@ -73,7 +73,8 @@ impl Task for Sealer {
         let watcher_id = watcher.cluster.id.clone();
 
         let seal = move |tx: &Tx<'_>| {
-            // A block waits for the verdicts on its outflows, so it can become final at any time.
+            // A block's rows become final only once its outflows are compared with the cluster's
+            // requests. That can happen without a new block, so it is checked on every step.
             for directory in &directories {
                 agreement::advance(tx, directory, now_ms())?;
             }
