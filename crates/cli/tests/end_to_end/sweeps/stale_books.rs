@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::{
     Fixture, TIMEOUT,
-    evm::{ETHER, create},
+    evm::{ETHER, USDC, create},
 };
-use crate::end_to_end::providers::chain::EVM_PAYER;
+use crate::end_to_end::providers::chain::{ERC20, EVM_PAYER};
 
 /// The most transfers on one page of the coordinator's list.
 const PAGE_SIZE: usize = 500;
@@ -55,6 +55,26 @@ async fn an_unbooked_transfer_behind_a_page_of_newer_ones_holds_the_sweep() {
     fixture.relayer.crash().expect("a running relayer");
     add_page_of_final_transfers(&fixture).await;
     fixture.relayer.start().expect("a restart");
+
+    let pass = fixture.sweep(&["0.1 ETH"], &["--dry-run"]);
+    assert_eq!(pass["skipped"], json!({"already_swept": 1}), "{pass}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_gas_of_an_unbooked_token_transfer_holds_the_sweep_of_coins() {
+    let Some((mut fixture, chain, tables)) = create(10_u64.pow(16)).await else { return };
+    fixture.start_relayer(&tables);
+    fixture.start_watcher(&tables).await;
+    let to = fixture.address(0).await;
+    let deposit = json!([{"from": EVM_PAYER, "to": to, "value": format!("{ETHER:#x}")}]);
+    chain.call("eth_sendTransaction", deposit.clone()).await;
+    fixture.books_show("native", |wei| wei == ETHER).await;
+    fixture.watcher.process.crash().expect("a running watcher");
+
+    // The books still count the gas, which a sweep would take from the unscreened deposit.
+    chain.anvil().set_tokens(ERC20, &to, 70 * USDC).await.expect("anvil");
+    fixture.is_paid(&fixture.send(0, "all usdc", "manual")).await;
+    chain.call("eth_sendTransaction", deposit).await;
 
     let pass = fixture.sweep(&["0.1 ETH"], &["--dry-run"]);
     assert_eq!(pass["skipped"], json!({"already_swept": 1}), "{pass}");
