@@ -60,6 +60,8 @@ impl UnbookedSpending {
                 && let Ok(asset) = Asset::parse(&status.asset)
             {
                 spending.spent.insert(DepositHolding { child, asset });
+                // A token's transfer also spends coins, as its fee.
+                spending.spent.insert(DepositHolding { child, asset: Asset::Native });
             }
         }
         Ok(spending)
