@@ -13,13 +13,14 @@ import evidence_reference
 from markup import GENERATED
 from repository import ROOT, exit_on, files, read
 
-# The comment names a file, and in it the lines between `ANCHOR: NAME` and `ANCHOR_END: NAME`.
+# The comment names a file, and in it the lines from `ANCHOR: NAME` to `ANCHOR_END: NAME` or the end of the file.
 INCLUDE = re.compile(r"^(<!-- include: (\S+)#(\w+) -->\n```\w+\n).*?^```", re.MULTILINE | re.DOTALL)
 
 
 def include(block: re.Match[str]) -> str:
     opening, path, anchor = block.groups()
-    code = re.search(rf"// ANCHOR: {anchor}\n(.*?) *// ANCHOR_END: {anchor}\n", read(path), re.DOTALL)
+    pattern = rf"(?://|#) ANCHOR: {anchor}\n(.*?)(?: *(?://|#) ANCHOR_END: {anchor}\n|\Z)"
+    code = re.search(pattern, read(path), re.DOTALL)
     if not code:
         sys.exit(f"{path} lacks the anchor {anchor}; restore it, or change the page")
     return f"{opening}{textwrap.dedent(code[1])}```"
