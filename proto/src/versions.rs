@@ -85,7 +85,7 @@ const ADDED: &[(u32, &str)] = &[
     (CERTIFICATES, "new policy versions, which need the nodes' votes, and relearning transfers"),
     (PAIR_RENEWAL, "renewing pair setups by default in refreshes and reshares"),
     (COPY_INDEX, "relearning transfers for which no backend has asked"),
-    (SPENDING_CONTROLS, "policies with max_change_index"),
+    (SPENDING_CONTROLS, "policies with budgets, max_change_index or another key of 0.1.7"),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
