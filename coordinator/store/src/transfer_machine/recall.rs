@@ -10,6 +10,7 @@
 //!
 //! Nodes return no signature. A round in which they may have signed therefore has a *lost
 //! signature*: the round counts as signed, and the relayer finds its transaction on the chain.
+//! A recalled round without one is *in question*, because a signer may still answer a later recall.
 //!
 //! The store may also have lost a whole transfer, and with it a cancellation. Such a transfer gets
 //! no new attempt until its initiator submits the payment again, which is its *repetition*.
@@ -50,18 +51,18 @@ impl TransferRecord {
     pub fn may_lack_signature(&self, attempt: RequestId, started_ms: u64) -> bool {
         let Some(known) = self.attempt(attempt) else { return true };
 
-        // A recalled attempt is stored as failed. The node that returned it may not have been a
-        // signer, so another node can still report a signature.
-        let is_only_recalled = known.state == State::Failed
-            && self
-                .round_at(known.round)
-                .is_some_and(|round| round.is_recalled && !round.has_lost_signature);
+        // Recalled attempts are stored as failed, so that proves nothing in a round in question.
+        let is_round_in_question = self
+            .round_at(known.round)
+            .is_some_and(|round| round.is_recalled && !round.has_lost_signature);
+        if known.state == State::Failed && is_round_in_question {
+            return true;
+        }
 
         // An attempt that was in progress at the time of the backup may have been signed after it.
         let existed_at_start = known.status.created_ms < started_ms;
         let had_finished_at_start = known.state.is_final() && known.status.updated_ms < started_ms;
-
-        is_only_recalled || (existed_at_start && !had_finished_at_start)
+        existed_at_start && !had_finished_at_start
     }
 
     /// Returns whether the transfer is only tracked until its initiator submits it again.
@@ -120,8 +121,8 @@ impl Transition {
             return Err(TransitionError::OtherConflictKey);
         }
 
-        // A node that was no signer adds nothing to a stored attempt. The mark lets a signer's
-        // later answer still be used.
+        // Answers from nodes that did not sign add nothing to a stored attempt. They only put its
+        // round in question, so that `may_lack_signature` still admits a signer's later answer.
         let is_known = self.transfer.attempt(request.id).is_some();
         if is_known && !may_be_signed {
             self.transfer.update_round(claim.round(), |round| round.is_recalled = true);

@@ -122,22 +122,37 @@ impl Requests {
         })
     }
 
-    /// Asks the nodes if that is needed, and stores the outcome. Returns false if their answers
-    /// decide nothing.
+    /// Recalls and then announces a transfer, each only if needed, and stores the outcome. Returns
+    /// false if the nodes' answers decide nothing.
     async fn announce_transfer(self: &Arc<Self>, id: RequestId) -> Result<bool, StoreError> {
         let Some(open) = self.open_transfer(id) else { return self.recall_stopped(id).await };
-        let is_due = self.is_announcement_due(&open).await?;
         let record = open.record;
 
-        if is_due || self.recalls.is_queued(id) {
+        let must_bind_key = match open.announcement {
+            AnnouncementState::Due => true,
+            AnnouncementState::Done => false,
+            AnnouncementState::Delegated => {
+                let transfer = self.transfers.transfer(record.id).await?;
+                // Even if the other coordinator has announced it, a restore may have lost attempts.
+                if transfer.needs_recall(self.recalls.started_ms) {
+                    self.recalls.enqueue(TransferId::from_request(record.id));
+                }
+                transfer.progress.is_unannounced
+            }
+        };
+
+        // The nodes may know more about this idempotency key than the store (invariant 3).
+        if must_bind_key || self.recalls.is_queued(id) {
             match self.recall(&record).await? {
                 RecallOutcome::Settled => {}
                 RecallOutcome::Unsettled => return Ok(false),
+                // The nodes' request for the same payment took its place, and is announced instead.
                 RecallOutcome::Replaced => return Ok(true),
             }
         }
 
-        if is_due || self.lacks_first_seen_times(&record) {
+        // An acknowledgement both binds the key and carries the node's first-seen time.
+        if must_bind_key || self.lacks_first_seen_times(&record) {
             let transfer_id = TransferId::from_request(id);
             let tally = self.ask_for_majority(&record).await;
             match tally.outcome() {
@@ -178,22 +193,6 @@ impl Requests {
             return None;
         }
         Some(OpenTransfer { record: Arc::clone(&live.record), announcement: live.announcement })
-    }
-
-    /// Returns whether the nodes must be asked. Queues another coordinator's transfer for a recall
-    /// if it is older than this process.
-    async fn is_announcement_due(&self, open: &OpenTransfer) -> Result<bool, StoreError> {
-        match open.announcement {
-            AnnouncementState::Due => Ok(true),
-            AnnouncementState::Done => Ok(false),
-            AnnouncementState::Delegated => {
-                let transfer = self.transfers.transfer(open.record.id).await?;
-                if transfer.needs_recall(self.recalls.started_ms) {
-                    self.recalls.enqueue(TransferId::from_request(open.record.id));
-                }
-                Ok(transfer.progress.is_unannounced)
-            }
-        }
     }
 
     /// Returns whether a connected node's first-seen time is needed and not stored.

@@ -241,14 +241,17 @@ impl BatchFindings {
         self.finished.push(FinishedHolding { holding, height });
     }
 
-    /// Adds the rows for a difference that was read at these heights.
-    fn add_rows(&mut self, holding: Holding, heights: HeightRange, rows: DifferenceRows) {
+    /// Adds the rows for a difference that was read after one of the blocks in `read_at`.
+    fn add_rows(&mut self, holding: Holding, read_at: HeightRange, rows: DifferenceRows) {
         self.entries.extend(rows.entries);
 
-        // The books are now right as far as both the reading and the rows reach.
-        self.finish(holding, heights.low.min(rows.last_block));
+        // The balance may be as old as the lowest block, so it proves nothing about later ones.
+        // Nor are the books right beyond the last block that the rows account for.
+        self.finish(holding, read_at.low.min(rows.last_block));
 
-        let has_left_out_newest_block = rows.last_block < heights.high;
+        // The search has started at the highest block. It leaves that one out if only a balance
+        // shows its change, which another reading must then confirm.
+        let has_left_out_newest_block = rows.last_block < read_at.high;
         if has_left_out_newest_block {
             self.postponed.push(holding);
         }
@@ -259,7 +262,8 @@ impl BatchFindings {
     fn save(self, tx: &Tx<'_>, directory: &Directory, height: u64, recheck_ms: u64) -> Stored<()> {
         let chain = directory.chain;
 
-        // A holding's first comparison can find an opening balance. A postponed one has not had it.
+        // Only a holding's first comparison can find an opening balance, so a postponed one must
+        // not count as compared. If it is also finished, `checks::finish` overrides this below.
         for &holding in &self.postponed {
             coverage::keep_unread(tx, chain, holding)?;
         }

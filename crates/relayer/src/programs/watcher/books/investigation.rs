@@ -48,6 +48,15 @@ pub(super) struct BlockChange {
     pub(super) amount: SignedAmount,
 }
 
+impl BlockChange {
+    /// Returns the heights within which a replaced final block may have caused it.
+    /// If an earlier loss is unexplained, its block is unknown, so all earlier heights count.
+    const fn replacement_range(self) -> HeightRange {
+        let low = if self.before.is_negative() { 0 } else { self.height.saturating_sub(1) };
+        HeightRange { low, high: self.height }
+    }
+}
+
 /// Whether a search can be repeated. That decides what happens if the endpoints fail to answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SearchAttempt {
@@ -95,47 +104,56 @@ impl<'h, 'a> Investigation<'h, 'a> {
         Ok(self.attempt.answer(difference)?.flatten())
     }
 
-    /// Returns entries for all or a part of a change, or none if the evidence is doubtful.
+    /// Returns entries for all or a part of a change, which is never zero.
+    ///
+    /// Postings are booked only if the balance confirms them. It does not if the *rest*, the change
+    /// without them, is doubtful or an unexplained loss. The whole change then stays unexplained:
+    /// that can be corrected, while a deposit cannot.
     pub(super) async fn explain(&mut self, change: BlockChange) -> Result<Vec<Entry>, StepError> {
-        let reread = self.reread(change.height).await?;
-        let mut entries = match &reread {
-            Some(reread) => self.in_block(reread, |block| block.missed_postings()).await?,
-            None => Vec::new(),
+        let Some(reread) = self.reread(change.height).await? else {
+            // Called only to set `suspects_replaced_block`, which marks the unexplained row.
+            self.may_be_replaced(change.replacement_range(), change.amount).await?;
+            return Ok(Vec::new());
         };
+
+        let mut entries = self.in_block(&reread, |block| block.missed_postings()).await?;
         let rest = change.amount.saturating_sub(total(&entries));
         if rest.is_zero() {
             return Ok(entries);
         }
-
-        // The rest may stem from a replacement of the block before this one. If an earlier loss is
-        // still unexplained, its block is unknown, so any earlier replacement counts. This is asked
-        // even if the block is unreadable, because it also marks the search's result.
-        let low = if change.before.is_negative() { 0 } else { change.height.saturating_sub(1) };
-        let heights = HeightRange { low, high: change.height };
-        let may_be_replaced = self.may_be_replaced(heights, rest).await?;
-
-        let Some(reread) = reread else { return Ok(Vec::new()) };
-        // Only coins move without a posting, and only in a fully readable block is it certain that
-        // they have none.
-        if self.holding.asset != Asset::Native || !reread.is_complete {
+        if self.is_rest_doubtful(&reread, change, rest).await? {
             return Ok(Vec::new());
         }
+
+        let rest_entries = self.explain_coins(&reread, rest).await?;
+        let is_unexplained_loss = rest_entries.is_empty() && rest.is_negative();
+        if is_unexplained_loss {
+            return Ok(Vec::new());
+        }
+        entries.extend(rest_entries);
+        Ok(entries)
+    }
+
+    /// Returns whether the rest of a change may be anything but coins that moved without a posting.
+    async fn is_rest_doubtful(
+        &mut self,
+        reread: &RereadBlock,
+        change: BlockChange,
+        rest: SignedAmount,
+    ) -> Result<bool, StepError> {
+        // This comes first, because it also sets `suspects_replaced_block`.
+        let may_be_replaced = self.may_be_replaced(change.replacement_range(), rest).await?;
+
+        // Only coins move without a posting, and an unreadable transaction may hide one.
+        if self.holding.asset != Asset::Native || !reread.is_complete {
+            return Ok(true);
+        }
+
         // The books may have these coins already: from a replaced block, as an earlier loss that is
         // coming back, or as a token that is the coin under another name.
-        if may_be_replaced
+        Ok(may_be_replaced
             || may_return_in(change.before, rest)
-            || self.has_mirrored_gain(&reread, change.height).await?
-        {
-            return Ok(Vec::new());
-        }
-
-        let without_postings = self.explain_coins(&reread, rest).await?;
-        // If a loss stays unexplained, less has arrived than the postings state, so none is booked.
-        if without_postings.is_empty() && rest.is_negative() {
-            return Ok(Vec::new());
-        }
-        entries.extend(without_postings);
-        Ok(entries)
+            || self.has_mirrored_gain(reread, change.height).await?)
     }
 
     /// Returns entries that add up to a change of coins which no posting shows, or none.

@@ -144,16 +144,17 @@ pub(crate) fn finish(tx: &Tx<'_>, chain: Chain, holding: Holding, height: u64) -
     let delete = "DELETE FROM due_check \
         WHERE chain = :chain AND address = :address AND asset = :asset AND height <= :height";
     let values = named![chain = chain_name, address, asset, height];
-    let was_due = execute_changes(tx, delete, values)?;
+    let had_checks = execute_changes(tx, delete, values)?;
 
-    // Without a check, it was the rotation that compared the holding. Unless that reads every
-    // address of the chain, its position proves nothing, so the holding needs its own mark too.
-    if was_due || !passes::cover_all_addresses(chain) {
+    // A holding without a check was compared by the rotation. If that covers every address, the
+    // stored address that it has reached already shows that the holding is read.
+    let is_read_by_rotation = !had_checks && passes::cover_all_addresses(chain);
+    if !is_read_by_rotation {
         return coverage::mark_read(tx, chain, holding);
     }
 
-    // A full rotation passes millions of empty holdings. Its position stands for their marks, so
-    // only a balance that is stored already gets one.
+    // Unlike `mark_read`, this inserts no row, because the rotation passes millions of empty
+    // holdings. An existing row is updated, since its flag overrides the rotation's progress.
     let update = "UPDATE balance SET is_read = 1 \
         WHERE chain = :chain AND address = :address AND asset = :asset AND is_read IS NOT 1";
     execute(tx, update, named![chain = chain_name, address, asset])

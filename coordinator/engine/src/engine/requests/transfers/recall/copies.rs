@@ -6,8 +6,11 @@
 //!
 //! An *attempt* is the relayer's request to sign a transaction. Its *claim* names the transfer and
 //! the *round*: the attempts that share a *conflict key*, such as a nonce, so that at most one
-//! pays. A *witness* of a copy is a node that has returned it. A copy *may be acknowledged*
-//! unless so many nodes deny having seen it that the others are no majority.
+//! pays.
+//!
+//! A copy *may be acknowledged* unless so many nodes deny having seen it that the others are no
+//! majority; that proves nothing. It has an *honest witness* if a threshold of nodes has returned
+//! it; that proves that it was authenticated.
 
 use std::collections::BTreeSet;
 
@@ -100,10 +103,10 @@ impl Requests {
         signed_rounds: &BTreeSet<u32>,
         histories: &Histories,
     ) -> Option<CandidateAttempt> {
-        let signed = SignedIntent::decode(bytes).ok()?;
+        let attempt = SignedIntent::decode(bytes).ok()?;
         let claim = claims_about(transfer, bytes).into_iter().next()?;
-        let is_news = transfer.may_lack_signature(request_id_of(&signed), self.recalls.started_ms);
-        let is_same_wallet = signed.intent().wallet == transfer.signed.intent().wallet;
+        let is_news = transfer.may_lack_signature(request_id_of(&attempt), self.recalls.started_ms);
+        let is_same_wallet = attempt.intent().wallet == transfer.signed.intent().wallet;
         if !is_news || !is_same_wallet {
             return None;
         }
@@ -112,11 +115,12 @@ impl Requests {
         let is_by_former_key = copy.intake.is_err();
         let is_doubtful = is_by_former_key && !self.has_honest_witness(bytes, histories);
 
-        // Another conflict key would stop the transfer, and a later round would end the current
-        // one. A dishonest node with a stolen key must be able to do neither.
-        let contradicts = transfer.has_other_conflict_key(claim.round(), &claim.conflict_key);
-        let skips_round = claim.round() > transfer.round() && !histories.may_be_acknowledged(bytes);
-        if is_doubtful && (contradicts || skips_round) {
+        // A doubtful attempt may come from a dishonest node with a stolen key. It must not stop the
+        // transfer with another conflict key, nor end the current round if most nodes deny it.
+        let stops_transfer = transfer.has_other_conflict_key(claim.round(), &claim.conflict_key);
+        let ends_round = claim.round() > transfer.round();
+        let is_denied = !histories.may_be_acknowledged(bytes);
+        if is_doubtful && (stops_transfer || (ends_round && is_denied)) {
             return None;
         }
 
@@ -124,7 +128,7 @@ impl Requests {
         Some(CandidateAttempt {
             attempt: RecalledAttempt { request: copy.row, claim, may_be_signed },
             is_doubtful,
-            created_ms: signed.intent().created_ms,
+            created_ms: attempt.intent().created_ms,
         })
     }
 
@@ -147,7 +151,7 @@ impl Requests {
                 let row = intake.row(&policy, usize::MAX);
                 Some(AuthenticCopy { signed, row, intake: Ok(intake) })
             }
-            Err(failure) if self.was_accepted_earlier(&signed, bytes, transfer, histories) => {
+            Err(failure) if self.may_have_been_accepted(&signed, bytes, transfer, histories) => {
                 let id = request_id_of(&signed);
                 let mut row = intake::bare_row(id, signed.intent(), bytes.clone(), &policy);
                 if let Some(key) = keys.of_intent(&signed) {
@@ -163,35 +167,34 @@ impl Requests {
     }
 
     /// Returns whether a copy that the policy in force refuses may have been accepted before a
-    /// restore. `bytes` is the encoding of `signed`.
-    fn was_accepted_earlier(
+    /// restore, which requires that it can have been lost and that its key was valid. `copy`,
+    /// encoded as `copy_bytes`, is either `transfer` itself or one of its attempts.
+    fn may_have_been_accepted(
         &self,
-        signed: &SignedIntent,
-        bytes: &Bytes,
+        copy: &SignedIntent,
+        copy_bytes: &Bytes,
         transfer: &SignedIntent,
         histories: &Histories,
     ) -> bool {
-        if signed.intent().cluster_id != self.cluster.cluster_id.as_str() {
+        if copy.intent().cluster_id != self.cluster.cluster_id.as_str() {
             return false;
         }
 
-        // A copy that most nodes deny having seen was never accepted. That does not hold for an
-        // attempt, which only its signers have. So for an attempt it suffices that its transfer is
-        // older than this process, and a restore can have lost it.
+        // An accepted transfer is on a majority of the nodes, but an attempt only on its signers.
+        // So an attempt also passes if its transfer is older than this process.
         let transfer_created_ms = transfer.intent().created_ms;
-        let is_attempt = signed != transfer;
-        let is_attempt_of_old_transfer =
-            is_attempt && transfer_created_ms < self.recalls.started_ms;
-        let is_plausible = histories.may_be_acknowledged(bytes) || is_attempt_of_old_transfer;
-        if !is_plausible {
+        let is_attempt = copy != transfer;
+        let may_be_lost = histories.may_be_acknowledged(copy_bytes)
+            || (is_attempt && transfer_created_ms < self.recalls.started_ms);
+        if !may_be_lost {
             return false;
         }
 
-        // Without an honest witness, the key must have been in a policy since the transfer's
-        // creation. An attempt's own time is not used, because a thief could back-date it.
+        // The key was valid if an honest witness has checked it, or a policy since the transfer's
+        // creation lists it. An attempt's own time is not used, because a thief could back-date it.
         let since_ms = transfer_created_ms.saturating_sub(MAX_SKEW_MS);
-        self.has_honest_witness(bytes, histories)
-            || was_authentic(&self.governance.book(), signed, since_ms)
+        self.has_honest_witness(copy_bytes, histories)
+            || was_authentic(&self.governance.book(), copy, since_ms)
     }
 
     /// Returns whether a threshold of nodes has a copy. Fewer are dishonest, so an honest one has
