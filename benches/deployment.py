@@ -42,6 +42,7 @@ RECIPIENTS = {
     "ecdsa": "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed",
 }
 DRAFT = "--draft policy.toml --person alice --credential key --signing-key people/alice.key"
+RELAYER_CONFIG = "clients/relayer/relayer.toml"
 
 # The metrics of one run, by name.
 Sample = dict[str, float]
@@ -56,10 +57,28 @@ class Load:
     sequential: int
     transfers: int
     on_sqlite: int
+    in_blocks: int
+    # The block time for `in_blocks`, and the relayer's settings of `max_in_flight`.
+    block_seconds: int
+    windows: tuple[int, ...]
 
 
-FULL = Load(runs=3, in_flight=64, seconds=6, sequential=20, transfers=100, on_sqlite=1500)
-SMOKE = Load(runs=1, in_flight=4, seconds=1, sequential=2, transfers=3, on_sqlite=8)
+FULL = Load(
+    runs=3,
+    in_flight=64,
+    seconds=6,
+    sequential=20,
+    transfers=100,
+    on_sqlite=1500,
+    # A multiple of each window, so that the last block is full too.
+    in_blocks=768,
+    # Ethereum's block time and default window, and a larger window.
+    block_seconds=12,
+    windows=(64, 256),
+)
+SMOKE = Load(
+    runs=1, in_flight=4, seconds=1, sequential=2, transfers=3, on_sqlite=8, in_blocks=4, block_seconds=1, windows=(2,)
+)
 
 
 class Deployment(TrialCluster):
@@ -69,6 +88,8 @@ class Deployment(TrialCluster):
         self.database = start_database(cleanup) if has_postgres else None
         url = self.database and f"postgres://quorate@127.0.0.1:{self.database.port}/quorate?sslmode=disable"
         super().__init__(program, cleanup, f"--postgres {url}" if url else "")
+        self.anvil_port = machine.free_port()
+        self.anvil_url = f"http://127.0.0.1:{self.anvil_port}"
         self.edit("coordinator/coordinator.toml", r"\Z", "\n[limits]\nrequests_per_second = 100000\nburst = 100000\n")
         if nodes_ms:
             self.delay_nodes(nodes_ms)
@@ -86,7 +107,7 @@ class Deployment(TrialCluster):
         for scheme in SCHEMES:
             self.pay(scheme, requests=4)
         if has_postgres:
-            self.spawn(self.program, "relayer run --config clients/relayer/relayer.toml")
+            self.spawn(self.program, f"relayer run --config {RELAYER_CONFIG}")
             self.transfer(1)
 
     def edit(self, name: str, pattern: str, replacement: str) -> None:
@@ -104,15 +125,14 @@ class Deployment(TrialCluster):
             self.edit(f"{node}/node.toml", r'"[./]*cluster\.toml"', '"../distant.toml"')
 
     def add_relayer(self) -> None:
-        port = machine.free_port()
-        url = f"http://127.0.0.1:{port}"
-        self.spawn(machine.ANVIL, f"--port {port} --quiet --slots-in-an-epoch 1 --block-time 1 --mixed-mining")
-        self.wait_for_start("anvil", lambda: call(url, "eth_chainId"))
+        mining = "--slots-in-an-epoch 1 --block-time 1 --mixed-mining"
+        self.spawn(machine.ANVIL, f"--port {self.anvil_port} --quiet {mining}")
+        self.wait_for_start("anvil", lambda: call(self.anvil_url, "eth_chainId"))
         address = self.run(f"key address relayed --chain {EVM_CHAIN}")["addresses"][0]["address"]
-        call(url, "anvil_setBalance", address, hex(10**21))
+        call(self.anvil_url, "anvil_setBalance", address, hex(10**21))
 
-        self.run(f"relayer init --role relayer --ca . --endpoint {EVM_CHAIN}={url}")
-        self.edit("clients/relayer/relayer.toml", f'id = "{EVM_CHAIN}"', r'\g<0>\npoll_interval = "200ms"')
+        self.run(f"relayer init --role relayer --ca . --endpoint {EVM_CHAIN}={self.anvil_url}")
+        self.edit(RELAYER_CONFIG, f'id = "{EVM_CHAIN}"', r'\g<0>\npoll_interval = "200ms"')
         self.run(f"relayer add clients/relayer/policy-fragment.toml --wallet relayed {DRAFT}")
 
     def waits(self) -> int:
@@ -134,18 +154,40 @@ class Deployment(TrialCluster):
             "all services' peak MiB": sum(peaks) / 1024,
         }
 
-    def transfer(self, count: int) -> Sample:
-        """Pays a payout file. The time ends when all transfers are mined, and the waits when all are final."""
+    def write_payout(self, count: int) -> None:
         rows = (f"{RECIPIENTS['ecdsa']},0.000001,{os.urandom(8).hex()}\n" for _ in range(count))
         (self.folder / "payout.csv").write_text("recipient,amount,reference\n" + "".join(rows))
-        command = f"transfer import payout.csv --wallet relayed --asset ETH {INITIATOR} --allow-repeats --yes --wait 300"
 
-        before = self.waits()
+    def import_payout(self, until: str) -> float:
+        """Returns the seconds until all transfers of the payout file have reached a state."""
         started = time.monotonic()
-        self.run(f"{command} --until included")
-        seconds = time.monotonic() - started
-        self.run(f"{command} --until final")
+        options = f"--wallet relayed --asset ETH {INITIATOR} --allow-repeats --yes --wait 600"
+        self.run(f"transfer import payout.csv {options} --until {until}")
+        return time.monotonic() - started
+
+    def transfer(self, count: int) -> Sample:
+        """Pays a payout file. The time ends when all transfers are mined, and the waits when all are final."""
+        self.write_payout(count)
+        before = self.waits()
+        seconds = self.import_payout("included")
+        self.import_payout("final")
         return {"per second": count / seconds, "ms": seconds * 1000, "waits": (self.waits() - before) / count}
+
+    def address_rate(self, count: int, block_seconds: int, window: int) -> float:
+        """Returns the transfers mined per second with one block and one poll per block time, which stays in force."""
+        call(self.anvil_url, "evm_setIntervalMining", block_seconds)
+        relayer = self.services.pop()
+        relayer.terminate()
+        relayer.wait()
+        settings = f'poll_interval = "{block_seconds}s"\nmax_in_flight = {window}'
+        self.edit(RELAYER_CONFIG, r"(?m)^poll_interval = .*(\nmax_in_flight = .*)?", settings)
+        self.spawn(self.program, f"relayer run --config {RELAYER_CONFIG}")
+
+        # The first transfer waits until the new relayer has taken over.
+        self.write_payout(1)
+        self.import_payout("included")
+        self.write_payout(count)
+        return count / self.import_payout("included")
 
 
 def start_database(cleanup: ExitStack) -> DelayingProxy:
@@ -181,7 +223,9 @@ def measure(program: str, is_smoke: bool) -> dict[str, Any]:
             cases[f"{scheme} busy"] = partial(cluster.pay, scheme, load.in_flight, seconds=load.seconds)
         cases["transfer idle"] = partial(cluster.transfer, 1)
         cases["transfer busy"] = partial(cluster.transfer, load.transfers)
-        return {"load": vars(load), "added_ms": added, "cases": medians_in_turns(cases, load.runs, PAUSE_SECONDS)}
+        medians = medians_in_turns(cases, load.runs, PAUSE_SECONDS)
+        rates = {window: cluster.address_rate(load.in_blocks, load.block_seconds, window) for window in load.windows}
+    return {"load": vars(load), "added_ms": added, "cases": medians, "address_rates": rates}
 
 
 def compare(builds: dict[str, str], load: Load) -> None:

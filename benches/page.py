@@ -8,6 +8,7 @@ from pathlib import Path
 import charts
 import service
 from charts import duration, number, size
+from committee import CALL_LIMIT_SECONDS, PURPOSES
 from deployment import DATABASE_MS, NODES_MS
 from machine import ROOT
 from sections import ECDSA_ROWS, FROST_ROWS, Results
@@ -85,6 +86,44 @@ def ecdsa(sections: Sections) -> str:
 
 def frost(sections: Sections) -> str:
     return comparison(sections["frost"], "2 of 3", FROST_ROWS, FROST_LIBRARIES)
+
+
+def committee(sections: Sections) -> str:
+    results = sections["committee"]
+    load = results["load"]
+    figures = results["figures"]
+    callers = f"{load['callers']} callers"
+    party = "`Party` on Unix sockets, processor time of both signers"
+    rows = [
+        [f"ECDSA signatures a second, {callers}", number(figures["ecdsa per second"])],
+        [f"Ed25519 signatures a second, {callers}", number(figures["ed25519 per second"])],
+        ["One ECDSA signature", duration(figures["signature ms"])],
+        [f"{load['inputs']} ECDSA inputs as a batch", duration(figures["batch ms"])],
+        [f"{party}: ECDSA", duration(figures["party ecdsa ms"])],
+        ["The same: Ed25519", duration(figures["party ed25519 ms"])],
+    ]
+    figure_table = table(["three members", f"median of {load['runs']} runs"], rows)
+
+    faults = results["faults"]
+    failed = sum(run["failed"] for runs in faults.values() for run in runs.values())
+    fault_text = (
+        f"Each fault below hits the busier peer, while {callers} sign with a timeout of {CALL_LIMIT_SECONDS} seconds. "
+        f"In all, {failed} calls failed.\nThe figures are one run's signatures a second, before the fault and "
+        f"{load['recovery_seconds']} seconds after it. Each rate covers {load['seconds']} seconds."
+    )
+    fault_rows = (
+        [title, *(f"{runs[key]['before']:,.0f}, then {runs[key]['after']:,.0f}" for key in PURPOSES)]
+        for title, runs in faults.items()
+    )
+    fault_table = table(["The peer", *(service.SCHEMES[key] for key in PURPOSES)], fault_rows)
+
+    memory_rows = (
+        [f"{signed:,} with {service.SCHEMES[key]}", f"{number(mebibytes)} MiB"]
+        for key, samples in results["memory"].items()
+        for signed, mebibytes in samples
+    )
+    memory_table = table(["signatures", "the proposer's resident memory"], memory_rows)
+    return f"{figure_table}\n\n{fault_text}\n\n{fault_table}\n\n{memory_table}"
 
 
 def wallet(sections: Sections) -> str:
@@ -184,7 +223,17 @@ def deployment(sections: Sections) -> str:
         rate = "-" if name.endswith("idle") else number(case["per second"])
         return [titles[name], rate, duration(case["ms"]), number(case["waits"])]
 
-    return f"{text}\n\n{table(['load', 'per second', 'latency', 'database waits for each'], map(row, titles))}"
+    case_table = table(["load", "per second", "latency", "database waits for each"], map(row, titles))
+
+    rates = ", and ".join(
+        f"{number(rate)} transfers a second with `max_in_flight = {window}`"
+        for window, rate in results["address_rates"].items()
+    )
+    address = (
+        f"With a block and a poll every {load['block_seconds']} seconds, one address pays {rates}.\n"
+        f"Each is one payout of {load['in_blocks']} transfers, timed until the relayer has seen the last one mined."
+    )
+    return f"{text}\n\n{case_table}\n\n{address}"
 
 
 def keys(sections: Sections) -> str:
@@ -226,6 +275,7 @@ HEADLINES = {"ecdsa": protocol_headline, "service": service_headline, "deploymen
 BLOCKS: dict[str, tuple[Callable[[Sections], str], list[str]]] = {
     "ecdsa": (ecdsa, ["ecdsa"]),
     "frost": (frost, ["frost"]),
+    "committee": (committee, ["committee"]),
     "wallet": (wallet, ["wallet-sqlite", "wallet-postgres"]),
     "npm": (npm, ["npm"]),
     "service": (payments, ["service"]),

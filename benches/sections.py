@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 import bitcoin_inputs
+import committee
 import deployment
 import machine
 import service
@@ -19,6 +20,7 @@ from machine import ROOT, output
 CARGO_BUILDS = {
     "quorate": "build --release --bin quorate",
     "peers": "build --release --manifest-path benches/peers/Cargo.toml",
+    "overhead": "bench --no-run -p quorate-committee --bench overhead",
     "wallet_load": "bench --no-run -p quorate-wallet-server --bench wallet_load",
 }
 PROGRAMS = [*CARGO_BUILDS, "npm"]
@@ -151,6 +153,7 @@ class Section:
 SECTIONS = {
     "ecdsa": Section("peers", ecdsa),
     "frost": Section("peers", frost),
+    "committee": Section("overhead", committee.measure),
     "wallet-sqlite": Section("wallet_load", wallet_sqlite),
     "wallet-postgres": Section("wallet_load", wallet_postgres),
     "npm": Section("npm", npm),
