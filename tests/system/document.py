@@ -54,7 +54,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     if policy.scripted_path:
         lines += _relayer(cluster, cluster.scripted_relayer.name, SCRIPTED)
         lines += _wallet(cluster, replace(SCRIPTED, path=policy.scripted_path), ["transfer", "spl_transfer"])
-        lines += _rules(policy, SCRIPTED, acknowledgements="strict")
+        lines += _rules(policy, SCRIPTED, acknowledgements="strict" if policy.is_strict else "majority")
         # This rule has no conditions, so only the rules on SOL can make wrapped SOL wait for approvals.
         to = json.dumps([recipient.address for recipient in policy.recipients if recipient.chain is Chain.SOLANA])
         lines += _table("rule", id="tokens", effect="allow")

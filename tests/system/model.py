@@ -63,6 +63,8 @@ class Policy:
     retired_nodes: tuple[int, ...] = ()
     #: The path of the wallet `SCRIPTED`, or `None` if the policy lacks that wallet.
     scripted_path: str | None = SCRIPTED.path
+    #: Whether the rules of that wallet need strict acknowledgements.
+    is_strict: bool = True
     version: int = 0
     hash: str = ""
 

@@ -111,6 +111,7 @@ def _replace_node(world: World) -> None:
     recovery.start_and_probe(world, [new])
     recovery.wait_until_healed(world)
     keys.replace_node(world, lost, new)
+    recovery.skip_transfer_pause(world)
 
 
 def _restore_without_node(world: World) -> None:

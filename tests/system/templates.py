@@ -185,6 +185,7 @@ def mix(world: World) -> None:
     """Takes random steps of every kind. Long mode runs this on one cluster after another."""
     for _ in range(30):
         steps.take(world, steps.ALL)
+        policies.bound_strict_versions(world)
 
 
 def _remove_founders(world: World) -> None:

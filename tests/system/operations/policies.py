@@ -15,6 +15,8 @@ from world import World
 
 #: The time that the governors have for a veto.
 _VETO_SECONDS = 12
+#: The version after which the strict rules are dropped. One step adds up to three versions.
+_LAST_STRICT_VERSION = 5
 
 
 def install(world: World, policy: Policy, ends: Mapping[str, Sequence[str]] | None = None) -> None:
@@ -43,6 +45,13 @@ def tighten(world: World) -> None:
 def loosen(world: World) -> None:
     policy = world.decisions.policy
     install(world, replace(policy, limit_coins=policy.limit_coins + world.rng.randint(2, 5)))
+
+
+def bound_strict_versions(world: World) -> None:
+    """Keeps a majority able to close transfers, which takes every node after nine versions with a strict rule."""
+    policy = world.decisions.policy
+    if policy.is_strict and policy.version >= _LAST_STRICT_VERSION:
+        install(world, replace(policy, is_strict=False))
 
 
 def veto(world: World, meanwhile: Callable[[World], object] = payments.probe_limit) -> float:

@@ -162,13 +162,17 @@ def wait_for_records(world: World) -> None:
     until("the coordinator has the address book and the stops", has_records)
 
 
-def _resume(world: World, restored: Sequence[int]) -> None:
-    """Skips the time in which too few nodes sign transfers, if the binary allows that, and probes."""
+def skip_transfer_pause(world: World) -> None:
+    """Skips the time in which too few nodes sign transfers, if the binary allows that."""
     clock = world.cluster.clock
-    world.transfers_from.update(dict.fromkeys(restored, clock.now() + SKEW_SECONDS))
     if not world.signs_transfers and clock.is_adjustable:
         world.cluster.advance_clock(math.ceil(max(world.transfers_from.values()) - clock.now()) + 1)
         wait_until_healed(world)
+
+
+def _resume(world: World, restored: Sequence[int]) -> None:
+    world.transfers_from.update(dict.fromkeys(restored, world.cluster.clock.now() + SKEW_SECONDS))
+    skip_transfer_pause(world)
     payments.probe(world)
 
 
