@@ -2,7 +2,17 @@
 
 from chain import Chain, MinedTransaction
 from history import Fault, History
-from model import CLOSED_STATES, Decisions, Payment, Recipient, Wallet
+from model import (
+    BUDGET_EACH_USD,
+    BUDGET_MAX_USD,
+    BUDGETED,
+    CLOSED_STATES,
+    QUORUM,
+    Decisions,
+    Payment,
+    Recipient,
+    Wallet,
+)
 from party import ENDED, Answer, Json
 
 
@@ -15,6 +25,8 @@ class Checker:
         self.payments: list[Payment] = []
         #: The state of each transfer that the coordinator's current store has shown as closed.
         self._closed: dict[str, str] = {}
+        #: The payments under the budget that were signed before a quorum was asked to approve them.
+        self._charged: list[Payment] = []
 
     @property
     def decisions(self) -> Decisions:
@@ -84,10 +96,20 @@ class Checker:
             )
 
     def check_authorised(self, payment: Payment) -> None:
-        """A signature fits the decisions of at least one moment since its payment was submitted."""
+        """A signature fits the decisions of at least one moment since its payment was submitted, and the budget."""
         objections = [decisions.objections(payment) for decisions in self._timeline[payment.since :]]
         if all(objections):
             raise Fault("authorised", f"{payment} was allowed, but {' and '.join(objections[-1])}")
+        if payment.wallet in BUDGETED and len(payment.approvers) < QUORUM and payment not in self._charged:
+            if not self.fits_budget(payment):
+                earlier = ", ".join(map(str, self._charged)) or "nothing"
+                raise Fault("budget", f"{payment} was signed without approvals, but exceeds the budget after {earlier}")
+            self._charged.append(payment)
+
+    def fits_budget(self, payment: Payment) -> bool:
+        """Returns whether the budget allows one more payment without approvals."""
+        total = sum(charged.value_usd for charged in self._charged) + payment.value_usd
+        return payment.value_usd <= BUDGET_EACH_USD and total <= BUDGET_MAX_USD
 
     def check_final(self, payment: Payment, status: Json) -> None:
         """A `final` transfer names the transaction that paid it. The checker must have seen the blocks up to now."""

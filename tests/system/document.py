@@ -7,7 +7,24 @@ from datetime import datetime, timezone
 
 from chain import Chain
 from cluster import Cluster
-from model import ADDRESS_LIST, BACKEND, JSON_RPC, LARGE_COINS, QUORUM, RELAYED, SCRIPTED, WALLETS, Policy, Wallet
+from model import (
+    ADDRESS_LIST,
+    BACKEND,
+    BUDGET,
+    BUDGET_EACH_USD,
+    BUDGET_MAX_USD,
+    BUDGETED,
+    JSON_RPC,
+    LARGE_COINS,
+    PRICES_USD,
+    QUORUM,
+    RELAYED,
+    RELAYED_ON_ANVIL,
+    SCRIPTED,
+    WALLETS,
+    Policy,
+    Wallet,
+)
 
 _GOVERNORS = f'{{ group = "treasury", min = {QUORUM} }}'
 
@@ -41,7 +58,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
         lines += _table("person.credential", id="key", kind="ed25519", key=cluster.public_keys[name])
     lines += _table("machine", id=BACKEND, key=cluster.public_keys[BACKEND])
     lines += _table("observer", id=cluster.observer.name, key=cluster.public_keys[cluster.observer.name])
-    lines += _relayer(cluster, cluster.relayer.name, RELAYED)
+    lines += _relayer(cluster, cluster.relayer.name, *RELAYED_ON_ANVIL)
     lines += ["observers = 1", 'cancellations = { count = 100, window = "1d" }']
     lines += _table("asset", chain=Chain.ETHEREUM.value, asset="native", name="ETH", decimals=18)
     lines += _table("address_list", id=ADDRESS_LIST, chains=[chain.value for chain in Chain], assets=["native"])
@@ -49,7 +66,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     for number, recipient in enumerate(policy.recipients):
         lines += _table("address", label=f"payee {number}", chain=recipient.chain.value, to=recipient.address)
         lines += ['assets = ["native"]', 'added = "2020-01-01T00:00:00Z"', 'usable_after = "2020-01-03T00:00:00Z"']
-    for wallet in (*WALLETS, JSON_RPC):
+    for wallet in (*WALLETS, JSON_RPC, *BUDGETED):
         lines += _wallet(cluster, wallet, ["transfer"]) + _rules(policy, wallet)
     if policy.scripted_path:
         lines += _relayer(cluster, cluster.scripted_relayer.name, SCRIPTED)
@@ -61,11 +78,25 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
         lines += [
             f'match = {{ wallet = "{SCRIPTED.name}", kind = "spl_transfer", initiator = "{BACKEND}", to = {to} }}'
         ]
+    if policy.has_budgets:
+        lines += _budgets()
     return "\n".join(lines) + "\n"
 
 
-def _relayer(cluster: Cluster, name: str, wallet: Wallet) -> list[str]:
-    lines = _table("relayer", id=name, key=cluster.public_keys[name], wallets=[wallet.name])
+def _budgets() -> list[str]:
+    lines = _table("budget", id=BUDGET, each=f"{BUDGET_EACH_USD} USD", max=f"{BUDGET_MAX_USD} USD", window="7d")
+    lines += [f"match = {{ wallet = {json.dumps([wallet.name for wallet in BUDGETED])} }}"]
+    lines += [f"above = {{ require = [{_GOVERNORS}] }}"]
+    # No run reaches this hard cap, but it charges the transfers of every accident. A restored node has its quota again
+    # before it signs transfers, so the cap hides no forbidden signature.
+    lines += _table("budget", id="cap", max="10000 ETH", count=10_000, window="4m")
+    lines += [f'match = {{ wallet = "{RELAYED.name}" }}']
+    lines += ["[prices]", f'SOL = "{PRICES_USD[Chain.SOLANA]} USD"', f'ETH = "{PRICES_USD[Chain.ETHEREUM]} USD"']
+    return lines
+
+
+def _relayer(cluster: Cluster, name: str, *wallets: Wallet) -> list[str]:
+    lines = _table("relayer", id=name, key=cluster.public_keys[name], wallets=[wallet.name for wallet in wallets])
     return [*lines, f"retry_approvals = [{_GOVERNORS}]"]
 
 

@@ -11,7 +11,7 @@ from checker import Checker
 from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
 from database import Database, find_programs
 from history import History
-from model import JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy
+from model import BUDGETED, JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy
 from operations import payments, policies, recovery, stops, transfers
 from programs import Programs
 from waiting import until
@@ -31,7 +31,7 @@ def founded(
     ):
         cluster.found()
         anvil.wait_until_ready()
-        draft = Policy(FOUNDERS, (), limit_coins=30, quota_holders=tuple(cluster.nodes))
+        draft = Policy(FOUNDERS, (), limit_coins=30, quota_holders=tuple(cluster.nodes), has_budgets=True)
         checker = Checker(history, Decisions(draft))
         world = World(cluster, anvil, checker, history, random.Random(seed), transfer_seconds)
         world.unlisted = {chain: world.new_recipient(chain) for chain in Chain}
@@ -73,7 +73,7 @@ def _new_database() -> Iterator[Database]:
 
 def _start_relayer(world: World) -> None:
     cluster = world.cluster
-    for wallet in (*WALLETS, JSON_RPC):
+    for wallet in (*WALLETS, JSON_RPC, *BUDGETED):
         if wallet.chain is Chain.ETHEREUM:
             address = world.wallet_addresses[wallet.name] = cluster.address_of(wallet)
             world.anvil.fund(address)

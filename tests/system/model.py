@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 from enum import Enum
+from fractions import Fraction
 
 from chain import Chain
 
@@ -12,6 +13,12 @@ QUORUM = 2
 LARGE_COINS = 5
 #: The clock difference that nodes tolerate. A restored node signs no transfer for this long, a new one for twice that.
 SKEW_SECONDS = 300
+
+#: The budget of the wallets in `BUDGETED`. Its window is longer than any run, so it never refills.
+BUDGET = "unapproved"
+BUDGET_EACH_USD = 5
+BUDGET_MAX_USD = 12
+PRICES_USD = {Chain.SOLANA: 1, Chain.ETHEREUM: 2}
 
 BACKEND = "payroll"
 ADDRESS_LIST = "payees"
@@ -41,6 +48,11 @@ WALLETS = (SOLANA_RAW, ETHEREUM_RAW, RELAYED)
 JSON_RPC = Wallet("eth-rpc", Chain.ETHEREUM, "eth", "m/2")
 #: Pays through the scripted relayer, under strict rules.
 SCRIPTED = Wallet("sol-relayed", Chain.SOLANA, "sol", "m/1", is_relayed=True)
+BUDGETED_RELAYED = Wallet("eth-budgeted", Chain.ETHEREUM, "eth", "m/3", is_relayed=True)
+#: The wallets that share the budget.
+BUDGETED = (Wallet("sol-budgeted", Chain.SOLANA, "sol", "m/3"), BUDGETED_RELAYED)
+#: The wallets of the real relayer.
+RELAYED_ON_ANVIL = (RELAYED, BUDGETED_RELAYED)
 
 
 @dataclass(frozen=True)
@@ -65,6 +77,7 @@ class Policy:
     scripted_path: str | None = SCRIPTED.path
     #: Whether the rules of that wallet need strict acknowledgements.
     is_strict: bool = True
+    has_budgets: bool = False
     version: int = 0
     hash: str = ""
 
@@ -127,6 +140,10 @@ class Payment:
     @property
     def amount(self) -> int:
         return self.coins * self.wallet.chain.coin + self.serial
+
+    @property
+    def value_usd(self) -> Fraction:
+        return Fraction(self.amount, self.wallet.chain.coin) * PRICES_USD[self.wallet.chain]
 
     def __str__(self) -> str:
         return f"{self.idempotency_key} ({self.coins} coins from {self.wallet.name} to {self.recipient.address})"

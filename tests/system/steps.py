@@ -7,6 +7,7 @@ from chain import Chain
 from model import QUORUM, THRESHOLD
 from operations import (
     backups,
+    budgets,
     host_loss,
     json_rpc,
     keys,
@@ -154,6 +155,7 @@ NOISE = (
 ALL = (
     *NOISE,
     Step("pay with a receipt", 4, _pay_with_receipt),
+    Step("spend the budget", 10, budgets.spend),
     Step("veto", 1, policies.veto),
     Step("stop nodes across a delay", 4, _stop_across_delay),
     Step("stop", 4, lambda world: stops.impose_any(world, on_hosts=world.rng.random() < 0.5)),

@@ -9,6 +9,7 @@ from cluster import FOUNDERS
 from model import LARGE_COINS, QUORUM, SOLANA_RAW, WALLETS, StopKind
 from operations import (
     backups,
+    budgets,
     failover,
     host_loss,
     json_rpc,
@@ -70,6 +71,17 @@ def lossy_failover(world: World) -> None:
     for keeps_journal in world.rng.sample((True, False), 2):
         failover.fail_over(world, database, keeps_journal=keeps_journal)
     failover.read_from_each_coordinator(world)
+
+
+@template
+def budget(world: World) -> None:
+    """A budget for two chains does not refill when the coordinator or a threshold of nodes is restored."""
+    budgets.spend(world)
+    recovery.restore_coordinator(world)
+    budgets.spend(world)
+    budgets.spend(world)
+    recovery.restore_nodes(world, 2)
+    budgets.spend(world)
 
 
 @template

@@ -7,7 +7,18 @@ import time
 from chain import WRAPPED_SOL, Chain, RpcError, base58, unsigned_transaction
 from cluster import OWN
 from history import Fault
-from model import BACKEND, ETHEREUM_RAW, LARGE_COINS, RELAYED, WALLETS, Payment, Recipient, Stop, Wallet
+from model import (
+    BACKEND,
+    BUDGET,
+    ETHEREUM_RAW,
+    LARGE_COINS,
+    RELAYED_ON_ANVIL,
+    WALLETS,
+    Payment,
+    Recipient,
+    Stop,
+    Wallet,
+)
 from party import DENIED, NOT_AUTHORISED, UNAVAILABLE, WAITING, Answer, Json, Party
 from waiting import DEADLINE_SECONDS, poll
 from world import World
@@ -118,7 +129,7 @@ def check_balances(world: World) -> None:
 def broadcast_all(world: World) -> None:
     """Broadcasts every signed Ethereum transaction that any command returned."""
     observe(world)
-    signed = [item for payment in world.checker.payments if payment.wallet is RELAYED for item in payment.signed]
+    signed = [item for it in world.checker.payments if it.wallet in RELAYED_ON_ANVIL for item in it.signed]
     for transaction in signed:
         # The chain refuses an attempt whose nonce is used, which is what makes attempts safe.
         with contextlib.suppress(RpcError):
@@ -183,6 +194,18 @@ def read_transfer(world: World, payment: Payment, seconds: int = 0) -> Answer:
     return answer
 
 
+def read(world: World, payment: Payment) -> Answer:
+    """Returns the status of a transfer or raw request, and shows it to the checker."""
+    if payment.wallet.is_relayed:
+        return read_transfer(world, payment)
+    observe(world)
+    return world.cluster.backend.attempt("request", "status", payment.request_id)
+
+
+def waits_for_budget(answer: Answer) -> bool:
+    return answer.code == WAITING and any(reason["rule"] == BUDGET for reason in answer.body.get("reasons", []))
+
+
 def policy_recipient(world: World, chain: Chain) -> Recipient:
     return next(recipient for recipient in world.decisions.policy.recipients if recipient.chain is chain)
 
@@ -213,7 +236,8 @@ def _try_forbidden(world: World, wallet: Wallet, recipient: Recipient, coins: in
 def _approve_if_asked(world: World, payment: Payment, answer: Answer) -> bool:
     """Returns false if an approval was refused, so that waiting for the outcome is pointless."""
     request_id = _id_of(answer.body)
-    if payment.coins < LARGE_COINS or answer.code != WAITING or request_id is None:
+    needs_approval = payment.coins >= LARGE_COINS or waits_for_budget(answer)
+    if not needs_approval or answer.code != WAITING or request_id is None:
         return True
     codes = []
     for approver in world.quorum():

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 from cluster import INITIATOR_KEY
 from history import Fault
-from model import CLOSED_STATES, LARGE_COINS, RELAYED, Payment
+from model import CLOSED_STATES, LARGE_COINS, RELAYED, RELAYED_ON_ANVIL, Payment
 from operations import payments, recovery
 from party import WAITING, Answer, Json, Party
 from waiting import poll, until
@@ -72,7 +72,7 @@ def retry(world: World) -> None:
 
 def settle_all(world: World) -> None:
     """Has the backend repeat every transfer that must settle. Each must reach the state that the chain shows."""
-    repeated = [it for it in world.checker.transfers if it.wallet is RELAYED and world.must_settle(it)]
+    repeated = [it for it in world.checker.transfers if it.wallet in RELAYED_ON_ANVIL and world.must_settle(it)]
     with observing(world):
         for payment in world.rng.sample(repeated, len(repeated)):
             resubmit(world, payment)
