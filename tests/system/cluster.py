@@ -23,7 +23,9 @@ INITIATOR_KEY = f"{OWN}/client/initiator.key"
 class Cluster:
     """The parties of one cluster."""
 
-    def __init__(self, root: Path, programs: Programs, history: History, database: Database | None) -> None:
+    def __init__(
+        self, root: Path, programs: Programs, history: History, database: Database | None, coordinators: int
+    ) -> None:
         self._root, self._programs, self._history = root, programs, history
         # The packaged node ignores an offset, so no other process may follow one.
         self.clock = Clock(is_adjustable=programs.node is None)
@@ -31,8 +33,8 @@ class Cluster:
         self.authority = self.new_party("authority")
         self.coordinator = self.new_party("coordinator")
         self.database = database
-        #: Two coordinators share a database. The operations that restore one know only SQLite.
-        self.coordinators = [self.coordinator, *([self.new_party("coordinator-2")] if database else [])]
+        #: The operations that restore a store expect only one.
+        self.coordinators = [self.coordinator, *([self.new_party("coordinator-2")] if coordinators > 1 else [])]
         self.operator = self.new_party("olga")
         self.backend = self.new_party(BACKEND)
         self.relayer = self.new_party("relayer")

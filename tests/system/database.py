@@ -54,9 +54,20 @@ class Server:
     def query(self, sql: str) -> str:
         return self._run("psql", *self._login, "-XAtc", sql, "postgres")
 
-    def _run(self, program: str, *arguments: str) -> str:
+    def dump(self) -> str:
+        return self._run("pg_dump", *self._login, "postgres")
+
+    def restore(self, dump: str) -> None:
+        """Replaces the database with a dump, which may be empty."""
+        self._run("dropdb", *self._login, "--force", "postgres")
+        self._run("createdb", *self._login, "postgres")
+        self._run("psql", *self._login, "-Xq", "-v", "ON_ERROR_STOP=1", "postgres", stdin=dump + "\n")
+
+    def _run(self, program: str, *arguments: str, stdin: str = "") -> str:
         command = [str(self._programs / program), *arguments]
-        done = subprocess.run(command, cwd=self._folder, user=_USER, capture_output=True, text=True, timeout=120)
+        done = subprocess.run(
+            command, cwd=self._folder, user=_USER, input=stdin, capture_output=True, text=True, timeout=120
+        )
         if done.returncode:
             raise OSError(f"{program} exits with {done.returncode}: {done.stderr}")
         return done.stdout.strip()

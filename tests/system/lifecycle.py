@@ -20,14 +20,20 @@ from world import World
 
 @contextlib.contextmanager
 def founded(
-    root: Path, programs: Programs, anvil_binary: str, seed: str, transfer_seconds: int, *, is_on_postgres: bool
+    root: Path,
+    programs: Programs,
+    anvil_binary: str,
+    seed: str,
+    transfer_seconds: int,
+    *,
+    coordinators_on_postgres: int,
 ) -> Iterator[World]:
     """Founds a cluster with a policy, an address book, a relayer and a recovery key, for one run."""
     history = History(root / "history.jsonl")
     with (
-        _new_database() if is_on_postgres else contextlib.nullcontext() as database,
+        _new_database() if coordinators_on_postgres else contextlib.nullcontext() as database,
         contextlib.closing(Anvil(anvil_binary, root / "anvil.log")) as anvil,
-        contextlib.closing(Cluster(root, programs, history, database)) as cluster,
+        contextlib.closing(Cluster(root, programs, history, database, coordinators_on_postgres or 1)) as cluster,
     ):
         cluster.found()
         anvil.wait_until_ready()

@@ -27,7 +27,8 @@ from templates import GROUPS, ON_POSTGRES, TEMPLATES, mix
 from waiting import Interrupted, interrupted
 
 GROUPED = {name: template for group in GROUPS for name, template in group.items()}
-RUNNABLE = {**TEMPLATES, **GROUPED, "mix": mix}
+MIXES = {"mix": mix, "mix-postgres": mix}
+RUNNABLE = {**TEMPLATES, **GROUPED, **MIXES}
 
 
 @dataclass(frozen=True)
@@ -68,7 +69,7 @@ def parse_arguments() -> argparse.Namespace:
         "--long",
         type=positive,
         metavar="MINUTES",
-        help="start the named templates, or `mix`, with new seeds for this long",
+        help="start the named templates, or `mix` and `mix-postgres`, with new seeds for this long",
     )
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="default: random")
     parser.add_argument("--lanes", type=positive, default=4, help="clusters that run at once; default: 4")
@@ -94,7 +95,7 @@ def plan(arguments: argparse.Namespace) -> Iterator[tuple[list[str], int]]:
     """Yields the templates and the seed of each cluster."""
     if arguments.long:
         deadline = time.monotonic() + 60 * arguments.long
-        templates = itertools.cycle(arguments.template or ["mix"])
+        templates = itertools.cycle(arguments.template or MIXES)
         seeds = itertools.takewhile(lambda _: time.monotonic() < deadline, itertools.count(arguments.seed))
         yield from (([next(templates)], seed) for seed in seeds)
         return
@@ -116,7 +117,7 @@ def run_templates(arguments: argparse.Namespace, names: list[str], seed: int) ->
             arguments.anvil,
             f"{name} {seed}",
             arguments.transfer_seconds,
-            is_on_postgres=name in ON_POSTGRES,
+            coordinators_on_postgres=ON_POSTGRES.get(name, 0),
         ) as world:
             while True:
                 world.history.record("operation", name=name, seed=seed)

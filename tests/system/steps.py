@@ -8,6 +8,7 @@ from model import QUORUM, THRESHOLD
 from operations import (
     backups,
     budgets,
+    failover,
     host_loss,
     json_rpc,
     keys,
@@ -194,6 +195,12 @@ ALL = (
     Step("repeat with a signer down", 1, rollbacks.repeat_with_signer_down, _is_at_full_strength),
     Step("restore the coordinator and the journal", 5, rollbacks.restore_with_journal, _can_transfer),
     Step("lose the host of the coordinator and the relayer", 8, host_loss.lose_host, _can_transfer),
+    Step(
+        "fail over the database",
+        12,
+        lambda world: failover.fail_over(world, keeps_journal=world.rng.random() < 0.5),
+        lambda world: world.cluster.database and _can_transfer(world),
+    ),
     Step("lose a broadcast's answer", 1, json_rpc.repeat_after_restart, _can_pay),
     Step("retry on Solana", 1, solana.retry, _is_at_full_strength),
     Step("change a path", 1, solana.change_path, _is_at_full_strength),

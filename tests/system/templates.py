@@ -31,8 +31,8 @@ Template = Callable[[World], None]
 #: The templates that need their own cluster. Lanes take them in this order, so the slow ones come first.
 TEMPLATES: dict[str, Template] = {}
 
-#: The templates whose cluster has two coordinators on PostgreSQL.
-ON_POSTGRES = ("lossy-failover",)
+#: The templates whose cluster is on PostgreSQL, with its number of coordinators.
+ON_POSTGRES = {"lossy-failover": 2, "mix-postgres": 1}
 
 #: Groups of templates that leave the cluster healed. Each group shares one cluster.
 GROUPS: tuple[dict[str, Template], ...] = (
@@ -65,11 +65,8 @@ def template(function: Template) -> Template:
 @template
 def lossy_failover(world: World) -> None:
     """Under load, PostgreSQL fails over to a standby that lacks commits. Every transfer is paid once, and reads so."""
-    database = world.cluster.database
-    if database is None:
-        raise ValueError("this template needs a cluster on PostgreSQL; list it in ON_POSTGRES")
     for keeps_journal in world.rng.sample((True, False), 2):
-        failover.fail_over(world, database, keeps_journal=keeps_journal)
+        failover.fail_over(world, keeps_journal=keeps_journal)
     failover.read_from_each_coordinator(world)
 
 

@@ -32,14 +32,19 @@ def export_records(world: World) -> str:
 
 
 def copy_coordinator(world: World) -> str:
-    file = f"copy-{world.serial()}.db"
-    world.cluster.coordinator.run("coordinator", "copy", "--config", COORDINATOR_CONFIG, "--out", file)
+    cluster, file = world.cluster, f"copy-{world.serial()}.db"
+    if cluster.database:
+        cluster.coordinator.write(file, cluster.database.primary.dump())
+    else:
+        cluster.coordinator.run("coordinator", "copy", "--config", COORDINATOR_CONFIG, "--out", file)
     world.coordinator_copies.append(file)
     return file
 
 
 def snapshot_coordinator(world: World) -> str:
     """Copies the store as a disk snapshot does, so that the coordinator cannot tell that it was restored."""
+    if world.cluster.database:
+        return copy_coordinator(world)
     home, file = world.cluster.coordinator.home, f"snapshot-{world.serial()}.db"
     with (
         closing(sqlite3.connect(home / OWN / "coordinator.db")) as store,
@@ -57,7 +62,9 @@ def lose_coordinator(world: World, copy: str | None = None) -> None:
         payments.observe(world)
     host.kill()
     host.erase(f"{OWN}/coordinator.db*")
-    if copy:
+    if database := world.cluster.database:
+        database.primary.restore((host.home / copy).read_text() if copy else "")
+    elif copy:
         store = host.home / OWN / "coordinator.db"
         store.touch(0o600)
         store.write_bytes((host.home / copy).read_bytes())
