@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 from clock import Clock
 from history import Fault, History
 from programs import Programs
-from waiting import DEADLINE_SECONDS, check_interrupt, poll
+from waiting import DEADLINE_SECONDS, check_interrupt, poll, until
 
 Json = dict[str, Any]
 T = TypeVar("T")
@@ -161,6 +161,15 @@ class Party:
             self._history.record("kill", party=self.name)
             self._service.kill()
             self._service.wait()
+            self._service = None
+
+    def upgrade(self) -> None:
+        """Installs the new binaries, and stops the party's service with SIGTERM."""
+        self._history.record("upgrade", party=self.name)
+        self._programs = self._programs.successor or self._programs
+        if service := self._service:
+            service.terminate()
+            until(f"the service of {self.name} has stopped", lambda: service.poll() is not None)
             self._service = None
 
     def check_service(self) -> None:

@@ -19,6 +19,8 @@ class Programs:
 
     quorate: Path
     node: Path | None
+    #: The binaries that an upgrade installs, if these are an earlier release.
+    successor: "Programs | None" = None
 
     def command(self, words: Sequence[str]) -> list[str]:
         """Returns the command line for the arguments of a `quorate` subcommand."""

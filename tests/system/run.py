@@ -21,6 +21,7 @@ from pathlib import Path
 from chain import find_anvil
 from history import Fault
 from lifecycle import conclude, founded
+from operations.upgrades import upgrade
 from programs import Programs
 from steps import noise
 from templates import GROUPS, ON_POSTGRES, TEMPLATES, mix
@@ -28,7 +29,8 @@ from waiting import Interrupted, interrupted
 
 GROUPED = {name: template for group in GROUPS for name, template in group.items()}
 MIXES = {"mix": mix, "mix-postgres": mix}
-RUNNABLE = {**TEMPLATES, **GROUPED, **MIXES}
+UPGRADES = {"upgrade": upgrade, "upgrade-postgres": upgrade}
+RUNNABLE = {**TEMPLATES, **GROUPED, **MIXES, **UPGRADES}
 
 
 @dataclass(frozen=True)
@@ -58,6 +60,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quorate", type=Path, help="the binary to test")
     parser.add_argument("--node", type=Path, metavar="FILE", help="a `quorate-node` binary for the nodes' hosts")
+    parser.add_argument("--old", type=Path, metavar="FILE", help="the earlier `quorate` that the upgrades start from")
     parser.add_argument(
         "--template",
         action="append",
@@ -81,9 +84,11 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     arguments.programs = Programs(arguments.quorate.resolve(), arguments.node and arguments.node.resolve())
     arguments.anvil = find_anvil()
-    for binary in filter(None, (arguments.quorate, arguments.node)):
+    for binary in filter(None, (arguments.quorate, arguments.node, arguments.old)):
         if not (binary.is_file() and os.access(binary, os.X_OK)):
             parser.error(f"{binary} is not an executable; build it with `cargo build`")
+    if not arguments.old and UPGRADES.keys() & set(arguments.template or ()):
+        parser.error("an upgrade needs the earlier release; name its binary with --old")
     if not (arguments.anvil and shutil.which(arguments.anvil)):
         parser.error("anvil was not found; put it on PATH or set QUORATE_ANVIL")
     if not shutil.which("curl"):
@@ -99,7 +104,7 @@ def plan(arguments: argparse.Namespace) -> Iterator[tuple[list[str], int]]:
         seeds = itertools.takewhile(lambda _: time.monotonic() < deadline, itertools.count(arguments.seed))
         yield from (([next(templates)], seed) for seed in seeds)
         return
-    selected = arguments.template or [*TEMPLATES, *GROUPED]
+    selected = arguments.template or [*(UPGRADES if arguments.old else ()), *TEMPLATES, *GROUPED]
     for group in GROUPS:
         if names := [name for name in selected if name in group]:
             yield names, arguments.seed
@@ -113,7 +118,7 @@ def run_templates(arguments: argparse.Namespace, names: list[str], seed: int) ->
     try:
         with founded(
             root,
-            arguments.programs,
+            Programs(arguments.old.resolve(), None, arguments.programs) if name in UPGRADES else arguments.programs,
             arguments.anvil,
             f"{name} {seed}",
             arguments.transfer_seconds,

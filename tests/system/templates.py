@@ -32,7 +32,7 @@ Template = Callable[[World], None]
 TEMPLATES: dict[str, Template] = {}
 
 #: The templates whose cluster is on PostgreSQL, with its number of coordinators.
-ON_POSTGRES = {"lossy-failover": 2, "mix-postgres": 1}
+ON_POSTGRES = {"lossy-failover": 2, "upgrade-postgres": 2, "mix-postgres": 1}
 
 #: Groups of templates that leave the cluster healed. Each group shares one cluster.
 GROUPS: tuple[dict[str, Template], ...] = (

@@ -1,0 +1,54 @@
+"""The upgrade of a cluster that an earlier release has founded."""
+
+from dataclasses import replace
+
+from history import Fault
+from model import LARGE_COINS, RELAYED, Payment
+from operations import backups, budgets, load, payments, policies, recovery, transfers
+from party import Party
+from world import World
+
+
+def upgrade(world: World) -> None:
+    """Follows docs/guides/upgrades.md under load, and then adds budgets. No accepted transfer needs a repetition."""
+    cluster = world.cluster
+    half_approved, (first, second) = world.new_payment(RELAYED, LARGE_COINS), world.quorum()
+    payments.submit(world, half_approved)
+    transfers.approve(half_approved, str(half_approved.request_id), first)
+
+    with load.sending(world) as sent:
+        load.wait_for_payments(world, sent)
+        backups.back_up(world)
+        backups.copy_coordinator(world)
+
+        cluster.operator.upgrade()
+        for host in (*cluster.coordinators, *cluster.nodes.values()):
+            cluster.operator.retry("cluster", "upgrade-check")
+            _upgrade_host(world, host, sent)
+        if left := cluster.operator.retry("cluster", "upgrade-check")["left"]:
+            raise Fault("liveness", f"every host is upgraded, but `cluster upgrade-check` lists {left}")
+        _upgrade_host(world, cluster.relayer, sent)
+        for party in cluster.parties:
+            if not party.is_running:
+                party.upgrade()
+
+        transfers.approve(half_approved, str(half_approved.request_id), second)
+        load.wait_until_final(world, half_approved)
+        policies.install(world, replace(world.decisions.policy, has_budgets=True))
+        load.wait_for_payments(world, sent)
+
+    for payment in sent:
+        load.wait_until_final(world, payment)
+    payments.check_receipt(world, sent[0], cluster.backend)
+    for _ in range(3):
+        budgets.spend(world)
+    # The only backups are those of the earlier release.
+    recovery.restore_nodes(world, 1)
+
+
+def _upgrade_host(world: World, host: Party, sent: list[Payment]) -> None:
+    host.upgrade()
+    world.cluster.start(host)
+    load.wait_for_payments(world, sent)
+    recovery.wait_until_healed(world)
+    payments.pay_any(world)
