@@ -31,12 +31,14 @@ use crate::end_to_end::{
 };
 
 const CHAIN_ID: u64 = 31_337;
+/// The number of children of the wallet `deposits`.
+const DEPOSIT_ADDRESSES: u32 = 100_000;
 const THIEF: [u8; 20] = [0x66; 20];
 const PAYEE: [u8; 20] = [0xee; 20];
 
 /// Returns the number of deposit addresses that are watched.
 fn lookahead() -> u32 {
-    quick_or_full(1_000, 100_000)
+    quick_or_full(1_000, DEPOSIT_ADDRESSES)
 }
 
 fn text(address: [u8; 20]) -> String {
@@ -286,13 +288,19 @@ impl Fixture {
     }
 
     async fn one_endpoint_alerts_but_does_not_freeze(&self) {
+        // Two readings of a block are compared only if the same addresses were watched for both.
+        // The deposits to the last address make the watcher add another lookahead, if it can.
+        let watched = &self.watched;
+        let all_addresses = f64::from(DEPOSIT_ADDRESSES.min(2 * lookahead()));
+        let has_all = async || watched.metric("addresses").await >= all_addresses;
+        watched.until("the further addresses are watched", has_all).await;
+
         self.proxy.set(Profile::HidingLogs);
         let hash = self.mine_from(THIEF, self.take(&self.chain.token, USDC)).await;
         assert_eq!(
             self.watched.event("outflow-unsigned", &hash).await["endpoints"],
             json!(["anvil"])
         );
-        let watched = &self.watched;
         watched
             .until("a disagreement", async || !watched.events("endpoints-disagree").is_empty())
             .await;
