@@ -380,7 +380,8 @@ fn an_undecided_outflow_is_reported_once_and_then_cleared() {
 #[test]
 fn the_outflows_of_a_removed_chain_hide_no_others() {
     with_journal(|journal| {
-        let (tx, removed) = (&journal.tx, Chain::Ethereum(10));
+        let tx = &journal.tx;
+        let removed = Chain::Ethereum(10);
         let endpoints = [(CHAIN, "honest".to_owned()), (removed, "removed".to_owned())];
         let follower = followers::register(tx, &endpoints).unwrap()[1];
         let directory = Directory {

@@ -26,7 +26,8 @@ const NOW_MS: u64 = 1_800_000_000_000;
 /// Has the only endpoint report a block, and its parent as final.
 fn report(tx: &Tx<'_>, directory: &Directory, height: u64, movements: Vec<Movement>) {
     let parent_height = height.saturating_sub(1);
-    let (hash, parent) = (height.to_string(), parent_height.to_string());
+    let hash = height.to_string();
+    let parent = parent_height.to_string();
     let block = Block { height, hash, parent, parent_height, movements, ..Block::default() };
     let head =
         Head { height, hash: None, final_height: parent_height, finality: FinalityBasis::Height };
@@ -69,7 +70,8 @@ fn a_traced_loss_raises_an_alert_whoever_sent_the_transaction() {
             payouts: Vec::new(),
             is_complete: true,
         };
-        let (transaction, amount) = ("theft".to_owned(), Amount::from_u64(5));
+        let transaction = "theft".to_owned();
+        let amount = Amount::from_u64(5);
         let theft = InnerTransfer { transaction, origin, from: DELEGATED, to, amount };
         let holding = Holding { address: DELEGATED, asset: Asset::Native };
         let in_block = HoldingInBlock { tx: &tx, directory: &directory, holding, reread: &reread };

@@ -281,7 +281,8 @@ fn one_endpoint_cannot_have_an_unspendable_deposit_confirmed() {
 #[test]
 fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
     let chain = Chain::parse("bitcoin:regtest").unwrap();
-    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let mut first = Connection::open_in_memory();
+    let mut second = Connection::open_in_memory();
     let (lost, reward) =
         (Books::open(first.as_mut().unwrap(), chain), deposit("coinbase", CUSTOMER));
     lost.report(&ALL, &block(10, &[(&reward, Cause::Immature)]));
@@ -307,7 +308,8 @@ fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
 #[test]
 fn a_coinbase_output_that_matures_in_skipped_blocks_is_released_after_a_lost_journal() {
     let chain = Chain::parse("bitcoin:regtest").unwrap();
-    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let mut first = Connection::open_in_memory();
+    let mut second = Connection::open_in_memory();
     let lost = Books::open(first.as_mut().unwrap(), chain);
     let [released, held] = ["released", "held"].map(|name| deposit(name, CUSTOMER));
     lost.report(&ALL, &block(10, &[(&released, Cause::Immature)]));
@@ -329,7 +331,8 @@ fn a_coinbase_output_that_matures_in_skipped_blocks_is_released_after_a_lost_jou
 
 #[test]
 fn a_recovery_between_the_pages_of_one_block_books_each_row_once() {
-    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let mut first = Connection::open_in_memory();
+    let mut second = Connection::open_in_memory();
     let lost = Books::open(first.as_mut().unwrap(), CHAIN);
     let deposits = Vec::from_iter((0..300).map(|it| deposit(&it.to_string(), CUSTOMER)));
     let full = block(10, &Vec::from_iter(deposits.iter().map(|it| (it, Cause::Transfer))));
@@ -523,7 +526,8 @@ fn the_hashes_before_a_replaced_final_block_never_expire() {
 
 #[test]
 fn a_replacement_after_a_recovery_is_checked_at_once_and_covers_the_earlier_blocks() {
-    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let mut first = Connection::open_in_memory();
+    let mut second = Connection::open_in_memory();
     let lost = Books::open(first.as_mut().unwrap(), CHAIN);
     lost.report(&ALL, &paid(10, &deposit("replaced", CUSTOMER)));
     lost.mine(&ALL, 11..=15);
@@ -545,7 +549,8 @@ fn a_replacement_after_a_recovery_is_checked_at_once_and_covers_the_earlier_bloc
 #[test]
 fn recovered_pages_show_that_an_address_was_emptied_before_a_marked_loss() {
     for (swept, is_emptied) in [("-5", true), ("-4", false)] {
-        let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+        let mut first = Connection::open_in_memory();
+        let mut second = Connection::open_in_memory();
         let lost = Books::open(first.as_mut().unwrap(), CHAIN);
         lost.report(&ALL, &paid(10, &deposit("replaced", CUSTOMER)));
         lost.mine(&ALL, 11..=15);
@@ -568,7 +573,8 @@ fn recovered_pages_show_that_an_address_was_emptied_before_a_marked_loss() {
 
 #[test]
 fn a_recovered_journal_doubts_the_block_of_every_contract_deposit_in_its_pages() {
-    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let mut first = Connection::open_in_memory();
+    let mut second = Connection::open_in_memory();
     let lost = Books::open(first.as_mut().unwrap(), CHAIN);
     lost.report(&ALL, &paid(10, &deposit("direct", CUSTOMER)));
     lost.mine(&ALL, 11..=15);
@@ -596,7 +602,8 @@ fn a_recovered_journal_doubts_the_block_of_every_contract_deposit_in_its_pages()
 
 #[test]
 fn a_recovery_forgets_the_blocks_of_a_backup_that_were_not_final() {
-    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let mut first = Connection::open_in_memory();
+    let mut second = Connection::open_in_memory();
     let lost = Books::open(first.as_mut().unwrap(), CHAIN);
     lost.mine(&ALL, 10..=20);
     let (page, backup) = (lost.seal(), Books::open(second.as_mut().unwrap(), CHAIN));
