@@ -242,7 +242,8 @@ fn evidence_is_refused_if_its_round_1_is_not_that_of_the_accused() {
 fn a_batched_envelope_has_the_size_limit_of_a_single_one() {
     let committee = Committee::new(2, 1);
     let session = SessionId::from_bytes([1; 32]);
-    let (from, to) = (committee.node(1), Recipient::Everyone);
+    let from = committee.node(1);
+    let to = Recipient::Everyone;
     let header = Header { kind: Kind::ReshareRound1, session, round: 1, from, to };
     let mut bytes = Envelope::seal(committee.identity(1), &header, &vec![0; MAX_BODY]);
 

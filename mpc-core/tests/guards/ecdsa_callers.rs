@@ -64,7 +64,8 @@ fn a_fused_run_needs_a_request_for_its_signers() {
 #[test]
 fn a_signer_responds_and_explains_only_with_its_own_identity() {
     let signers = Signers::deal(Purpose::Ecdsa, 2, 3, 1);
-    let (committee, set) = (&signers.committee, signers.set(&[1, 2]));
+    let committee = &signers.committee;
+    let set = signers.set(&[1, 2]);
     let (roster, outsider) = (&committee.roster, committee.identity(3));
     let (_, mut states, openings) = open(&signers, &request(&signers, &set));
     let refusal = Err(Misuse::IdentityMismatch.into());
@@ -79,7 +80,8 @@ fn a_signer_responds_and_explains_only_with_its_own_identity() {
 #[test]
 fn responses_with_the_identity_as_nonce_give_no_signature() {
     let signers = Signers::deal(Purpose::EcdsaRaw, 2, 2, 1);
-    let (committee, set) = (&signers.committee, signers.set(&[1, 2]));
+    let committee = &signers.committee;
+    let set = signers.set(&[1, 2]);
     let request = signers.request(&set, &DerivationPath::default(), &Payload::RawDigest([0; 32]));
     let (entry, states, openings) = open(&signers, &request);
     let respond = |(node, state): (&NodeId, Opened)| {

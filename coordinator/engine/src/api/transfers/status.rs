@@ -1,8 +1,8 @@
 //! Converts a stored transfer to the status that a caller may see.
 //!
-//! Whoever has a signed transaction can broadcast it, so not every caller gets it. An *attempt* is
-//! the relayer's request to sign a transaction for the transfer. An *observer* is an independent
-//! service that confirms from the chain that attempts can never pay.
+//! Signed transactions are withheld from some callers, because their holder can broadcast them. An
+//! *attempt* is the relayer's request to sign a transaction for the transfer. An *observer* is an
+//! independent service that confirms from the chain that attempts can never pay.
 
 use quorate_coordinator_store::transfer_machine::{
     LinkedRequest, TRANSFER_CLOSED, TransferRecord, UnknownReason,
