@@ -187,6 +187,7 @@ suite! {
         a_transfer_is_listed_once_and_archived_only_when_ended
         a_raw_request_is_found_by_its_hash
         a_row_of_the_books_names_the_payments_of_its_recipient
+        final_transfers_after_the_last_booked_block_are_unbooked
         a_relayer_causes_a_bounded_number_of_events
         observations_end_a_round_whose_retry_is_withdrawn
     }

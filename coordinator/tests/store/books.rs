@@ -23,7 +23,9 @@ use super::{Backend, PostgresBackend};
 const DAY: u64 = 86_400_000;
 const HOUR: u64 = 3_600_000;
 const NOW: u64 = 100 * DAY;
-const CHAIN: &str = "ethereum:1";
+pub(super) const CHAIN: &str = "ethereum:1";
+/// The last block that a book covers.
+pub(super) const BLOCK: u64 = 77;
 
 fn seal(page: Page) -> VerifiedPage {
     let bytes = page.encode();
@@ -38,7 +40,7 @@ fn seal(page: Page) -> VerifiedPage {
 fn first(watcher: &str, book: &str, issued_ms: u64) -> VerifiedPage {
     let mut page = Page::first("c-test".into(), watcher.into(), book.into(), issued_ms);
     let mut progress = ChainProgress::default();
-    (progress.chain, progress.block) = (CHAIN.into(), 77);
+    (progress.chain, progress.block) = (CHAIN.into(), BLOCK);
     page.chains.push(progress);
     seal(page)
 }
@@ -165,7 +167,7 @@ impl Books {
                 !sum(&|row| row.kind == RowKind::Unexplained && row.address == **address).is_zero()
             });
             assert_eq!(total.unexplained_addresses, addresses.len() as u64);
-            assert_eq!(total.progress.as_ref().map(|it| it.block), Some(77));
+            assert_eq!(total.progress.as_ref().map(|it| it.block), Some(BLOCK));
         }
     }
 

@@ -658,6 +658,52 @@ pub(super) async fn a_row_of_the_books_names_the_payments_of_its_recipient(backe
     assert_eq!(ids, [(id_of(&raw), false), (id_of(&transfers[3]), true)]);
 }
 
+pub(super) async fn final_transfers_after_the_last_booked_block_are_unbooked(
+    backend: &dyn Backend,
+) {
+    let stores = Stores::open(backend);
+    let unbooked = |wallet: &str, bounds| {
+        stores.transfers.unbooked(wallet.into(), books::CHAIN.into(), bounds)
+    };
+    assert!(unbooked("hot", ALL).await.expect("read").is_none(), "there are no books yet");
+
+    let appended = stores.transfers.append_pages(books::book([]), Default::default(), NOW);
+    appended.await.expect("stored").expect("accepted");
+
+    let reports = [
+        ("final", books::BLOCK + 2),
+        ("final", books::BLOCK),
+        ("included", books::BLOCK + 1),
+        ("final", books::BLOCK + 1),
+    ];
+    let mut ids = Vec::new();
+    for (number, (outcome, block)) in (1..).zip(reports) {
+        let transfer = stores.transfer(&format!("key-{number}")).await;
+        let part = v1::ChainReport {
+            transfer_id: transfer.digest().to_vec().into(),
+            outcome: outcome.into(),
+            transaction_hash: stores.pay(&[&transfer], number, number).await,
+            block,
+            ..Default::default()
+        };
+        let report = NewReport { issued_ms: 1, transfers: vec![part], ..relayer_report() };
+        assert!(stores.transfers.report(report, NOW).await.expect("stored").is_empty());
+        ids.push(TransferId::of(&transfer));
+    }
+
+    let mut after = None;
+    for expected in [ids[3], ids[0]] {
+        let bounds = PageBounds { after, limit: 1, ..ALL };
+        let page = unbooked("hot", bounds).await.expect("read").expect("books");
+        assert_eq!(Vec::from_iter(page.transfers.iter().map(|it| it.id())), [expected]);
+        after = page.next;
+    }
+    assert_eq!(after, None);
+
+    let other = unbooked("cold", ALL).await.expect("read").expect("books");
+    assert!(other.transfers.is_empty());
+}
+
 /// Returns whether PostgreSQL accepts these statements.
 fn psql(url: &str, sql: &str) -> bool {
     let ran = std::process::Command::new("psql").args([url, "-qc", sql]).output();
