@@ -38,6 +38,11 @@ impl Workload {
             chain.fund(&address, if index % 10 == 9 { 0 } else { 2 }, 0).await;
             workload.deposits.push(chain.pay(&address, 2 * AMOUNT).await);
             workload.addresses.push(address);
+
+            // Anvil can drop transactions once its pool holds more than fit in a block.
+            if index % 100 == 99 {
+                deployment.wait_for_blocks(1).await;
+            }
         }
         // As a backend does, sweep only what the watcher has confirmed.
         deployment
