@@ -35,6 +35,8 @@ use crate::chains::settings::RpcSettings;
 
 /// The time for which slower endpoints are awaited once a call has enough answers.
 const GRACE: Duration = Duration::from_millis(500);
+/// The number of times that a query is repeated at an endpoint that may be behind.
+const REPEATS: usize = 2;
 
 /// Returns whether an endpoint serves this chain.
 pub(crate) type IdentityCheck = fn(Endpoint, Chain) -> BoxFuture<'static, Result<bool, RpcError>>;
@@ -189,8 +191,8 @@ impl Endpoints {
         F: Future<Output = Result<T, RpcError>> + Send,
     {
         // One lying endpoint must not cut the others short, so this also waits for a quorum.
-        let (mut values, errors) =
-            self.collect_quorum(&|it| ask(it.with_priority(Priority::Broadcast)).boxed()).await;
+        let urgent = self.with_priority(Priority::Broadcast);
+        let (mut values, errors) = urgent.collect_quorum(&|it| ask(it).boxed()).await;
         values.pop().ok_or_else(|| too_few(0, self.quorum, errors))
     }
 
@@ -222,7 +224,7 @@ impl Endpoints {
         let mut silent: Vec<Option<Endpoint>> = Vec::new();
         for (index, endpoint) in self.all.iter().map(Endpoint::for_query).enumerate() {
             silent.push(Some(endpoint.clone()));
-            pending.push(async move { (index, checked(endpoint, ask).await) });
+            pending.push(async move { (index, ask_repeatedly(endpoint, ask, count).await) });
         }
 
         let (mut errors, mut deadline) = (Vec::new(), None);
@@ -277,6 +279,29 @@ impl Endpoints {
         let equal = values.iter().map(|value| values.iter().filter(|it| *it == value).count());
         let others = self.all.len().saturating_sub(equal.max().filter(|it| *it >= self.quorum)?);
         Some(if others < self.quorum { Tally::Decided } else { Tally::Enough })
+    }
+}
+
+/// Asks one endpoint, which gives at most one answer. While answers are short, a query that it
+/// rejects as behind, or for an unknown cause, is repeated.
+///
+/// A load balancer may pass the next call to a node that has the block. An attempt needs many
+/// queries, so starting all of them again after one failure would rarely succeed there.
+async fn ask_repeatedly(
+    endpoint: Endpoint,
+    ask: &Query<'_, ()>,
+    count: &(dyn Fn() -> Tally + Sync),
+) -> Result<(), RpcError> {
+    // A node can answer a second broadcast as a duplicate, which would hide its rejection.
+    let limit = if endpoint.priority() == Priority::Broadcast { 0 } else { REPEATS };
+    let mut repeats = 0..limit;
+    loop {
+        let answer = checked(endpoint.clone(), ask).await;
+        let may_be_behind =
+            matches!(answer, Err(RpcError::Rejected { class: ErrorClass::Unavailable, .. }));
+        if !may_be_behind || count() != Tally::Short || repeats.next().is_none() {
+            return answer;
+        }
     }
 }
 

@@ -117,6 +117,10 @@ impl Endpoint {
         Self { priority, ..self.clone() }
     }
 
+    pub(super) const fn priority(&self) -> Priority {
+        self.priority
+    }
+
     /// Returns a clone that records the queueing of its own calls.
     pub(super) fn for_query(&self) -> Self {
         Self { queueing: Arc::default(), ..self.clone() }

@@ -164,11 +164,12 @@ async fn a_legacy_receipt_without_a_price_has_that_of_its_attempt() {
 
 #[tokio::test]
 async fn a_failed_receipt_call_is_repeated_without_a_new_block() {
-    let failure = Mutex::new(Some(json!({"code": -32000, "message": "internal error"})));
+    // The query and both of its immediate repeats fail.
+    let failures = Mutex::new(vec![json!({"code": -32000, "message": "internal error"}); 3]);
     let mut driver = driver(move |method, params| match method {
         "eth_getTransactionCount" => Some(json!("0x1")),
         "eth_getTransactionReceipt" => {
-            failure.lock().unwrap().take().or_else(|| Some(receipt(&params[0])))
+            failures.lock().unwrap().pop().or_else(|| Some(receipt(&params[0])))
         }
         _ => None,
     })

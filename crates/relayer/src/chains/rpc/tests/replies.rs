@@ -1,6 +1,9 @@
 //! The classes of errors, and the bounds on responses.
 
-use std::io::Write as _;
+use std::{
+    io::Write as _,
+    sync::{Arc, Mutex},
+};
 
 use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
@@ -89,6 +92,48 @@ async fn a_pruned_endpoint_gives_way_to_another() {
     let bodies = [error(4444, ""), json!({"result": 7}).to_string()];
     let (_, endpoints) = scripted::chain(EVM, &[10; 2], move |n, _, _| reply(200, &*bodies[n]));
     assert_eq!(endpoints.first(|it| async move { it.call("read", json!([])).await }).await, Ok(7));
+}
+
+/// Reads from endpoints that lack the block for these numbers of calls. Returns the result, and the
+/// calls that each endpoint received.
+async fn read_while_behind(failures: &'static [usize]) -> (Option<u64>, Vec<usize>) {
+    let calls = Arc::new(Mutex::new(vec![0; failures.len()]));
+    let counted = Arc::clone(&calls);
+    let script = move |index: usize, _: &str, _: &Value| {
+        let mut calls = counted.lock().unwrap();
+        calls[index] += 1;
+        if calls[index] <= failures[index] {
+            return reply(200, error(-32000, "header not found"));
+        }
+        reply(200, json!({"result": 7}).to_string())
+    };
+
+    let (_, endpoints) = scripted::chain(EVM, &vec![10; failures.len()], script);
+    let answer = endpoints.ranked(|it| async move { it.call("read", json!([])).await }).await;
+    (answer.ok(), calls.lock().unwrap().clone())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endpoint_that_is_behind_is_asked_again_only_while_answers_are_short() {
+    assert_eq!(read_while_behind(&[2]).await, (Some(7), vec![3]));
+    assert_eq!(read_while_behind(&[9]).await, (None, vec![3]));
+    assert_eq!(read_while_behind(&[0, 9, 9]).await, (None, vec![1, 3, 3]));
+
+    let (answer, calls) = read_while_behind(&[0, 0, 9]).await;
+    assert_eq!(answer, Some(7));
+    assert!(calls[2] < 3, "{calls:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_broadcast_is_not_repeated() {
+    let messages = Mutex::new(["internal error", "already known"].into_iter());
+    let script = move |_: usize, _: &str, _: &Value| {
+        reply(200, error(-32000, messages.lock().unwrap().next().unwrap()))
+    };
+
+    let (_, endpoints) = scripted::chain(EVM, &[10], script);
+    let sent = endpoints.any(|it| async move { it.call::<Value>("send", json!([])).await });
+    assert_eq!(sent.await.unwrap_err().class(), Unavailable);
 }
 
 #[tokio::test(start_paused = true)]
