@@ -125,11 +125,11 @@ else
 fi
 
 say "a payment"
-quietly quorate key create hot --json --quiet
+key_id=$(quorate key create hot --json --quiet | jq -r .key_id)
 cat >>custody/policy.toml <<END
 [[wallet]]
 id = "hot"
-key_id = "$(jq -r .key_id said)"
+key_id = "$key_id"
 chain = "solana:localnet"
 kinds = ["transfer"]
 max_fee = "1000000"
