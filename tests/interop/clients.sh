@@ -12,8 +12,8 @@ cd "$(dirname "$0")/../.."
 root=$PWD
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git ls-files -z --cached --others --exclude-standard .gitignore package.json clients examples vectors/client vectors/tron docs/openapi.json |
-  xargs -0 cp --parents -t "$work"
+git ls-files -z --cached --others --exclude-standard .gitignore package.json clients examples vectors/client vectors/tron docs/openapi.json \
+  crates/policy/tests/data/psbt | xargs -0 cp --parents -t "$work"
 
 # A repository of that copy, so that uncommitted changes are installed from git too.
 in_repository() { git -C "$work" --git-dir repository.git --work-tree . -c user.name=CI -c user.email=ci@example.com "$@"; }
