@@ -97,11 +97,11 @@ async fn a_pruned_endpoint_gives_way_to_another() {
 /// Reads from endpoints that lack the block for these numbers of calls. Returns the result, and the
 /// calls that each endpoint received.
 async fn read_while_behind(failures: &'static [usize]) -> (Option<u64>, Vec<usize>) {
-    let calls = Arc::new(Mutex::new(vec![0; failures.len()]));
+    let calls = Arc::new(Mutex::new(vec![0_usize; failures.len()]));
     let counted = Arc::clone(&calls);
     let script = move |index: usize, _: &str, _: &Value| {
         let mut calls = counted.lock().unwrap();
-        calls[index] += 1;
+        calls[index] = calls[index].saturating_add(1);
         if calls[index] <= failures[index] {
             return reply(200, error(-32000, "header not found"));
         }
