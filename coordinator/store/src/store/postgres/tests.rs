@@ -3,8 +3,8 @@
 
 mod faults;
 mod proxy;
-mod refund;
 mod restarts;
+mod round_trips;
 
 use std::{sync::mpsc, thread::sleep, time::Duration};
 

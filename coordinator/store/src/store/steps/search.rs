@@ -18,7 +18,7 @@ use crate::store::{
 mod condition;
 mod entry;
 mod groups;
-pub(super) mod index;
+pub(in crate::store) mod index;
 mod member;
 pub(in crate::store) mod paid;
 mod shown;

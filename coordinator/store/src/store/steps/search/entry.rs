@@ -19,12 +19,29 @@ use quorate_proto::v1;
 use crate::store::{
     RequestId, StoreError,
     search::{KeyFinder, terms},
-    sql::{AsParam, Database, Value, params},
-    steps::{conflicts, exists, hashes},
+    sql::{AsParam, Database, Row, Value, params},
+    steps::{conflicts, hashes},
 };
 
 /// Maximum requests, intent bytes and transfers per batch. Payments wait while a batch is written.
 pub(super) const BATCH: (u16, usize, usize) = (128, 2 << 20, 512);
+/// The number of requests that are read in one round trip. It is small because intents can be large.
+const READ_AHEAD: usize = 16;
+
+/// Reads a request and the number of its recorded conflict keys, unless it is archived, or an
+/// attempt or retry of a transfer. A transfer already has the hashes of its attempts.
+const REQUEST: &str = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, \
+     (SELECT count(*) FROM request_conflict WHERE request_conflict.request = ?1) \
+     FROM request WHERE id = ?1 AND archived_ms IS NULL \
+     AND NOT EXISTS (SELECT 1 FROM transfer_link WHERE linked = ?1)";
+
+/// The part of a request that the index lacks.
+#[derive(Clone, Copy)]
+pub(super) enum MissingPart {
+    Entry,
+    /// The transaction hash, which a request gets when it is released.
+    Hash,
+}
 
 pub(super) struct Entry {
     id: RequestId,
@@ -63,40 +80,51 @@ impl<'a> Gatherer<'a> {
         self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
     }
 
-    /// Adds the transaction hash of a request that has been released. A transfer already has those
-    /// of its attempts.
-    pub(super) fn add_hash(&mut self, id: RequestId) -> Result<(), StoreError> {
+    /// Adds requests in order until the batch is full. Returns how many of them it has covered.
+    pub(super) fn add(
+        &mut self,
+        requests: &[(RequestId, MissingPart)],
+    ) -> Result<usize, StoreError> {
+        let db = self.db;
+        let mut covered = 0_usize;
+        for group in requests.chunks(READ_AHEAD) {
+            let mut answers = Vec::new();
+            for (id, _) in group {
+                answers.push(db.ask_row(REQUEST, params![id.as_bytes()])?);
+            }
+
+            for ((id, part), answer) in group.iter().zip(answers) {
+                match (answer.wait()?, part) {
+                    (Some(row), MissingPart::Entry) => self.add_entry(*id, row)?,
+                    (Some(row), MissingPart::Hash) => self.add_hash(*id, row)?,
+                    (None, _) => {}
+                }
+                covered = covered.saturating_add(1);
+                if self.is_full() {
+                    return Ok(covered);
+                }
+            }
+        }
+        Ok(covered)
+    }
+
+    /// Adds the transaction hash from a row of [`REQUEST`].
+    fn add_hash(&mut self, id: RequestId, mut row: Row) -> Result<(), StoreError> {
         if self.hashes.contains_key(&id) {
             return Ok(());
         }
-        let sql = "SELECT signed_intent, detail FROM request WHERE id = ?1 \
-             AND NOT EXISTS (SELECT 1 FROM transfer_link WHERE linked = ?1)";
-        let Some(mut row) = self.db.row(sql, params![id.as_bytes()])? else {
-            return Ok(());
-        };
-        let bytes: Vec<u8> = row.take(0)?;
+        let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
-        let status = v1::RequestStatus::decode(row.take::<Bytes>(1)?).unwrap_or_default();
+        let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
         let signed = SignedIntent::decode(&bytes).ok();
         let hash = signed.and_then(|signed| hashes::of(signed.intent(), &status.signed_tx));
         self.hashes.extend(hash.map(|hash| (id, hash)));
         Ok(())
     }
 
-    /// Adds a request, unless it is archived or deleted, or an attempt or retry of a transfer. An
-    /// undecodable one is indexed by its other fields.
-    pub(super) fn add(&mut self, id: RequestId) -> Result<(), StoreError> {
-        let sql = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, archived_ms \
-             FROM request WHERE id = ?";
-        let Some(mut row) = self.db.row(sql, params![id.as_bytes()])? else {
-            return Ok(());
-        };
-        let linked = "SELECT 1 FROM transfer_link WHERE linked = ? LIMIT 1";
-        if row.take::<Option<i64>>(6)?.is_some() || exists(self.db, linked, params![id.as_bytes()])?
-        {
-            return Ok(());
-        }
-
+    /// Adds the entry for a row of [`REQUEST`]. An undecodable request is indexed by its other
+    /// fields.
+    fn add_entry(&mut self, id: RequestId, mut row: Row) -> Result<(), StoreError> {
         let (number, created_ms) = (row.take(0)?, row.take(1)?);
         let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
@@ -116,7 +144,7 @@ impl<'a> Gatherer<'a> {
             .map(|decoded| (decoded.transfers, exclusive_keys(&decoded.conflicts)))
             .unwrap_or_default();
         // The migration copies only the keys that a request still held, so compare the number.
-        if !conflict_keys.is_empty() && conflicts::count(self.db, id)? >= conflict_keys.len() {
+        if usize::try_from(row.count(6)?).unwrap_or(usize::MAX) >= conflict_keys.len() {
             conflict_keys.clear();
         }
 

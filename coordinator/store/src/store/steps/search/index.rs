@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    entry::{self, BATCH, Entry, Gatherer},
+    entry::{self, BATCH, Entry, Gatherer, MissingPart},
     insist_on_indexes, start_of,
 };
 use crate::store::{
@@ -13,7 +13,7 @@ use crate::store::{
     lists::Place,
     runner::Runner,
     search::{Indexed, KeyFinder},
-    sql::{Database, params},
+    sql::{Database, Row, params},
     steps::{event_table, hashes, pages::bound},
 };
 
@@ -28,7 +28,7 @@ struct Mark {
     back_to: Place,
 }
 
-struct Batch {
+pub(in crate::store) struct Batch {
     before: Mark,
     after: Mark,
     entries: Vec<Entry>,
@@ -62,7 +62,7 @@ pub(in crate::store) async fn step(
     runner.write(move |db| write(db, batch)).await
 }
 
-fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
+pub(in crate::store) fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     insist_on_indexes(db)?;
     let before = mark(db)?;
     let (cut, _) = event_table::cut_at(db)?;
@@ -96,17 +96,15 @@ fn newer(
     seq: i64,
 ) -> Result<Option<i64>, StoreError> {
     let sql = "SELECT seq, request, kind FROM event WHERE seq > ? AND kind IN ('submit', 'release') ORDER BY seq LIMIT ?";
-    for (count, mut row) in (1..).zip(db.rows(sql, params![seq, BATCH.0])?) {
-        if row.take::<String>(2)? == "submit" {
-            gatherer.add(row.take(1)?)?;
-        } else {
-            gatherer.add_hash(row.take(1)?)?;
-        }
-        if gatherer.is_full() || BATCH.0 == count {
-            return row.take(0);
-        }
+    let mut rows = db.rows(sql, params![seq, BATCH.0])?;
+
+    let mut requests = Vec::new();
+    for row in &mut rows {
+        let is_new = row.take::<String>(2)? == "submit";
+        let part = if is_new { MissingPart::Entry } else { MissingPart::Hash };
+        requests.push((row.take(1)?, part));
     }
-    Ok(None)
+    add_rows(gatherer, rows, &requests)?.map(|mut last| last.take(0)).transpose()
 }
 
 /// Gathers the requests before a position and returns the position reached.
@@ -115,18 +113,33 @@ fn older(
     gatherer: &mut Gatherer<'_>,
     place: Place,
 ) -> Result<Place, StoreError> {
-    let rows = db.rows(
+    let mut rows = db.rows(
         "SELECT created_ms, rowid, id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND (created_ms, rowid) < (?, ?) \
          ORDER BY created_ms DESC, rowid DESC LIMIT ?",
         params![bound(place.created_ms), bound(place.number), BATCH.0],
     )?;
-    for (count, mut row) in (1..).zip(rows) {
-        gatherer.add(row.take(2)?)?;
-        if gatherer.is_full() || BATCH.0 == count {
-            return Ok(Place { created_ms: row.count(0)?, number: row.count(1)? });
-        }
+
+    let mut requests = Vec::new();
+    for row in &mut rows {
+        requests.push((row.take(2)?, MissingPart::Entry));
     }
-    Ok(start_of(0))
+    match add_rows(gatherer, rows, &requests)? {
+        Some(mut last) => Ok(Place { created_ms: last.count(0)?, number: last.count(1)? }),
+        None => Ok(start_of(0)),
+    }
+}
+
+/// Gathers the requests that one page of rows names. Returns the last row that it covered, or
+/// `None` if no further row can exist.
+fn add_rows(
+    gatherer: &mut Gatherer<'_>,
+    mut rows: Vec<Row>,
+    requests: &[(RequestId, MissingPart)],
+) -> Result<Option<Row>, StoreError> {
+    let covered = gatherer.add(requests)?;
+    let may_continue = gatherer.is_full() || rows.len() == usize::from(BATCH.0);
+    rows.truncate(covered);
+    Ok(rows.pop().filter(|_| may_continue))
 }
 
 fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {

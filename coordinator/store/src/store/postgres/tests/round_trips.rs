@@ -1,4 +1,4 @@
-//! Counts the round trips of a refund, which rewrites every later debit of its scopes.
+//! Counts the round trips of jobs that touch many requests.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,7 +13,10 @@ use quorate_testkit::postgres::database;
 
 use crate::{
     state::Event,
-    store::{Decision, Judge, Judgement, Move, NewRequest, Postgres, Reach, RequestId, Store as _},
+    store::{
+        Decision, Judge, Judgement, Move, NewRequest, Postgres, Reach, RequestId, Store as _,
+        search::KeyFinder, sql::Database, steps::search::index,
+    },
 };
 
 fn request(number: u8) -> NewRequest {
@@ -44,6 +47,7 @@ fn approve(recipient: u8) -> Judge {
     })
 }
 
+/// A refund rewrites every later debit of its scopes.
 #[tokio::test]
 async fn round_trips_do_not_grow_with_later_payments() {
     let Some(url) = database() else { return };
@@ -65,4 +69,22 @@ async fn round_trips_do_not_grow_with_later_payments() {
     // The first refund prepares the statements.
     refund(0, 2).await;
     assert_eq!(refund(10, 2).await, refund(20, 100).await);
+}
+
+#[tokio::test]
+async fn the_payment_index_reads_many_requests_in_each_round_trip() {
+    const PAYMENTS: u8 = 100;
+    let Some(url) = database() else { return };
+    let store = Postgres::open(&Postgres::address(&url, None).unwrap()).unwrap();
+    let submit = |number| store.submit(request(number), approve(number), Reach::Sign, 1);
+    try_join_all((0..PAYMENTS).map(submit)).await.unwrap();
+
+    let gather = |db: &dyn Database| {
+        let keys: KeyFinder = Arc::new(|_| None);
+        let before = db.round_trips();
+        index::gather(db, &keys)?;
+        Ok(db.round_trips() - before)
+    };
+    let round_trips = store.runner.write(gather).await.unwrap();
+    assert!(round_trips < u64::from(PAYMENTS / 2), "{round_trips}");
 }
