@@ -25,7 +25,7 @@ use crate::store::{
 
 /// Maximum requests, intent bytes and transfers per batch. Payments wait while a batch is written.
 pub(super) const BATCH: (u16, usize, usize) = (128, 2 << 20, 512);
-/// The number of requests that are read in one round trip. It is small because intents can be large.
+/// The number of requests that one round trip reads. It is small because intents can be large.
 const READ_AHEAD: usize = 16;
 
 /// Reads a request and the number of its recorded conflict keys, unless it is archived, or an
