@@ -138,8 +138,12 @@ fn add_rows(
 ) -> Result<Option<Row>, StoreError> {
     let covered = gatherer.add(requests)?;
     let may_continue = gatherer.is_full() || rows.len() == usize::from(BATCH.0);
+    if !may_continue {
+        return Ok(None);
+    }
+
     rows.truncate(covered);
-    Ok(rows.pop().filter(|_| may_continue))
+    Ok(rows.pop())
 }
 
 fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
