@@ -30,6 +30,7 @@ WAITING = 5
 UNAVAILABLE = 6
 NOT_AUTHORISED = 7
 ENDED = 9
+CHECK_FAILED = 11
 
 # Below the ephemeral range, so that no outgoing connection takes the port of a stopped service.
 _ports = random.sample(range(10_000, 20_000), 10_000)

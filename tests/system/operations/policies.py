@@ -9,7 +9,7 @@ from document import render
 from history import Fault
 from model import LARGE_COINS, QUORUM, THRESHOLD, Policy, Recipient, Veto
 from operations import payments
-from party import UNAVAILABLE, WAITING, Json, Party
+from party import CHECK_FAILED, UNAVAILABLE, WAITING, Json, Party
 from waiting import until
 from world import World
 
@@ -176,9 +176,16 @@ def is_in_force(world: World, policy: Policy) -> bool:
 
 
 def _propose(world: World, policy: Policy, not_before: float, ends: Mapping[str, Sequence[str]]) -> Policy:
+    """Has a quorum sign the next version. Only a node that is catching up may refuse it; its peers send it later."""
     first, second = world.quorum()
     file, proposed = _draft(world, first, policy, not_before, ends)
-    _complete(first.run("proposal", "open", file, "--yes", allow=(WAITING,)), second)
+    caught_up = {index for index, node in world.cluster.node_status().items() if not node["catching_up"]}
+
+    allow = (WAITING, CHECK_FAILED)
+    signed = _complete(first.run("proposal", "open", file, "--yes", allow=allow), second, allow)
+    for node in signed["proposals"][0]["nodes"]:
+        if node["failure"] and node["index"] in caught_up:
+            raise Fault("liveness", f"node {node['index']} refuses version {proposed.version}: {node['failure']}")
     return proposed
 
 
@@ -190,9 +197,10 @@ def _draft(
     return file, replace(policy, version=policy.version + 1, hash=author.run("policy", "lint", file)["hash"])
 
 
-def _complete(opened: Json, signer: Party) -> None:
-    if not opened["complete"]:
-        signer.run("proposal", "sign", opened["proposals"][0]["id"], "--yes", allow=(WAITING,))
+def _complete(opened: Json, signer: Party, allow: tuple[int, ...] = (WAITING,)) -> Json:
+    if opened["complete"]:
+        return opened
+    return signer.run("proposal", "sign", opened["proposals"][0]["id"], "--yes", allow=allow)
 
 
 def _wait_until_in_force(world: World, policy: Policy) -> None:
