@@ -3,11 +3,26 @@
 use std::fs;
 
 use cli::internal::ChainCluster;
+use quorate_testkit::wait::eventually_blocking;
 use serde_json::{Value, json};
 
 use crate::end_to_end::transfer_commands::{Backend, send, text};
 
 const USDC: u64 = 1_000_000;
+
+const ADDRESS_LIST: &str = r#"
+[[address_list]]
+id = "payees"
+chains = "ethereum:31337"
+assets = "native"
+add = { group = "treasury", min = 1 }
+delay = "0s"
+
+[[rule]]
+id = "to-payees"
+effect = "allow"
+match = { wallet = "eth-hot", to = { list = "payees" } }
+"#;
 
 /// Sends or repeats the transfer to a customer, whose number is also its idempotency key.
 #[track_caller]
@@ -90,6 +105,40 @@ async fn a_repetition_that_was_stored_while_the_nodes_were_down_leads_to_the_ori
         assert_eq!(found[field], paid[field], "{found}");
     }
     assert_eq!(backend.tokens(1).await, 3 * USDC);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_relearnt_transfer_is_not_denied_for_want_of_the_address_book() {
+    let Some(mut backend) = Backend::start_with(|policy| policy + ADDRESS_LIST).await else {
+        return;
+    };
+    backend.chain.relayer.crash().expect("the process was running");
+    backend.copy_coordinator();
+
+    // The coordinator relearns a long addition more slowly than a transfer.
+    let unlisted = 250;
+    let mut rows = format!("address,label\n{},customer\n", ChainCluster::customer(unlisted));
+    rows.extend((1..1_000).map(|number| format!("0x{number:020}{number:020},payee {number}\n")));
+    let file = backend.chain.cluster.layout().root().join("payees.csv");
+    fs::write(file, rows).expect("written");
+    let alice = "--person alice --credential key --signing-key people/alice.key";
+    backend.run(&format!("address import payees.csv {alice} --yes"), 0);
+    let transfer = ("0.001_ETH", unlisted);
+    let sent = pay(&backend, transfer, 0, 5);
+
+    backend.restore_coordinator(3).await;
+    let line = format!("transfer status {}", text(&sent["transfer_id"]));
+    let mut relearnt = Value::Null;
+    eventually_blocking("the transfer is relearnt", || {
+        let output = backend.command(&line).output().expect("the binary runs");
+        relearnt = serde_json::from_slice(&output.stdout).expect("JSON");
+        relearnt["state"].is_string()
+    });
+    assert_eq!(relearnt["reasons"][0]["code"], "awaits_repetition", "{relearnt}");
+
+    backend.chain.relayer.start().expect("it starts");
+    let paid = pay(&backend, transfer, 120, 0);
+    assert_eq!(paid["transfer_id"], sent["transfer_id"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
