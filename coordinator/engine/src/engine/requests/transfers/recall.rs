@@ -17,6 +17,8 @@
 //! 3. **A transfer replaces its repetition only if they are the same payment**, and the repetition
 //!    cannot have been acknowledged by a majority.
 //! 4. **A transfer is absent only if enough nodes say so.**
+//! 5. **A transfer is adopted only after the nodes' governance records**, because an outdated policy
+//!    or address book would deny it for good.
 //!
 //! [`catch_up`] finds the transfers for which nobody has asked.
 
@@ -172,8 +174,17 @@ impl Requests {
 
         // The id of a repetition that has been replaced finds the original.
         let transfer = self.transfers.transfer(request.id).await?;
-        let was_replaced = transfer.id() != id;
-        if was_replaced || self.replace_repetition(&transfer, &histories).await? {
+        if transfer.id() != id {
+            self.recalls.dequeue(id);
+            return Ok(RecallOutcome::Replaced);
+        }
+
+        if let Some(original) = self.original_of(&transfer, &histories) {
+            if !self.can_evaluate(&original) {
+                return Ok(RecallOutcome::Unsettled);
+            }
+            self.adopt_transfer(original, Some(id), &histories).await?;
+            self.refresh(id.request()).await;
             self.recalls.dequeue(id);
             return Ok(RecallOutcome::Replaced);
         }
@@ -210,11 +221,7 @@ impl Requests {
             .authentic_transfers(&histories)
             .find(|copy| IdempotencyKey::of(copy.signed.intent()) == *key);
         let Some(original) = original else { return Ok(()) };
-
-        // The text that approvers read depends on the wallet's public key, which an empty store may
-        // still be recovering from the nodes.
-        let has_wallet_key = self.key_lifecycle.keys().of_intent(&original.signed).is_some();
-        if !has_wallet_key && !self.recalls.has_waited_for_nodes() {
+        if !self.can_evaluate(&original) {
             return Err(still_relearning());
         }
 
@@ -246,28 +253,34 @@ impl Requests {
         Ok(())
     }
 
-    /// Replaces a transfer with its original if it is a repetition (invariant 3), and returns
-    /// whether it did.
-    async fn replace_repetition(
+    /// Returns the original that must replace a transfer, if that is a repetition (invariant 3).
+    fn original_of(
         &self,
         transfer: &TransferRecord,
         histories: &Histories,
-    ) -> Result<bool, StoreError> {
+    ) -> Option<AuthenticCopy> {
         let id = transfer.id();
         if !transfer.is_replaceable() || histories.may_be_bound_to(id) {
-            return Ok(false);
+            return None;
         }
 
         let is_original = |copy: &AuthenticCopy| {
             copy.row.id != id.request() && is_same_payment(transfer, &copy.signed)
         };
-        let Some(original) = self.authentic_transfers(histories).find(is_original) else {
-            return Ok(false);
-        };
+        self.authentic_transfers(histories).find(is_original)
+    }
 
-        self.adopt_transfer(original, Some(id), histories).await?;
-        self.refresh(id.request()).await;
-        Ok(true)
+    /// Returns whether the coordinator has relearnt what a transfer's evaluation needs (invariant 5).
+    fn can_evaluate(&self, transfer: &AuthenticCopy) -> bool {
+        let expects_more_nodes = !self.recalls.has_waited_for_nodes();
+
+        // The text that approvers read depends on the wallet's public key, which an empty store may
+        // still be recovering from the nodes.
+        let has_wallet_key = self.key_lifecycle.keys().of_intent(&transfer.signed).is_some();
+        if !has_wallet_key && expects_more_nodes {
+            return false;
+        }
+        !self.governance.may_lack_records(expects_more_nodes)
     }
 
     /// Stores a lost transfer with its attempts, in place of its repetition if it has one.
