@@ -174,6 +174,9 @@ pub(crate) enum Stage {
     New,
     /// Waiting or being signed. After a temporary obstacle it keeps waiting.
     Waiting,
+    /// Waiting, while a restored coordinator may still lack governance records. They could allow it,
+    /// so only an approver's rejection ends it.
+    Relearning,
 }
 
 /// Returns a [`Judge`] that evaluates the policy. It checks rolling limits against the quota of
@@ -204,7 +207,7 @@ pub(crate) fn judge(
         };
 
         let refuse = |reasons: Vec<v1::Reason>, may_pass_later: bool| {
-            let decision = if stage == Stage::Waiting && may_pass_later {
+            let decision = if stage != Stage::New && may_pass_later {
                 Decision::Wait(reasons, v1::Needs::default())
             } else {
                 Decision::Deny(reasons)
@@ -240,6 +243,10 @@ pub(crate) fn judge(
             Verdict::Denied(denied) => {
                 let alone = denied.reasons.len() == 1;
                 let reasons = denied.reasons.iter().map(|reason| told(reason, alone));
+                let is_rejected = denied.reasons.iter().any(|it| it.code == Code::Rejected);
+                if stage == Stage::Relearning && !is_rejected && !denied.may_pass_later() {
+                    return refuse(vec![records_missing()], true);
+                }
                 refuse(reasons.collect(), denied.may_pass_later())
             }
             Verdict::Needs(needs) => {
@@ -308,9 +315,21 @@ fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
             "; then send this request again; its idempotency key has not been used up"
         }
         (Stage::New, false) => "",
-        (Stage::Waiting, _) => "; then this request continues automatically",
+        (Stage::Waiting | Stage::Relearning, _) => "; then this request continues automatically",
     };
     format!("signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
+}
+
+/// Returns the reason for which a request waits in [`Stage::Relearning`].
+fn records_missing() -> v1::Reason {
+    v1::Reason {
+        code: "unavailable".to_owned(),
+        rule: String::new(),
+        message: "the coordinator does not allow it, but may still lack a policy version or an address that the nodes have"
+            .to_owned(),
+        remedy: "it is evaluated again automatically; if this lasts, check the nodes with `quorate cluster status`"
+            .to_owned(),
+    }
 }
 
 /// Returns a reason if too few quota holders are connected to acknowledge an attempt.

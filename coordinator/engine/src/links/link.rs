@@ -96,8 +96,6 @@ pub struct Link {
     deprioritised_until_ms: AtomicU64,
     /// Whether the node's build cannot report or prove quota reservations.
     mute: AtomicBool,
-    /// Whether an exchange of governance records has ended although the digests still differed.
-    has_exhausted_records: AtomicBool,
     silence: Mutex<Silence>,
     /// Whether a call has timed out since the last [`LinkEvent::Responsive`].
     has_missed_call: AtomicBool,
@@ -181,7 +179,6 @@ impl Link {
             offset_ms: AtomicI64::new(0),
             deprioritised_until_ms: AtomicU64::new(0),
             mute: AtomicBool::new(false),
-            has_exhausted_records: AtomicBool::new(false),
             silence: Mutex::default(),
             has_missed_call: AtomicBool::new(false),
         }
@@ -337,16 +334,6 @@ impl Link {
     /// Records that the node cannot report quota reservations, for the lifetime of this link.
     pub(crate) fn mark_without_quota_reports(&self) {
         self.mute.store(true, Ordering::Relaxed);
-    }
-
-    /// Returns whether the coordinator has learnt all the governance records that it can from this
-    /// node.
-    pub(crate) fn has_exhausted_records(&self) -> bool {
-        self.has_exhausted_records.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn mark_records_exhausted(&self) {
-        self.has_exhausted_records.store(true, Ordering::Release);
     }
 
     /// Ends the link.

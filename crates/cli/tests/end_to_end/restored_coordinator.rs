@@ -3,12 +3,19 @@
 use std::fs;
 
 use cli::internal::ChainCluster;
-use quorate_testkit::wait::eventually_blocking;
+use quorate_testkit::{edit::EditText as _, wait::eventually_blocking};
 use serde_json::{Value, json};
 
-use crate::end_to_end::transfer_commands::{Backend, send, text};
+use crate::end_to_end::{
+    chain_services::install_second_policy,
+    transfer_commands::{Backend, send, text},
+};
 
 const USDC: u64 = 1_000_000;
+
+/// A customer who is not on the allow-list, and a transfer to them.
+const PAYEE: u8 = 250;
+const TO_PAYEE: (&str, u8) = ("0.001_ETH", PAYEE);
 
 const ADDRESS_LIST: &str = r#"
 [[address_list]]
@@ -108,40 +115,6 @@ async fn a_repetition_that_was_stored_while_the_nodes_were_down_leads_to_the_ori
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_relearnt_transfer_is_not_denied_for_want_of_the_address_book() {
-    let Some(mut backend) = Backend::start_with(|policy| policy + ADDRESS_LIST).await else {
-        return;
-    };
-    backend.chain.relayer.crash().expect("the process was running");
-    backend.copy_coordinator();
-
-    // The coordinator relearns a long addition more slowly than a transfer.
-    let unlisted = 250;
-    let mut rows = format!("address,label\n{},customer\n", ChainCluster::customer(unlisted));
-    rows.extend((1..1_000).map(|number| format!("0x{number:020}{number:020},payee {number}\n")));
-    let file = backend.chain.cluster.layout().root().join("payees.csv");
-    fs::write(file, rows).expect("written");
-    let alice = "--person alice --credential key --signing-key people/alice.key";
-    backend.run(&format!("address import payees.csv {alice} --yes"), 0);
-    let transfer = ("0.001_ETH", unlisted);
-    let sent = pay(&backend, transfer, 0, 5);
-
-    backend.restore_coordinator(3).await;
-    let line = format!("transfer status {}", text(&sent["transfer_id"]));
-    let mut relearnt = Value::Null;
-    eventually_blocking("the transfer is relearnt", || {
-        let output = backend.command(&line).output().expect("the binary runs");
-        relearnt = serde_json::from_slice(&output.stdout).expect("JSON");
-        relearnt["state"].is_string()
-    });
-    assert_eq!(relearnt["reasons"][0]["code"], "awaits_repetition", "{relearnt}");
-
-    backend.chain.relayer.start().expect("it starts");
-    let paid = pay(&backend, transfer, 120, 0);
-    assert_eq!(paid["transfer_id"], sent["transfer_id"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_new_transfer_waits_behind_a_forgotten_one_until_its_payout_file_is_imported_again() {
     let Some(mut backend) = Backend::start().await else { return };
     let row = format!("wd-1,{},1 USDC", ChainCluster::customer(1));
@@ -166,4 +139,66 @@ async fn a_new_transfer_waits_behind_a_forgotten_one_until_its_payout_file_is_im
     backend.run(import, 0);
     backend.run(&equal, 0);
     assert_eq!(backend.tokens(1).await, 2 * USDC);
+}
+
+/// Adds [`PAYEE`] to the address book, among so many others that a coordinator relearns the addition
+/// more slowly than a transfer or a policy version.
+fn add_payee(backend: &Backend) {
+    let mut rows = format!("address,label\n{},payee\n", ChainCluster::customer(PAYEE));
+    rows.extend((1..1_000).map(|number| format!("0x{number:020}{number:020},other {number}\n")));
+    let file = backend.chain.cluster.layout().root().join("payees.csv");
+    fs::write(file, rows).expect("written");
+
+    let alice = "--person alice --credential key --signing-key people/alice.key";
+    backend.run(&format!("address import payees.csv {alice} --yes"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_relearnt_transfer_waits_for_the_address_book() {
+    let Some(mut backend) = Backend::start_with(|policy| policy + ADDRESS_LIST).await else {
+        return;
+    };
+    backend.chain.relayer.crash().expect("the process was running");
+    backend.copy_coordinator();
+    add_payee(&backend);
+    let sent = pay(&backend, TO_PAYEE, 0, 5);
+
+    backend.restore_coordinator(3).await;
+    backend.chain.relayer.start().expect("it starts");
+    let status = format!("transfer status {}", text(&sent["transfer_id"]));
+    eventually_blocking("the transfer is relearnt", || {
+        backend.command(&status).output().expect("the binary runs").status.code() != Some(6)
+    });
+    assert_eq!(pay(&backend, TO_PAYEE, 120, 0)["transfer_id"], sent["transfer_id"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stored_transfer_survives_the_move_of_its_recipient_to_the_address_book() {
+    let entry = format!(
+        "\n[[address]]\nlabel = \"payee\"\nchain = \"ethereum:31337\"\nto = \"{}\"\nassets = [\"native\"]\n\
+         added = \"2020-01-01T00:00:00Z\"\nusable_after = \"2020-01-03T00:00:00Z\"\n",
+        ChainCluster::customer(PAYEE)
+    );
+    let with_entry = |policy: String| {
+        policy.edit_first("delay = \"24h\"", "delay = \"0s\"") + &entry + ADDRESS_LIST
+    };
+    let Some(mut backend) = Backend::start_with(with_entry).await else { return };
+    backend.chain.relayer.crash().expect("the process was running");
+    let sent = pay(&backend, TO_PAYEE, 0, 5);
+    backend.copy_coordinator();
+    add_payee(&backend);
+    install_second_policy(&backend.chain.cluster, |policy| policy.edit(&entry, "")).await;
+
+    // One node proves a policy version with its certificate, but an addition takes two.
+    for node in [2, 3] {
+        backend.chain.cluster.crash_node(node).expect("the process was running");
+    }
+    backend.restore_coordinator(1).await;
+    eventually_blocking("the coordinator has version 2", || {
+        backend.run("policy show", 0)["version"] == 2
+    });
+
+    backend.chain.cluster.start_node(2).expect("it starts");
+    backend.chain.relayer.start().expect("it starts");
+    backend.run(&format!("transfer status {} --wait 120", text(&sent["transfer_id"])), 0);
 }

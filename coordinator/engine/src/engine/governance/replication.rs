@@ -123,13 +123,7 @@ impl Governance {
             }
             let asked = self.query(link.index());
             match self.exchange_records(link).await {
-                Ok(now) if now == theirs && self.query(link.index()) == asked => {
-                    // A node that is catching up withholds its records.
-                    if status.catching_up.is_empty() {
-                        link.mark_records_exhausted();
-                    }
-                    break;
-                }
+                Ok(now) if now == theirs && self.query(link.index()) == asked => break,
                 Ok(now) => theirs = now,
                 Err(reason) => {
                     log::warn!(
@@ -143,27 +137,6 @@ impl Governance {
         }
 
         self.send_fresh_records(link).await;
-    }
-
-    /// Returns whether the nodes may have records that the coordinator has yet to learn.
-    ///
-    /// Digests can differ for good, and one node can lie about its own. So the answer is also no once
-    /// a threshold of nodes, which suffices to attest any record, has nothing to add, and no further
-    /// node is expected to connect.
-    pub(in crate::engine) fn may_lack_records(&self, expects_more_nodes: bool) -> bool {
-        let own = self.records_digest();
-        let agrees = |link: &Link| {
-            link.status().is_some_and(|status| !supports_records(&status) || status.records == own)
-        };
-
-        let mut links = self.links.all();
-        links.retain(|link| link.status().is_none_or(|status| status.catching_up.is_empty()));
-        if links.iter().all(|link| agrees(link)) {
-            return false;
-        }
-
-        let exhausted = links.iter().filter(|link| agrees(link) || link.has_exhausted_records());
-        expects_more_nodes || exhausted.count() < usize::from(self.cluster.threshold)
     }
 
     /// Submits directly the records that a node lacks and can still verify itself. They may still

@@ -166,7 +166,8 @@ impl Requests {
         record: &Record,
     ) -> Result<(Intake, Judge), Failure> {
         let (intake, policy) = self.parse_stored(record)?;
-        let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
+        let evaluator =
+            self.evaluator(&policy, &intake, self.waiting_stage(&intake), self.nodes(&intake));
         Ok((intake, evaluator))
     }
 }

@@ -17,8 +17,8 @@
 //! 3. **A transfer replaces its repetition only if they are the same payment**, and the repetition
 //!    cannot have been acknowledged by a majority.
 //! 4. **A transfer is absent only if enough nodes say so.**
-//! 5. **A transfer is adopted only after the nodes' governance records**, because an outdated policy
-//!    or address book would deny it for good.
+//! 5. **A request that is older than this process is not denied while the coordinator may lack
+//!    governance records.** Those arrive independently of the transfers, and in several parts.
 //!
 //! [`catch_up`] finds the transfers for which nobody has asked.
 
@@ -145,6 +145,33 @@ impl Requests {
         transfer.may_attempt() && !transfer.needs_recall(self.recalls.started_ms)
     }
 
+    /// Returns the stage at which an accepted request is evaluated again (invariant 5).
+    pub(in crate::engine::requests) fn waiting_stage(&self, intake: &Intake) -> Stage {
+        let predates_start = intake.signed.intent().created_ms < self.recalls.started_ms;
+        if predates_start && self.may_lack_records() { Stage::Relearning } else { Stage::Waiting }
+    }
+
+    /// Returns whether a node has other governance records than the coordinator. One node can lie, so
+    /// a majority of quota holders with the same records overrules it.
+    fn may_lack_records(&self) -> bool {
+        let own = self.governance.records_digest();
+        let holders = self.current_holders();
+
+        let mut has_difference = false;
+        let mut agreeing = BTreeSet::new();
+        for link in self.links.all() {
+            match link.status() {
+                // Neither a node that is catching up nor an older build attests any records.
+                Some(status) if !status.catching_up.is_empty() || status.records.is_empty() => {}
+                Some(status) if status.records == own => {
+                    agreeing.insert(link.index());
+                }
+                _ => has_difference = true,
+            }
+        }
+        has_difference && holders.intersection(&agreeing).count() < majority_of(&holders)
+    }
+
     /// Adopts what the nodes have under the idempotency key of a stored transfer.
     pub(super) async fn recall(&self, request: &Record) -> Result<RecallOutcome, StoreError> {
         self.recall_listed(request, None).await
@@ -174,17 +201,8 @@ impl Requests {
 
         // The id of a repetition that has been replaced finds the original.
         let transfer = self.transfers.transfer(request.id).await?;
-        if transfer.id() != id {
-            self.recalls.dequeue(id);
-            return Ok(RecallOutcome::Replaced);
-        }
-
-        if let Some(original) = self.original_of(&transfer, &histories) {
-            if !self.can_evaluate(&original) {
-                return Ok(RecallOutcome::Unsettled);
-            }
-            self.adopt_transfer(original, Some(id), &histories).await?;
-            self.refresh(id.request()).await;
+        let was_replaced = transfer.id() != id;
+        if was_replaced || self.replace_repetition(&transfer, &histories).await? {
             self.recalls.dequeue(id);
             return Ok(RecallOutcome::Replaced);
         }
@@ -221,7 +239,11 @@ impl Requests {
             .authentic_transfers(&histories)
             .find(|copy| IdempotencyKey::of(copy.signed.intent()) == *key);
         let Some(original) = original else { return Ok(()) };
-        if !self.can_evaluate(&original) {
+
+        // The text that approvers read depends on the wallet's public key, which an empty store may
+        // still be recovering from the nodes.
+        let has_wallet_key = self.key_lifecycle.keys().of_intent(&original.signed).is_some();
+        if !has_wallet_key && !self.recalls.has_waited_for_nodes() {
             return Err(still_relearning());
         }
 
@@ -253,34 +275,28 @@ impl Requests {
         Ok(())
     }
 
-    /// Returns the original that must replace a transfer, if that is a repetition (invariant 3).
-    fn original_of(
+    /// Replaces a transfer with its original if it is a repetition (invariant 3), and returns
+    /// whether it did.
+    async fn replace_repetition(
         &self,
         transfer: &TransferRecord,
         histories: &Histories,
-    ) -> Option<AuthenticCopy> {
+    ) -> Result<bool, StoreError> {
         let id = transfer.id();
         if !transfer.is_replaceable() || histories.may_be_bound_to(id) {
-            return None;
+            return Ok(false);
         }
 
         let is_original = |copy: &AuthenticCopy| {
             copy.row.id != id.request() && is_same_payment(transfer, &copy.signed)
         };
-        self.authentic_transfers(histories).find(is_original)
-    }
+        let Some(original) = self.authentic_transfers(histories).find(is_original) else {
+            return Ok(false);
+        };
 
-    /// Returns whether the coordinator has relearnt what a transfer's evaluation needs (invariant 5).
-    fn can_evaluate(&self, transfer: &AuthenticCopy) -> bool {
-        let expects_more_nodes = !self.recalls.has_waited_for_nodes();
-
-        // The text that approvers read depends on the wallet's public key, which an empty store may
-        // still be recovering from the nodes.
-        let has_wallet_key = self.key_lifecycle.keys().of_intent(&transfer.signed).is_some();
-        if !has_wallet_key && expects_more_nodes {
-            return false;
-        }
-        !self.governance.may_lack_records(expects_more_nodes)
+        self.adopt_transfer(original, Some(id), histories).await?;
+        self.refresh(id.request()).await;
+        Ok(true)
     }
 
     /// Stores a lost transfer with its attempts, in place of its repetition if it has one.
@@ -295,7 +311,9 @@ impl Requests {
         let policy = self.governance.policy().map_err(|_| StoreError::NotFound)?;
         let evaluator = match intake {
             // It was accepted before, so neither a used-up limit nor a freeze may end it now.
-            Ok(intake) => self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake)),
+            Ok(intake) => {
+                self.evaluator(&policy, &intake, self.waiting_stage(&intake), self.nodes(&intake))
+            }
             // The policy no longer accepts it, so it only waits, and no rule shortens its life.
             Err(failure) => hold_back(failure, 0),
         };
