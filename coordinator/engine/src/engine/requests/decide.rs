@@ -165,9 +165,15 @@ impl Requests {
         &self,
         record: &Record,
     ) -> Result<(Intake, Judge), Failure> {
-        let (intake, policy) = self.parse_stored(record)?;
-        let evaluator =
-            self.evaluator(&policy, &intake, self.waiting_stage(&intake), self.nodes(&intake));
+        let (intake, _) = self.parse_stored(record)?;
+        let evaluator = self.evaluator_for_accepted(&intake)?;
         Ok((intake, evaluator))
+    }
+
+    pub(super) fn evaluator_for_accepted(&self, intake: &Intake) -> Result<Judge, Failure> {
+        // The policy is read last, so that it has every record on which the stage relies.
+        let stage = self.waiting_stage(intake);
+        let policy = self.governance.policy()?;
+        Ok(self.evaluator(&policy, intake, stage, self.nodes(intake)))
     }
 }

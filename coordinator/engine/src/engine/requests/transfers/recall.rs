@@ -309,11 +309,9 @@ impl Requests {
         let AuthenticCopy { signed, row, intake } = original;
         let id = row.id;
         let policy = self.governance.policy().map_err(|_| StoreError::NotFound)?;
-        let evaluator = match intake {
-            // It was accepted before, so neither a used-up limit nor a freeze may end it now.
-            Ok(intake) => {
-                self.evaluator(&policy, &intake, self.waiting_stage(&intake), self.nodes(&intake))
-            }
+        // It was accepted before, so neither a used-up limit nor a freeze may end it now.
+        let evaluator = match intake.and_then(|intake| self.evaluator_for_accepted(&intake)) {
+            Ok(evaluator) => evaluator,
             // The policy no longer accepts it, so it only waits, and no rule shortens its life.
             Err(failure) => hold_back(failure, 0),
         };
