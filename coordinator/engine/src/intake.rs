@@ -9,7 +9,7 @@ use quorate_coordinator_store::store::{
 use quorate_policy::{
     conflict::{ConflictKey, exclusive_keys},
     document::{Document, Wallet},
-    evaluate::{Code, Facts, Fraction, Reason, Verdict},
+    evaluate::{Code, Denied, Facts, Fraction, Reason, Verdict},
     governance::Installed,
     id::WalletId,
     intent::{Intent, MAX_SIGNED, SignedIntent},
@@ -174,13 +174,11 @@ pub(crate) enum Stage {
     New,
     /// Waiting or being signed. After a temporary obstacle it keeps waiting.
     Waiting,
-    /// Waiting, while a restored coordinator may still lack governance records. They could allow it,
-    /// so only an approver's rejection ends it.
-    Relearning,
 }
 
 /// Returns a [`Judge`] that evaluates the policy. It checks rolling limits against the quota of
 /// `nodes` and splits the request among them. With `queue`, ready transfers count against budgets.
+/// With `may_lack_records`, a request waits if governance records could reverse its denial.
 pub(crate) fn judge(
     policy: Arc<Installed>,
     freeze: Option<String>,
@@ -188,6 +186,7 @@ pub(crate) fn judge(
     stage: Stage,
     nodes: Nodes,
     queue: Option<QueueAccess>,
+    may_lack_records: bool,
 ) -> Judge {
     let (signed, key) = (Arc::clone(&intake.signed), Arc::clone(&intake.key));
     let conflict_keys = intake.conflict_keys.clone();
@@ -207,7 +206,7 @@ pub(crate) fn judge(
         };
 
         let refuse = |reasons: Vec<v1::Reason>, may_pass_later: bool| {
-            let decision = if stage != Stage::New && may_pass_later {
+            let decision = if stage == Stage::Waiting && may_pass_later {
                 Decision::Wait(reasons, v1::Needs::default())
             } else {
                 Decision::Deny(reasons)
@@ -240,13 +239,13 @@ pub(crate) fn judge(
                 let decision = Decision::Approve(approved.debits().to_vec(), conflicts);
                 Judgement { decision, token: Some(approved) }
             }
+            Verdict::Denied(denied) if may_lack_records && depends_on_records(&denied) => {
+                let decision = Decision::Wait(vec![records_missing()], v1::Needs::default());
+                Judgement { decision, token: None }
+            }
             Verdict::Denied(denied) => {
                 let alone = denied.reasons.len() == 1;
                 let reasons = denied.reasons.iter().map(|reason| told(reason, alone));
-                let is_rejected = denied.reasons.iter().any(|it| it.code == Code::Rejected);
-                if stage == Stage::Relearning && !is_rejected && !denied.may_pass_later() {
-                    return refuse(vec![records_missing()], true);
-                }
                 refuse(reasons.collect(), denied.may_pass_later())
             }
             Verdict::Needs(needs) => {
@@ -315,12 +314,17 @@ fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
             "; then send this request again; its idempotency key has not been used up"
         }
         (Stage::New, false) => "",
-        (Stage::Waiting | Stage::Relearning, _) => "; then this request continues automatically",
+        (Stage::Waiting, _) => "; then this request continues automatically",
     };
     format!("signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
 }
 
-/// Returns the reason for which a request waits in [`Stage::Relearning`].
+/// Returns whether a denial is final, and another policy version or address could prevent it.
+fn depends_on_records(denied: &Denied) -> bool {
+    let has_ended = |reason: &Reason| matches!(reason.code, Code::Rejected | Code::Expired);
+    !denied.may_pass_later() && !denied.reasons.iter().any(has_ended)
+}
+
 fn records_missing() -> v1::Reason {
     v1::Reason {
         code: "unavailable".to_owned(),

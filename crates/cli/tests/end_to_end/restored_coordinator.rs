@@ -198,7 +198,43 @@ async fn a_stored_transfer_survives_the_move_of_its_recipient_to_the_address_boo
         backend.run("policy show", 0)["version"] == 2
     });
 
-    backend.chain.cluster.start_node(2).expect("it starts");
+    // The next start evaluates the transfer without any node.
+    let cluster = &mut backend.chain.cluster;
+    cluster.crash_node(1).expect("the process was running");
+    cluster.crash_coordinator().expect("the process was running");
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(0).await.expect("the coordinator answers");
+
+    for node in [1, 2] {
+        cluster.start_node(node).expect("it starts");
+    }
     backend.chain.relayer.start().expect("it starts");
     backend.run(&format!("transfer status {} --wait 120", text(&sent["transfer_id"])), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_intent_that_is_resent_before_the_nodes_connect_waits_for_the_address_book() {
+    let Some(mut backend) = Backend::start_with(|policy| policy + ADDRESS_LIST).await else {
+        return;
+    };
+    backend.chain.relayer.crash().expect("the process was running");
+    backend.copy_coordinator();
+    add_payee(&backend);
+    let (amount, customer) = TO_PAYEE;
+    let transfer = format!("{} --idempotency-key wd-{customer}", send(amount, customer));
+    backend.run(&format!("{transfer} --out signed.intent"), 0);
+    let submit = "request submit --intent signed.intent";
+    backend.run(submit, 5);
+
+    for node in 1..=3 {
+        backend.chain.cluster.crash_node(node).expect("the process was running");
+    }
+    backend.restore_coordinator(0).await;
+    backend.run(submit, 5);
+
+    for node in 1..=3 {
+        backend.chain.cluster.start_node(node).expect("it starts");
+    }
+    backend.chain.relayer.start().expect("it starts");
+    assert_eq!(pay(&backend, TO_PAYEE, 120, 0)["state"], "final");
 }

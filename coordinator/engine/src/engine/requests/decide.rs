@@ -141,7 +141,8 @@ impl Requests {
         queue: Option<QueueAccess>,
     ) -> Judge {
         let freeze = self.governance.freeze_description();
-        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes, queue)
+        let may_lack_records = self.may_lack_records_for(intake, policy);
+        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes, queue, may_lack_records)
     }
 
     /// Parses a stored request again under the current policy.
@@ -165,15 +166,8 @@ impl Requests {
         &self,
         record: &Record,
     ) -> Result<(Intake, Judge), Failure> {
-        let (intake, _) = self.parse_stored(record)?;
-        let evaluator = self.evaluator_for_accepted(&intake)?;
+        let (intake, policy) = self.parse_stored(record)?;
+        let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
         Ok((intake, evaluator))
-    }
-
-    pub(super) fn evaluator_for_accepted(&self, intake: &Intake) -> Result<Judge, Failure> {
-        // The policy is read last, so that it has every record on which the stage relies.
-        let stage = self.waiting_stage(intake);
-        let policy = self.governance.policy()?;
-        Ok(self.evaluator(&policy, intake, stage, self.nodes(intake)))
     }
 }

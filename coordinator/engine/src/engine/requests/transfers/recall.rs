@@ -24,7 +24,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -35,7 +35,10 @@ use quorate_coordinator_store::{
     store::{Record, RequestId, StoreError},
     transfer_machine::{TransferRecord, node_refusals::majority_of},
 };
-use quorate_policy::internal::transfers::{RoundEnd, SignedObservation};
+use quorate_policy::{
+    governance::Installed,
+    internal::transfers::{RoundEnd, SignedObservation},
+};
 use quorate_proto::{
     internal::link::HistoryQuery,
     v1::{Failure, FailureCode},
@@ -145,31 +148,32 @@ impl Requests {
         transfer.may_attempt() && !transfer.needs_recall(self.recalls.started_ms)
     }
 
-    /// Returns the stage at which an accepted request is evaluated again (invariant 5).
-    pub(in crate::engine::requests) fn waiting_stage(&self, intake: &Intake) -> Stage {
-        let predates_start = intake.signed.intent().created_ms < self.recalls.started_ms;
-        if predates_start && self.may_lack_records() { Stage::Relearning } else { Stage::Waiting }
+    /// Returns whether a request may rely on governance records that `policy` lacks (invariant 5).
+    pub(in crate::engine::requests) fn may_lack_records_for(
+        &self,
+        intake: &Intake,
+        policy: &Arc<Installed>,
+    ) -> bool {
+        if intake.signed.intent().created_ms >= self.recalls.started_ms {
+            return false;
+        }
+        if !self.has_records_of_majority() {
+            return true;
+        }
+
+        // The last records may have arrived after the caller read the policy.
+        !self.governance.policy().is_ok_and(|current| Arc::ptr_eq(&current, policy))
     }
 
-    /// Returns whether a node has other governance records than the coordinator. One node can lie, so
-    /// a majority of quota holders with the same records overrules it.
-    fn may_lack_records(&self) -> bool {
+    /// Returns whether a majority of quota holders reports the coordinator's governance records.
+    fn has_records_of_majority(&self) -> bool {
         let own = self.governance.records_digest();
         let holders = self.current_holders();
+        let statuses = holders.iter().filter_map(|node| self.links.get(*node)?.status());
 
-        let mut has_difference = false;
-        let mut agreeing = BTreeSet::new();
-        for link in self.links.all() {
-            match link.status() {
-                // Neither a node that is catching up nor an older build attests any records.
-                Some(status) if !status.catching_up.is_empty() || status.records.is_empty() => {}
-                Some(status) if status.records == own => {
-                    agreeing.insert(link.index());
-                }
-                _ => has_difference = true,
-            }
-        }
-        has_difference && holders.intersection(&agreeing).count() < majority_of(&holders)
+        // An older build reports no digest, and has no records to add.
+        let agreeing = statuses.filter(|status| status.records.is_empty() || status.records == own);
+        agreeing.count() >= majority_of(&holders)
     }
 
     /// Adopts what the nodes have under the idempotency key of a stored transfer.
@@ -309,9 +313,9 @@ impl Requests {
         let AuthenticCopy { signed, row, intake } = original;
         let id = row.id;
         let policy = self.governance.policy().map_err(|_| StoreError::NotFound)?;
-        // It was accepted before, so neither a used-up limit nor a freeze may end it now.
-        let evaluator = match intake.and_then(|intake| self.evaluator_for_accepted(&intake)) {
-            Ok(evaluator) => evaluator,
+        let evaluator = match intake {
+            // It was accepted before, so neither a used-up limit nor a freeze may end it now.
+            Ok(intake) => self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake)),
             // The policy no longer accepts it, so it only waits, and no rule shortens its life.
             Err(failure) => hold_back(failure, 0),
         };
