@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import subprocess
+import threading
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -110,8 +111,11 @@ class Anvil:
         with log.open("ab") as file:
             command = [binary, "--host", "127.0.0.1", "--port", str(port), "--accounts", "1", "--quiet"]
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+        self._closed = threading.Event()
+        threading.Thread(target=self._watch_mempool, daemon=True).start()
 
     def close(self) -> None:
+        self._closed.set()
         self._process.kill()
         self._process.wait()
 
@@ -161,6 +165,22 @@ class Anvil:
             for mined in self._call("eth_getBlockByNumber", hex(self._scanned), True)["transactions"]:
                 if self._call("eth_getTransactionReceipt", mined["hash"])["status"] == "0x1":
                     yield MinedTransaction(mined["hash"], mined["to"], int(mined["value"], 16))
+
+    def _watch_mempool(self) -> None:
+        while not self._closed.wait(1):
+            # Anvil may be starting or stopping, or may mine the transaction meanwhile.
+            with contextlib.suppress(OSError, RpcError):
+                self._resend_stranded()
+
+    def _resend_stranded(self) -> None:
+        """Anvil 1.7 can queue a transaction for good if it arrives while its predecessor is being mined."""
+        for sender, queued in self._call("txpool_content")["queued"].items():
+            nonce = int(self._call("eth_getTransactionCount", sender, "latest"), 16)
+            if str(nonce) in queued:
+                stranded = [self._call("eth_getRawTransactionByHash", it["hash"]) for it in queued.values()]
+                self._call("anvil_removePoolTransactions", sender)
+                for signed in stranded:
+                    self._call("eth_sendRawTransaction", signed)
 
     def _call(self, method: str, *parameters: object) -> Any:
         return call(self.url, method, *parameters)
