@@ -34,8 +34,12 @@ fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(inner) = cause {
-        text.push_str(": ");
-        text.push_str(&inner.to_string());
+        // Some errors print their cause themselves.
+        let message = inner.to_string();
+        if !text.contains(&message) {
+            text.push_str(": ");
+            text.push_str(&message);
+        }
         cause = inner.source();
     }
     text
@@ -116,5 +120,26 @@ pub fn is_permanent_clock_fault(fault: &ClockFault) -> bool {
         // A device may appear after the service was started.
         ClockFault::Vmclock(kind) | ClockFault::KernelLog(kind) => *kind != io::ErrorKind::NotFound,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, thiserror::Error)]
+    enum StartError {
+        #[error("cannot listen: {0}")]
+        WithCause(#[source] io::Error),
+        #[error("cannot listen")]
+        WithoutCause(#[source] io::Error),
+    }
+
+    #[test]
+    fn a_cause_is_printed_once() {
+        for error in [StartError::WithCause, StartError::WithoutCause] {
+            let error = error(io::Error::other("the port is in use"));
+            assert_eq!(chain(&error), "cannot listen: the port is in use");
+        }
     }
 }
