@@ -105,5 +105,10 @@ class World:
             return Recipient(chain, base58(self.rng.randbytes(32)))
         return Recipient(chain, self.anvil.checksummed(self.rng.randbytes(20)))
 
+    def pause_transfers(self, index: int, seconds: float) -> None:
+        """Notes that a node signs no new transfers for this long. A restore does not shorten a new member's pause."""
+        end = self.cluster.clock.now() + seconds
+        self.transfers_from[index] = max(end, self.transfers_from.get(index, 0))
+
     def _signers_since(self, time: float) -> int:
         return sum(self.transfers_from.get(index, 0) < time for index in self.cluster.nodes)

@@ -30,7 +30,7 @@ def replace_node(world: World, lost: int, new: int) -> None:
     """Replaces a node with separate commands, from the point at which the new node runs."""
     update_quota_holders(world)
     _order(world, "node", "replace", lost, "--with", new)
-    world.transfers_from[new] = world.cluster.clock.now() + 2 * SKEW_SECONDS
+    world.pause_transfers(new, 2 * SKEW_SECONDS)
     retire_lost_nodes(world)
 
 

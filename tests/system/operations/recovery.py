@@ -171,7 +171,8 @@ def skip_transfer_pause(world: World) -> None:
 
 
 def _resume(world: World, restored: Sequence[int]) -> None:
-    world.transfers_from.update(dict.fromkeys(restored, world.cluster.clock.now() + SKEW_SECONDS))
+    for index in restored:
+        world.pause_transfers(index, SKEW_SECONDS)
     skip_transfer_pause(world)
     payments.probe(world)
 
