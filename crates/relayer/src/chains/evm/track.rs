@@ -48,6 +48,26 @@ struct Mined {
     known_attempts: usize,
 }
 
+/// The facts that decide the result of a search for a round's receipt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SearchInput {
+    height: u64,
+    attempts: usize,
+    signed_attempts: usize,
+    has_lost_signature: bool,
+}
+
+impl SearchInput {
+    fn of(job: &Job, height: u64) -> Self {
+        Self {
+            height,
+            attempts: job.attempts.len(),
+            signed_attempts: hashes(job).len(),
+            has_lost_signature: job.has_lost_signature,
+        }
+    }
+}
+
 /// The receipts of an account's open rounds.
 #[derive(Debug)]
 pub(super) struct RoundReceipts {
@@ -55,8 +75,8 @@ pub(super) struct RoundReceipts {
     mined: HashMap<(Digest, u8), (Mined, Arc<TrackedBlock>)>,
     /// The nonces and hashes of cancellations. Finding one by its hash needs no old state.
     cancellations: BTreeSet<(u64, B256)>,
-    /// The rounds whose nonce is used by an unknown transaction, and the height of the last search.
-    unresolved: HashMap<(Digest, u8), (u64, Blocked)>,
+    /// The rounds whose nonce is used by an unknown transaction, and the input of the last search.
+    unresolved: HashMap<(Digest, u8), (SearchInput, Blocked)>,
     /// The height at which the endpoints first disagreed about a round's receipt.
     disputed: HashMap<(Digest, u8), u64>,
 }
@@ -136,7 +156,7 @@ impl RoundReceipts {
         // Jobs whose search has failed take turns after the others.
         let mut jobs = Vec::from_iter(jobs);
         jobs.sort_by_key(|job| {
-            self.unresolved.get(&(job.id, job.round)).map(|(height, _)| *height)
+            self.unresolved.get(&(job.id, job.round)).map(|(input, _)| input.height)
         });
 
         let mut lost_searches = 0..MAX_LOST_SEARCHES;
@@ -150,21 +170,24 @@ impl RoundReceipts {
             };
 
             // A failed search is repeated at the same height, because an idle chain may stay there.
-            let last = self.unresolved.get(&round);
-            let is_searched = last
-                .is_some_and(|(at, it)| *at == height && it.problem == Problem::ConflictKeyUsed);
+            // So is one that has found an unknown transaction, once the job knows more attempts.
+            let input = SearchInput::of(job, height);
+            let is_searched = self.unresolved.get(&round).is_some_and(|(last, blocked)| {
+                *last == input && blocked.problem == Problem::ConflictKeyUsed
+            });
             if self.progress(job).is_none() && !is_searched {
                 if job.has_lost_signature && lost_searches.next().is_none() {
                     continue;
                 }
                 let cancellations = self.cancellations.iter().filter(|it| it.0 == nonce);
                 let hints: Vec<B256> = cancellations.map(|(_, hash)| *hash).collect();
-                searches
-                    .push(async move { (round, find(reader, job, nonce, &hints, height).await) });
+                searches.push(async move {
+                    (round, input, find(reader, job, nonce, &hints, height).await)
+                });
             }
         }
 
-        for (round, found) in join_all(searches).await {
+        for (round, input, found) in join_all(searches).await {
             self.unresolved.remove(&round);
             let (problem, detail) = match found {
                 Ok(Some(mined)) if mined.effect != Effect::Ambiguous => {
@@ -201,7 +224,7 @@ impl RoundReceipts {
                     format!("cannot find what used the nonce: {error}"),
                 ),
             };
-            self.unresolved.insert(round, (height, Blocked { id: round.0, problem, detail }));
+            self.unresolved.insert(round, (input, Blocked { id: round.0, problem, detail }));
         }
     }
 

@@ -7,7 +7,7 @@ use quorate_policy::{amount::Amount, chain::Asset};
 use serde_json::{Value, json};
 
 use super::{
-    SENDER,
+    PAYEE, SENDER,
     driver::{HASH, account, attempted, driver, job, plan_after, problems, signed},
 };
 use crate::chains::{
@@ -177,6 +177,29 @@ async fn a_failed_receipt_call_is_repeated_without_a_new_block() {
     let jobs = [attempted(Asset::Native, 0, signed())];
     assert_eq!(driver.inspect(&jobs).await, Ok(vec![Progress::Used]));
     assert!(matches!(driver.inspect(&jobs).await.as_deref(), Ok([Progress::Final(_)])));
+}
+
+#[tokio::test]
+async fn a_signature_that_arrives_after_the_search_is_found_without_a_new_block() {
+    // The endpoint omits the amount, so the transaction may be any payment to the recipient.
+    let mined = json!({"hash": HASH, "from": SENDER, "to": PAYEE, "nonce": "0x0"});
+    let mut driver = driver(move |method, params| match method {
+        "eth_getTransactionCount" => Some(json!("0x1")),
+        "eth_getTransactionReceipt" => Some(receipt(&params[0])),
+        "eth_getBlockByNumber" if params[1] == true => {
+            Some(json!({"hash": HASH, "number": params[0], "transactions": [mined]}))
+        }
+        _ => None,
+    })
+    .await;
+
+    let fetching = [attempted(Asset::Native, 0, AttemptState::Signing)];
+    assert_eq!(driver.inspect(&fetching).await, Ok(vec![Progress::Used]));
+    let plan = plan_after(&mut *driver, &fetching, 0).await;
+    assert_eq!(problems(&plan), [Problem::ConflictKeyUsed]);
+
+    let fetched = [attempted(Asset::Native, 0, signed())];
+    assert!(matches!(driver.inspect(&fetched).await.as_deref(), Ok([Progress::Final(_)])));
 }
 
 /// Returns a rollup whose first endpoint denies the L1 data fee, and whose second lacks block 1.
