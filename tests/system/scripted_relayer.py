@@ -77,6 +77,12 @@ class ScriptedRelayer:
         self._chain.expire_blockhash()
         self._report(0, "unpaid", problem="attempts_exhausted")
 
+    def waive(self, round_number: int) -> bool:
+        """Asks the nodes to end a round in which nothing was signed, and returns whether they did."""
+        report = self._encode_report(round_number, "blocked")
+        authorization = grpc_client.encode({1: report, 2: self._sign("transfer/report", report)})
+        return bool(self._call("Transfers/WaiveRound", self._transfer_id, round_number, authorization))
+
     def report_final(self) -> None:
         if self._paid_by is None:
             raise Fault("liveness", f"no signed attempt of {self.payment} succeeded on the chain")
@@ -120,15 +126,19 @@ class ScriptedRelayer:
         return status.body.get("signed_tx")
 
     def _report(self, round_number: int, outcome: str, signature: str = "", problem: str = "") -> None:
+        report = self._encode_report(round_number, outcome, signature, problem)
+        self._call("Transfers/ReportChainState", report, self._sign("transfer/report", report))
+
+    def _encode_report(self, round_number: int, outcome: str, signature: str = "", problem: str = "") -> bytes:
         transfer = grpc_client.encode({1: self._transfer_id, 2: round_number, 3: outcome, 4: signature, 7: problem})
         report = grpc_client.encode({1: self._world.cluster.id, 2: self._party.name, 3: self._now_ms(), 4: transfer})
         if outcome == "unpaid":
             # A round with a marker has its own ID as its conflict key.
             unpaid_round = grpc_client.encode({1: self._transfer_id, 2: self._round_id(round_number)})
             report += grpc_client.encode({102: unpaid_round})
-        self._call("Transfers/ReportChainState", report, self._sign("transfer/report", report))
+        return report
 
-    def _call(self, method: str, *fields: bytes) -> grpc_client.Fields:
+    def _call(self, method: str, *fields: bytes | int) -> grpc_client.Fields:
         return grpc_client.call(self._world, self._party, method, grpc_client.encode(dict(enumerate(fields, 1))))
 
     def _round_id(self, round_number: int) -> bytes:

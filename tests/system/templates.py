@@ -2,6 +2,7 @@
 
 import itertools
 from collections.abc import Callable
+from dataclasses import replace
 
 import steps
 from chain import Chain
@@ -79,6 +80,14 @@ def budget(world: World) -> None:
     budgets.spend(world)
     recovery.restore_nodes(world, 2)
     budgets.spend(world)
+
+
+@template
+def waiver_after_restore(world: World) -> None:
+    """A round that a restored node cannot waive is still signed by the others."""
+    policies.install(world, replace(world.decisions.policy, is_strict=False))
+    recovery.restore_nodes(world, 1)
+    solana.pay_after_refused_waiver(world)
 
 
 @template

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Timeout for a node to store its commitment or a refund.
-const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Requests {
     /// Removes expired reservations, queries those of the nodes, and retries outstanding refunds.

@@ -59,7 +59,7 @@ use crate::{
 
 mod catch_up;
 mod copies;
-mod histories;
+pub(super) mod histories;
 
 /// The time after the first node's connection for which the others may be about to connect.
 const CONNECT_TIME: Duration = Duration::from_secs(20);

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use quorate_coordinator_store::{
     failure::from_store,
+    ids::request_id_of,
     store::RequestId,
     transfer_machine::{RoundSigning, TransferRecord, closing_run::NonSigningOutcome},
 };
@@ -25,13 +26,20 @@ use quorate_policy::{
     },
 };
 use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
     internal::non_signing::NonSigningSubject,
     link::Waiver,
     v1::{self, Failure, FailureCode},
     versions::CLOSING,
 };
 
-use crate::{clock, engine::requests::Requests};
+use super::recall::histories::has_complete_history;
+use crate::{
+    clock,
+    engine::requests::{Requests, refunds::NODE_TIMEOUT},
+    links::CallError,
+    tasks::join_all,
+};
 
 /// The nodes that must all give a non-signing commitment.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -146,6 +154,8 @@ impl Requests {
         let is_strict = self.may_be_strict(&transfer.signed);
         let required = if is_strict { RequiredNodes::All } else { RequiredNodes::KeyMembers };
         let subject = NonSigningSubject { signed: transfer.signed, round: Some(round) };
+        self.ask_restored_members(&subject).await?;
+
         let commitments = match self.prove_unsigned(&subject, required).await {
             NonSigningOutcome::Committed(commitments) => commitments,
             NonSigningOutcome::MayBeSigned { .. } => {
@@ -186,6 +196,40 @@ impl Requests {
         }
 
         if signing == RoundSigning::Unsigned { Ok(()) } else { Err(may_be_signed()) }
+    }
+
+    /// Checks that the members which may have lost records of a transfer give their commitments.
+    ///
+    /// They are asked before the others, because they usually refuse. The others' commitments would
+    /// then leave a round that can neither end nor be signed.
+    async fn ask_restored_members(&self, subject: &NonSigningSubject) -> Result<(), Failure> {
+        let keys = self.key_lifecycle.keys();
+        let key = keys.of_intent(&subject.signed).ok_or_else(member_unavailable)?;
+        let links: Option<Vec<_>> =
+            key.package.nodes().values().map(|node| self.links.by_node(node)).collect();
+        let links = links.ok_or_else(member_unavailable)?;
+
+        let asked = links.iter().map(|link| has_complete_history(link, &subject.signed));
+        let answers: Option<Vec<bool>> = join_all(asked).await.into_iter().collect();
+        let answers = answers.ok_or_else(member_unavailable)?;
+
+        for (link, is_complete) in links.iter().zip(answers) {
+            if is_complete {
+                continue;
+            }
+            let sharing = sharing_to_wire(sharing_of(&key.package));
+            match link.request_non_signing_commitment(subject, sharing, NODE_TIMEOUT).await {
+                // The collection that follows asks again, and verifies the commitment.
+                Ok(_) => {}
+                Err(CallError::Refused(failure, _)) if failure.code() == FailureCode::Conflict => {
+                    // It may also have signed an attempt that the store lacks.
+                    self.announce_again(request_id_of(&subject.signed));
+                    return Err(may_be_signed());
+                }
+                Err(_) => return Err(member_unavailable()),
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether a *strict* rule of the policy may apply to a transfer. Such a rule demands

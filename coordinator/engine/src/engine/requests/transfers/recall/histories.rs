@@ -17,6 +17,7 @@ use std::{
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{ids::TransferId, transfer_machine::node_refusals::majority_of};
+use quorate_policy::intent::SignedIntent;
 use quorate_proto::{
     internal::link::{HistoryQuery, TransferHistory, node_query, node_reply},
     versions::CERTIFICATES,
@@ -151,6 +152,17 @@ async fn ask(link: Arc<Link>, query: HistoryQuery, listed_by: Option<u16>) -> No
         Ok(node_reply::Kind::History(history)) => NodeAnswer { node, history: Some(history) },
         _ => NodeAnswer { node, history: None },
     }
+}
+
+/// Returns whether a node's history of a transfer is complete; `None` if it does not answer.
+pub(in crate::engine::requests::transfers) async fn has_complete_history(
+    link: &Arc<Link>,
+    transfer: &SignedIntent,
+) -> Option<bool> {
+    let signed_transfer = transfer.encode().into();
+    let query = HistoryQuery { signed_transfer, ..HistoryQuery::default() };
+    let answer = ask(Arc::clone(link), query, None).await;
+    Some(answer.history?.is_complete)
 }
 
 impl Requests {
