@@ -77,6 +77,10 @@ class World:
             return False
         return self._signers_since(transfer.submitted) >= THRESHOLD
 
+    def is_known_to_all(self, transfer: Payment) -> bool:
+        """Returns whether the records of every node reach back to a transfer."""
+        return self._signers_since(transfer.submitted or 0) == len(self.cluster.nodes)
+
     def balance(self, recipient: Recipient) -> int:
         if recipient.chain is Chain.SOLANA:
             return self.solana.get_balance(Pubkey.from_string(recipient.address)) or 0

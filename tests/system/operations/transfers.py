@@ -155,7 +155,9 @@ def wait_until_settled(world: World, payment: Payment) -> None:
         if was_paid and status["unknown_reason"] == "reported_unpaid":
             raise Fault("settled", f"{payment} is reported as unpaid, but {min(payment.mined)} pays it")
         world.checker.check_final(payment, status)
-        may_wait = payment.coins >= LARGE_COINS and not (payment.mined or payment.closed_as)
+        # One node's word does not close a transfer again, and the other that closed it may have been restored.
+        must_close = payment.closed_as and world.is_known_to_all(payment)
+        may_wait = payment.coins >= LARGE_COINS and not (payment.mined or must_close)
         return has_ended(status) or (may_wait and status["state"] == "waiting")
 
     wait_for(world, payment, "has the state that the chain shows", is_settled)
