@@ -7,7 +7,7 @@ from dataclasses import replace
 import steps
 from chain import Chain
 from cluster import FOUNDERS
-from model import LARGE_COINS, QUORUM, SOLANA_RAW, WALLETS, StopKind
+from model import LARGE_COINS, QUORUM, SKEW_SECONDS, SOLANA_RAW, WALLETS, StopKind
 from operations import (
     backups,
     budgets,
@@ -84,9 +84,24 @@ def budget(world: World) -> None:
 
 @template
 def waiver_after_restore(world: World) -> None:
-    """A round that a restored node cannot waive is still signed by the others."""
+    """A round that a new or restored node cannot waive is still signed by the others."""
+    backup = backups.back_up(world)
+
+    # Under a strict rule, a node without a share must commit too.
+    new = keys.enroll(world)
+    recovery.wait_until_healed(world)
+    solana.pay_after_refused_waiver(world)
+
     policies.install(world, replace(world.decisions.policy, is_strict=False))
-    recovery.restore_nodes(world, 1)
+    _skip_clock_margin(world)
+    if world.cluster.clock.is_adjustable:
+        # Node 1 then reports an incomplete history too, but would commit.
+        policies.install(world, replace(world.decisions.policy, quota_holders=(2, 3, new)))
+        _skip_clock_margin(world)
+
+    backups.restore_nodes(world, [3], backup)
+    recovery.start_and_probe(world, [3])
+    recovery.recover(world, [3])
     solana.pay_after_refused_waiver(world)
 
 
@@ -217,3 +232,9 @@ def _start_and_import(world: World, restored: list[int], export: str) -> None:
     cluster.start(cluster.coordinator, *(cluster.nodes[index] for index in restored))
     cluster.wait_until_connected()
     cluster.operator.ask("policy", "import", export)
+
+
+def _skip_clock_margin(world: World) -> None:
+    """Skips the time in which new transfers may predate a change of nodes, if the binary allows that."""
+    world.cluster.advance_clock(2 * SKEW_SECONDS + 1)
+    recovery.wait_until_healed(world)

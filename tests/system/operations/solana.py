@@ -56,14 +56,14 @@ def send_wrapped(world: World) -> None:
 
 
 def pay_after_refused_waiver(world: World) -> None:
-    """Asks in vain to waive the first round of a transfer while a node has just been restored, and then pays in it."""
+    """Asks in vain to waive the first round of a transfer while a node is new or restored, and then pays in it."""
     payment = world.new_payment(SCRIPTED)
     payments.submit(world, payment)
     _wait_until_approved(world, payment)
 
     relayer = ScriptedRelayer(world, payment)
     if relayer.waive(round_number=0):
-        raise Fault("paid once", f"a restored node has waived a round of {payment}, which it may have signed before")
+        raise Fault("paid once", f"a node has waived a round of {payment}, which it may have signed before")
     if not relayer.request_attempt(SCRIPTED, round_number=0):
         raise Fault("liveness", f"the first round of {payment} has not ended, but its attempt was not signed")
     relayer.execute_all()

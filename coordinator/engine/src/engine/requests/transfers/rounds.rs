@@ -37,7 +37,8 @@ use super::recall::histories::has_complete_history;
 use crate::{
     clock,
     engine::requests::{Requests, refunds::NODE_TIMEOUT},
-    links::CallError,
+    keys::Key,
+    links::{CallError, Link},
     tasks::join_all,
 };
 
@@ -154,7 +155,7 @@ impl Requests {
         let is_strict = self.may_be_strict(&transfer.signed);
         let required = if is_strict { RequiredNodes::All } else { RequiredNodes::KeyMembers };
         let subject = NonSigningSubject { signed: transfer.signed, round: Some(round) };
-        self.ask_restored_members(&subject).await?;
+        self.ask_uninformed_nodes(&subject, required).await?;
 
         let commitments = match self.prove_unsigned(&subject, required).await {
             NonSigningOutcome::Committed(commitments) => commitments,
@@ -198,16 +199,24 @@ impl Requests {
         if signing == RoundSigning::Unsigned { Ok(()) } else { Err(may_be_signed()) }
     }
 
-    /// Checks that the members which may have lost records of a transfer give their commitments.
+    /// Checks that the required nodes which may lack records of a transfer, as after a restore,
+    /// give their commitments.
     ///
     /// They are asked before the others, because they usually refuse. The others' commitments would
     /// then leave a round that can neither end nor be signed.
-    async fn ask_restored_members(&self, subject: &NonSigningSubject) -> Result<(), Failure> {
+    async fn ask_uninformed_nodes(
+        &self,
+        subject: &NonSigningSubject,
+        required: RequiredNodes,
+    ) -> Result<(), Failure> {
         let keys = self.key_lifecycle.keys();
         let key = keys.of_intent(&subject.signed).ok_or_else(member_unavailable)?;
-        let links: Option<Vec<_>> =
-            key.package.nodes().values().map(|node| self.links.by_node(node)).collect();
-        let links = links.ok_or_else(member_unavailable)?;
+        let mut links = self.required_links(&key, required).ok_or_else(member_unavailable)?;
+
+        // Only a quota holder ever reports a complete history, so the others are less likely to
+        // lack records, and come last.
+        let holders = self.current_holders();
+        links.sort_by_key(|link| !holders.contains(&link.index()));
 
         let asked = links.iter().map(|link| has_complete_history(link, &subject.signed));
         let answers: Option<Vec<bool>> = join_all(asked).await.into_iter().collect();
@@ -232,6 +241,28 @@ impl Requests {
         Ok(())
     }
 
+    /// Returns the links to the required nodes; `None` if one of them cannot be asked.
+    fn required_links(&self, key: &Key, required: RequiredNodes) -> Option<Vec<Arc<Link>>> {
+        let members = key.package.nodes().values().map(|node| self.links.by_node(node));
+        let mut links = members.collect::<Option<Vec<_>>>()?;
+        if required == RequiredNodes::KeyMembers {
+            return Some(links);
+        }
+
+        for index in self.links.members() {
+            let link = self.links.get(index.get())?;
+            if key.package.index_of(&link.node()).is_some() {
+                continue;
+            }
+            // An older build gives no commitment for a key that it does not know.
+            if link.version() < CLOSING {
+                return None;
+            }
+            links.push(link);
+        }
+        Some(links)
+    }
+
     /// Returns whether a *strict* rule of the policy may apply to a transfer. Such a rule demands
     /// that a second payment takes a threshold of dishonest nodes, so more nodes must commit.
     pub(super) fn may_be_strict(&self, transfer: &SignedIntent) -> bool {
@@ -249,29 +280,17 @@ impl Requests {
         let Some(key) = self.key_lifecycle.keys().of_intent(&subject.signed) else {
             return NonSigningOutcome::Unknown;
         };
+        let Some(links) = self.required_links(&key, required) else {
+            return NonSigningOutcome::Unknown;
+        };
 
-        // The collection itself insists on the key's members. These nodes are checked here.
-        let mut needed = Vec::new();
-        if required == RequiredNodes::All {
-            for index in self.links.members() {
-                let Some(link) = self.links.get(index.get()) else {
-                    return NonSigningOutcome::Unknown;
-                };
-                // An older build gives no commitment for a key that it does not know.
-                let is_member = key.package.index_of(&link.node()).is_some();
-                if link.version() < CLOSING && !is_member {
-                    return NonSigningOutcome::Unknown;
-                }
-                needed.push(link.node());
-            }
-        }
-
+        // The collection itself insists only on the key's members.
         let outcome = self.collect_non_signing_commitments(&key, subject).await;
         if let NonSigningOutcome::Committed(commitments) = &outcome {
             let commitments = commitments.iter().filter_map(|bytes| Waiver::decode(bytes));
             let signers: Vec<NodeId> =
                 commitments.map(|commitment| NodeId::from_bytes(commitment.node_id)).collect();
-            if !needed.iter().all(|node| signers.contains(node)) {
+            if !links.iter().all(|link| signers.contains(&link.node())) {
                 return NonSigningOutcome::Unknown;
             }
         }
