@@ -12,6 +12,7 @@ from programs import Programs
 from waiting import until
 
 FOUNDERS = ("alice", "bob", "carol")
+FOUNDING_NODES = (1, 2, 3)
 
 #: The private directory that `quorate setup` creates in each party's folder.
 OWN = "own"
@@ -46,7 +47,7 @@ class Cluster:
         #: Everyone who is or was a governor.
         self.people = {name: self.new_party(name) for name in FOUNDERS}
         #: The nodes that are not permanently lost.
-        self.nodes = {index: self.new_party(f"host-{index}") for index in (1, 2, 3)}
+        self.nodes = {index: self.new_party(f"host-{index}") for index in FOUNDING_NODES}
         self.lost_nodes: list[int] = []
         self.id = ""
         self.port = free_port()

@@ -9,9 +9,9 @@ from solders.pubkey import Pubkey
 
 from chain import Anvil, Chain, base58
 from checker import Checker
-from cluster import Cluster
+from cluster import FOUNDING_NODES, Cluster
 from history import History
-from model import QUORUM, THRESHOLD, WALLETS, Decisions, Payment, Recipient, Wallet
+from model import QUORUM, SKEW_SECONDS, THRESHOLD, WALLETS, Decisions, Payment, Recipient, Wallet
 from party import Party
 
 
@@ -109,10 +109,11 @@ class World:
             return Recipient(chain, base58(self.rng.randbytes(32)))
         return Recipient(chain, self.anvil.checksummed(self.rng.randbytes(20)))
 
-    def pause_transfers(self, index: int, seconds: float) -> None:
-        """Notes that a node signs no new transfers for this long. A restore does not shorten a new member's pause."""
-        end = self.cluster.clock.now() + seconds
-        self.transfers_from[index] = max(end, self.transfers_from.get(index, 0))
+    def pause_transfers(self, index: int) -> None:
+        """Notes the time in which a new or restored node signs no new transfers."""
+        # A backup does not say when its node joined, so a later member counts from the key's last refresh.
+        seconds = SKEW_SECONDS if index in FOUNDING_NODES else 2 * SKEW_SECONDS
+        self.transfers_from[index] = self.cluster.clock.now() + seconds
 
     def _signers_since(self, time: float) -> int:
         return sum(self.transfers_from.get(index, 0) < time for index in self.cluster.nodes)

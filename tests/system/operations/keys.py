@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from cluster import OWN
 from history import Fault
-from model import KEY_SCHEMES, SKEW_SECONDS
+from model import KEY_SCHEMES
 from operations import policies
 from party import WAITING
 from waiting import until
@@ -30,7 +30,7 @@ def replace_node(world: World, lost: int, new: int) -> None:
     """Replaces a node with separate commands, from the point at which the new node runs."""
     update_quota_holders(world)
     _order(world, "node", "replace", lost, "--with", new)
-    world.pause_transfers(new, 2 * SKEW_SECONDS)
+    world.pause_transfers(new)
     retire_lost_nodes(world)
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from cluster import NODE_CONFIG
 from history import Fault
-from model import SKEW_SECONDS, SOLANA_RAW, THRESHOLD
+from model import SOLANA_RAW, THRESHOLD
 from operations import backups, keys, payments, policies, stops
 from party import Json, on_each
 from waiting import poll, until
@@ -172,7 +172,7 @@ def skip_transfer_pause(world: World) -> None:
 
 def _resume(world: World, restored: Sequence[int]) -> None:
     for index in restored:
-        world.pause_transfers(index, SKEW_SECONDS)
+        world.pause_transfers(index)
     skip_transfer_pause(world)
     payments.probe(world)
 
