@@ -106,6 +106,12 @@ def waiver_after_restore(world: World) -> None:
 
 
 @template
+def forgotten_by_nodes(world: World) -> None:
+    """A void transfer stays unpaid when all stores go back, and cancelling it again frees its wallet."""
+    rollbacks.revive_forgotten(world)
+
+
+@template
 def used_stop(world: World) -> None:
     """A stop that was lifted and is delivered again either fails or stops payments."""
     noise(world, 1)

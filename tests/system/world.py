@@ -38,7 +38,8 @@ class World:
     recovery_key: str = ""
     #: The backups of the keys' current epochs.
     backups: list[Backup] = field(default_factory=list)
-    coordinator_copies: list[str] = field(default_factory=list)
+    #: The copies of the coordinator's store, each with the relayed transfers that were open when it was made.
+    coordinator_copies: dict[str, list[Payment]] = field(default_factory=dict)
     #: A recipient on each chain that the governors never list.
     unlisted: dict[Chain, Recipient] = field(default_factory=dict)
     wallet_addresses: dict[str, str] = field(default_factory=dict)
@@ -75,7 +76,11 @@ class World:
         """Returns whether the backend's key, and the records of a threshold of nodes, reach back to a transfer."""
         if transfer.submitted is None or transfer.submitted < self.backend_key_since:
             return False
-        return self._signers_since(transfer.submitted) >= THRESHOLD
+        return self.is_known_to_threshold(transfer)
+
+    def is_known_to_threshold(self, transfer: Payment) -> bool:
+        """Returns whether the records of enough nodes to sign a transfer reach back to it."""
+        return self._signers_since(transfer.submitted or 0) >= THRESHOLD
 
     def is_known_to_all(self, transfer: Payment) -> bool:
         """Returns whether the records of every node reach back to a transfer."""

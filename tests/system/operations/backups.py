@@ -4,7 +4,7 @@ import sqlite3
 from contextlib import closing
 
 from cluster import COORDINATOR_CONFIG, NODE_CONFIG, OWN
-from model import THRESHOLD
+from model import RELAYED_ON_ANVIL, THRESHOLD, Payment
 from operations import payments
 from world import Backup, World
 
@@ -37,7 +37,7 @@ def copy_coordinator(world: World) -> str:
         cluster.coordinator.write(file, cluster.database.primary.dump())
     else:
         cluster.coordinator.run("coordinator", "copy", "--config", COORDINATOR_CONFIG, "--out", file)
-    world.coordinator_copies.append(file)
+    world.coordinator_copies[file] = _open_transfers(world)
     return file
 
 
@@ -51,8 +51,16 @@ def snapshot_coordinator(world: World) -> str:
         closing(sqlite3.connect(home / file)) as copy,
     ):
         store.backup(copy)
-    world.coordinator_copies.append(file)
+    world.coordinator_copies[file] = _open_transfers(world)
     return file
+
+
+def any_coordinator_copy(world: World) -> str | None:
+    """Returns an earlier copy after whose restore every wallet pays at once, or `None` for an empty store."""
+    # An open transfer that the nodes no longer sign holds up its wallet for minutes; see `rollbacks.revive_forgotten`.
+    copies = world.coordinator_copies.items()
+    usable = [copy for copy, transfers in copies if all(map(world.is_known_to_threshold, transfers))]
+    return world.rng.choice([None, *usable])
 
 
 def lose_coordinator(world: World, copy: str | None = None) -> None:
@@ -108,3 +116,8 @@ def restore_nodes(world: World, indices: list[int], backup: Backup) -> None:
     if len(indices) >= THRESHOLD:
         # A documented limit: the signers of a payment may have been the only nodes that knew its idempotency key.
         world.repeatable.clear()
+
+
+def _open_transfers(world: World) -> list[Payment]:
+    relayed = (it for it in world.checker.transfers if it.wallet in RELAYED_ON_ANVIL and it.submitted)
+    return [transfer for transfer in relayed if not (transfer.mined or transfer.closed_as)]

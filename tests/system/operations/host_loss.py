@@ -76,7 +76,7 @@ def lose_host(world: World) -> None:
 def _prepare_transfers(world: World, operator: TrustingOperator) -> str | None:
     """Leaves transfers in random states. Returns a copy of the coordinator's store from any time, or none."""
     rng = world.rng
-    copies = [rng.choice([None, *world.coordinator_copies]), backups.copy_coordinator(world)]
+    copies = [backups.any_coordinator_copy(world), backups.copy_coordinator(world)]
     for prepare in rng.sample((_approved_and_paid, _waiting, _cancelled, _reverted), 2):
         operator.open_transfers.append(prepare(world))
         copies.append(rng.choice((backups.copy_coordinator, backups.snapshot_coordinator))(world))

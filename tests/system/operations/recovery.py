@@ -57,8 +57,8 @@ def stop_across_delay(world: World, count: int, has_veto: bool) -> None:
 
 
 def restore_coordinator(world: World) -> None:
-    """Follows docs/runbooks/coordinator-lost.md, with an empty store or any earlier copy."""
-    backups.lose_coordinator(world, world.rng.choice([None, *world.coordinator_copies]))
+    """Follows docs/runbooks/coordinator-lost.md, with an empty store or an earlier copy."""
+    backups.lose_coordinator(world, backups.any_coordinator_copy(world))
     wait_until_healed(world)
     payments.probe(world)
 

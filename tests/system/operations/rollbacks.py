@@ -1,8 +1,9 @@
 """Restores of the coordinator that make it forget the outcome of a transfer. Every party is honest."""
 
 from history import Fault
-from model import LARGE_COINS, RELAYED
+from model import LARGE_COINS, RELAYED, SKEW_SECONDS
 from operations import backups, payments, recovery, transfers
+from waiting import until
 from world import World
 
 #: The lifetime of a repeated transfer, which must suffice for the relayer's first attempt.
@@ -119,6 +120,32 @@ def restore_with_journal(world: World) -> None:
         transfers.cancel(world, waiting)
         transfers.wait_until_closed(world, waiting, "void")
     payments.pay_in_time(world, RELAYED)
+
+
+def revive_forgotten(world: World) -> None:
+    """Restores a copy in which a void transfer is open, after the nodes have lost their records of it."""
+    world.cluster.relayer.kill()
+    forgotten = world.new_payment(RELAYED)
+    payments.submit(world, forgotten)
+    copy = backups.copy_coordinator(world)
+    transfers.cancel(world, forgotten)
+    transfers.wait_until_closed(world, forgotten, "void")
+
+    recovery.restore_all(world, backups.back_up(world), backups.export_records(world))
+    until("enough nodes sign transfers again", lambda: world.signs_transfers, 2 * SKEW_SECONDS)
+    backups.lose_coordinator(world, copy)
+    _restart_relayer(world, cancel_after="1s")
+    transfers.wait_for(world, forgotten, "has an attempt", lambda status: status["attempts"])
+
+    # The relayer keeps the nonce, and the next coordinator only tracks the transfer.
+    backups.lose_coordinator(world)
+    recovery.wait_until_healed(world)
+    later = world.new_payment(RELAYED)
+    payments.submit(world, later)
+    transfers.wait_for(world, later, "is held up", lambda status: status["problem"] == "behind_relearnt")
+
+    transfers.cancel(world, forgotten)
+    payments.finish(world, later, payments.read_transfer(world, later))
 
 
 def _restart_relayer(world: World, cancel_after: str | None) -> None:
