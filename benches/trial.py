@@ -64,6 +64,6 @@ class TrialCluster:
 
     def activate_policy(self) -> None:
         for person in ["alice", "bob"]:
-            signer = f"--person {person} --credential key --key people/{person}.key"
+            signer = f"--person {person} --credential key --signing-key people/{person}.key"
             self.run(f"policy sign policy.toml {signer} --out {person} --yes")
         self.run("policy activate policy.toml --statement alice --statement bob")

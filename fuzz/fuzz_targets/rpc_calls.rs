@@ -1,4 +1,4 @@
-//! Request bodies of `quorate rpc serve`. Every response is JSON-RPC 2.0, a transaction keeps the
+//! Request bodies of `quorate wallet rpc serve`. Every response is JSON-RPC 2.0, a transaction keeps the
 //! fields that its caller gave, and a message never becomes a transaction.
 #![no_main]
 

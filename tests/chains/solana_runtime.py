@@ -84,7 +84,7 @@ class Quorate:
         self.wallet = demo["settlement_wallet"]
         self.to = Pubkey.from_string(demo["settlement_to"])
         self.initiator = ["--initiator", demo["initiator"], "--initiator-key", demo["initiator_key"]]
-        told = self.run("nonce-account", "show", "--wallet", self.wallet)
+        told = self.run("wallet", "nonce-account", "show", "--wallet", self.wallet)
         self.address, self.nonce_account = (Pubkey.from_string(told[key]) for key in ("address", "account"))
 
     def command(self, *words):
@@ -111,7 +111,7 @@ class Quorate:
     def approve(self, request):
         for person in ("alice", "bob"):
             key = self.people / f"{person}.key"
-            self.run("approve", request, "--person", person, "--credential", "key", "--key", key, "--yes")
+            self.run("approve", request, "--person", person, "--credential", "key", "--signing-key", key, "--yes")
 
     def released(self, request):
         return self.run("request", "status", request, "--wait", 60)["signed_tx"]
@@ -119,7 +119,7 @@ class Quorate:
 
 def durable_nonce(chain, quorate, check):
     """a payment on a nonce account that the wallet made, approved after any blockhash would have expired"""
-    made = quorate.sign("create", "nonce-account", "create", "--blockhash", chain.blockhash())
+    made = quorate.sign("create", "wallet", "nonce-account", "create", "--blockhash", chain.blockhash())
     check("the wallet's nonce account is made", chain.send(made) is None)
     chain.go_on(1)
     account = chain.svm.get_account(quorate.nonce_account)
@@ -129,7 +129,7 @@ def durable_nonce(chain, quorate, check):
     with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
         json.dump(answer, file)
         file.flush()
-        told = quorate.run("nonce-account", "show", "--wallet", quorate.wallet, "--data", file.name)
+        told = quorate.run("wallet", "nonce-account", "show", "--wallet", quorate.wallet, "--data", file.name)
     check("it is the wallet's, and its value is known", told["is_wallets"] and told["nonce"])
 
     request = quorate.ask("late", "--nonce-account", quorate.nonce_account, "--nonce", told["nonce"])
@@ -143,7 +143,7 @@ def durable_nonce(chain, quorate, check):
     check("and moves nothing", chain.balance(quorate.to) - before == 2 * SOL)
 
     before = chain.balance(quorate.address)
-    closed = quorate.sign("close", "nonce-account", "close", "--blockhash", chain.blockhash())
+    closed = quorate.sign("close", "wallet", "nonce-account", "close", "--blockhash", chain.blockhash())
     check("the account is closed", chain.send(closed) is None and chain.svm.get_account(quorate.nonce_account) is None)
     check("and its coins are back", chain.balance(quorate.address) == before + account.lamports - FEE)
 

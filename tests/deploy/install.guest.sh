@@ -149,7 +149,7 @@ match = { wallet = "hot", kind = ["transfer"], to = "allowlist", initiator = ["b
 limits = [{ scope = "wallet", window = "24h", asset = "native", max = "1000000000" }]
 END
 for person in alice bob; do
-  quietly quorate policy sign custody/policy.toml --yes --person $person --credential key --key custody/people/$person.key --out $person.statement
+  quietly quorate policy sign custody/policy.toml --yes --person $person --credential key --signing-key custody/people/$person.key --out $person.statement
 done
 quietly quorate policy activate custody/policy.toml --statement alice.statement --statement bob.statement
 pay 1
@@ -161,10 +161,10 @@ jq -n '[{targets: [range(9464; 9468) | "127.0.0.1:\(.)"]}]' >/etc/prometheus/pro
 systemctl restart prometheus
 patiently scraped
 quietly alerts QuorateFrozen 0
-quietly quorate freeze --person alice --credential key --key custody/people/alice.key
+quietly quorate freeze --person alice --credential key --signing-key custody/people/alice.key
 patiently alerts QuorateFrozen 1
 for person in alice bob; do
-  quietly quorate unfreeze --person $person --credential key --key custody/people/$person.key --out $person.unfreeze
+  quietly quorate unfreeze --person $person --credential key --signing-key custody/people/$person.key --out $person.unfreeze
 done
 quietly quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze
 patiently alerts QuorateFrozen 0

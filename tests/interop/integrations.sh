@@ -22,7 +22,7 @@ PATH=$(printf '%s:' "$work"/node_modules/@foundry-rs/*-*/bin)$PATH
 chmod +x node_modules/@foundry-rs/*-*/bin/*
 
 chain=$(field rpc_url)
-"$quorate" rpc serve --cluster "$(field cluster)" --initiator "$(field initiator)" --initiator-key "$(field initiator_key)" \
+"$quorate" wallet rpc serve --cluster "$(field cluster)" --initiator "$(field initiator)" --initiator-key "$(field initiator_key)" \
   --wallet "$(field ethereum_wallet)" --upstream "$chain" --token-file token --listen 127.0.0.1:0 --wait 30 2>endpoint.log &
 endpoint=$!
 until address=$(grep -os 'http://127.0.0.1:[0-9]*' endpoint.log); do

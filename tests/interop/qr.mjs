@@ -61,19 +61,19 @@ before(() => {
 after(() => id && quorate(["reject", id, ...signer("bob")]));
 
 test("bc-ur decodes a multi-part request", () => {
-  const { frames } = quorate(["qr", "show", "state"]);
+  const { frames } = quorate(["request", "qr", "show", "state"]);
   assert.ok(frames.length > 1);
   assertDecodes(frames, "x-quorate-state", "state");
 });
 
 test("bc-ur decodes a single-part approval", () => {
-  const { frames } = quorate(["qr", "show", "statement", "--fragment", "2000"]);
+  const { frames } = quorate(["request", "qr", "show", "statement", "--fragment", "2000"]);
   assert.equal(frames.length, 1);
   assertDecodes(frames, "x-quorate-statement", "statement");
 });
 
 test("jsQR and bc-ur read an approval from its SVG images", () => {
-  const { frames, files } = quorate(["qr", "show", "statement", "--svg", "codes"]);
+  const { frames, files } = quorate(["request", "qr", "show", "statement", "--svg", "codes"]);
   const scanned = files.map(readImage);
   assert.deepEqual(scanned, frames);
   assertDecodes(scanned, "x-quorate-statement", "statement");
@@ -84,7 +84,7 @@ test("quorate scans frames from bc-ur, with fountain frames in place of a missed
     const resource = new UR(UR.fromBuffer(readFileSync(file)).cbor, `x-quorate-${file}`);
     const encoder = new UREncoder(resource, fragment);
     const frames = Array.from({ length: encoder.fragmentsLength * 4 }, () => encoder.nextPart());
-    const reply = quorate(["qr", "scan", "--out", `${file}.copy`], { input: frames.slice(1).join("\n") });
+    const reply = quorate(["request", "qr", "scan", "--out", `${file}.copy`], { input: frames.slice(1).join("\n") });
     assert.deepEqual(reply.request_ids, [id]);
     assert.deepEqual(readFileSync(`${file}.copy`), readFileSync(file));
   }

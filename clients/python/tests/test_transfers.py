@@ -70,7 +70,7 @@ class Coordinator:
     def __init__(self, servers: Servers, **options: Any) -> None:
         self.conversion: dict[str, str] = {}
         self.status: dict[str, Any] = {}
-        self.closing: dict[str, Any] = MISSING
+        self.closing: dict[str, Any] = {}
         self.submission: dict[str, str] = {}
         self.submitted: list[dict[str, Any]] = []
         url = servers.start(self._answer)

@@ -42,7 +42,7 @@ async function mocked(
   conversion: object = {},
   status: object = {},
   submission = status,
-  closing: object = () => problem("unknown"),
+  closing: object = {},
   options: Partial<Options> = {},
 ) {
   const submitted: { idempotency_key: string; raw_tx: string; expires_ms: number }[] = [];

@@ -14,7 +14,6 @@ pub(crate) mod calls;
 pub mod conflict;
 pub(crate) mod context;
 pub mod evm;
-#[cfg(feature = "extension-chains")]
 pub(crate) mod extension;
 pub(crate) mod family;
 pub(crate) mod hooks;
@@ -86,7 +85,6 @@ pub fn implementation(family: Family) -> &'static dyn ChainFamily {
         Family::Bitcoin => &bitcoin::family::Bitcoin,
         Family::Ethereum => &evm::family::Evm,
         Family::Solana => &solana::family::Solana,
-        #[cfg(feature = "extension-chains")]
         Family::Extension(id) => id.implementation(),
     }
 }
@@ -130,7 +128,6 @@ pub fn token_address(asset: Asset) -> Option<Address> {
         Asset::Erc20(contract) => Some(Address::Ethereum(contract)),
         Asset::Native => None,
         Asset::SplMint(mint) => Some(Address::Solana(mint)),
-        #[cfg(feature = "extension-chains")]
         Asset::Extension(token) => token.address(),
     }
 }
@@ -142,7 +139,6 @@ pub fn token_at(address: Address) -> Option<Asset> {
         Address::Bitcoin(_) => None,
         Address::Ethereum(contract) => Some(Asset::Erc20(contract)),
         Address::Solana(mint) => Some(Asset::SplMint(mint)),
-        #[cfg(feature = "extension-chains")]
         Address::Extension(_) => extension::asset::ExtensionAsset::at(&address),
     }
 }

@@ -22,13 +22,8 @@ pub use crate::chains::evm::abi::{AbiError, DefinedCallError, decode as decode_a
 pub use crate::chains::evm::accounts::AccountError;
 #[cfg(feature = "ethereum")]
 pub use crate::chains::evm::calls::CallError;
-#[cfg(feature = "ethereum")]
-pub use crate::chains::evm::decoder::TransactionError;
-#[cfg(feature = "extension-chains")]
 pub use crate::chains::extension::asset::ExtensionAsset;
-#[cfg(feature = "extension-chains")]
 pub use crate::chains::extension::kind::ExtensionKind;
-#[cfg(feature = "extension-chains")]
 pub use crate::chains::extension::{ExtensionAddress, ExtensionChain, ExtensionId};
 pub use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 pub use crate::chains::hooks::{
@@ -55,10 +50,6 @@ pub use crate::rules::decode::context::decode_context;
 pub use crate::rules::decode::request::{decode_payload, decode_request};
 #[cfg(not(quorate_node_only))]
 pub use crate::rules::division::planning::RemainingQuotas;
-pub use crate::rules::document::notation::policy_needs_decoding;
-pub use crate::rules::document::semantics::{policy_needs_closing, spending_control_in};
-#[cfg(not(quorate_node_only))]
-pub use crate::rules::document::support::restriction_needs_decoding;
 pub use crate::rules::document::units::Units;
 pub use crate::rules::document::units::format::{format_amount, network_unit};
 pub use crate::rules::document::units::written::{UnitError, WrittenAmount};
@@ -220,8 +211,6 @@ pub mod transfers {
         CancellationLimit, Relayer, is_top_up_machine, observer_key, relayer_key, relayer_of,
         relayers,
     };
-    #[cfg(not(quorate_node_only))]
-    pub use crate::rules::document::support::policy_needs_transfers;
     pub use crate::rules::evaluate::approval_times::{
         approval_delays, approval_time_key, has_approval_delay, time_key_of, verified_approval_keys,
     };
@@ -229,7 +218,7 @@ pub mod transfers {
     pub use crate::rules::evaluate::entry::{evaluate_with, obligations};
     #[cfg(not(quorate_node_only))]
     pub use crate::rules::evaluate::explanation::explain_with;
-    pub use crate::rules::evaluate::strict::{is_strict_rule, may_be_strict};
+    pub use crate::rules::evaluate::strict::may_be_strict;
     pub use crate::rules::evaluate::transfers::is_ready;
     pub use crate::rules::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
     #[cfg(not(quorate_node_only))]

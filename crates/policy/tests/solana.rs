@@ -62,7 +62,8 @@ fn reading(transaction: &Transaction) -> Value {
 
 /// The variant's name.
 fn name(refusal: &Refusal) -> String {
-    let text = format!("{refusal:?}");
+    // The corpus does not say whether the decoder knows the name of what it does not support.
+    let text = format!("{:?}", refusal.cause()).replacen("Unsupported", "Unknown", 1);
     text.split([' ', '(']).next().unwrap_or_default().to_owned()
 }
 

@@ -172,14 +172,14 @@ export class Transfers {
       const message = `transfer ${id} is ${state}; only a transfer in the state unknown can be retried`;
       throw new FixError("conflict", message, { request: id });
     }
-    const conflictKey = (await this.#closing(id))?.conflict_key;
+    const conflictKey = (await this.#closing(id)).conflict_key;
     const rawTx = decoding(() => {
       ensure(Number.isInteger(round) && round >= 0 && round < 256, "its round is invalid");
       if (conflictKey) {
         ensure(matches(conflictKey, /^[0-9A-Za-z:]{1,2048}$/), "its conflict key is invalid");
         return encodeKeyedRetry(hexToBytes(status.signed_intent), round, conflictKey);
       }
-      // An older coordinator or node knows only a list of hashes.
+      // A round without a decodable attempt has no conflict key, so the retry lists its hashes.
       const hashes = [...new Set(status.attempts.flatMap((attempt) => attempt.transaction_hash ?? []))];
       ensure(
         hashes.every((hash) => matches(hash, /^[0-9A-Za-z]{1,96}$/)),
@@ -221,12 +221,9 @@ export class Transfers {
     return isProven ? { ...status, closing_verified: true } : unverified(status);
   }
 
-  /** Fetches a transfer's closing, unverified. An older coordinator has none. */
-  async #closing(id: string, signal?: AbortSignal): Promise<TransferClosing | undefined> {
-    return this.#http.call<TransferClosing>(get(`${pathOf(id)}/closing`), signal).catch((error) => {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    });
+  /** Fetches a transfer's closing, unverified. */
+  async #closing(id: string, signal?: AbortSignal): Promise<TransferClosing> {
+    return this.#http.call<TransferClosing>(get(`${pathOf(id)}/closing`), signal);
   }
 
   /** Rethrows an error. With pins, replaces one that reads as "unpaid", because the coordinator can invent it. */

@@ -22,9 +22,9 @@ pub use crate::base::problem::{DocumentError, MAX_PROBLEMS, Problem};
 pub use crate::base::record_id::PolicyHash;
 pub use crate::chains::context::entries::AssetEntry;
 pub use crate::rules::document::{
-    AddressEntry, Allowed, Authority, Clause, Destinations, Document, Effect, Gate, GroupOptions,
-    Guardian, Limit, MAX_DOCUMENT, MAX_GUARDIANS, MAX_RULES, Machine, Match, Person, Requirement,
-    Rule, Scope, Voter, Wallet, restriction,
+    AddressEntry, Allowed, Authority, CallKey, Clause, Destinations, Document, Effect, Gate,
+    GroupOptions, Guardian, Limit, MAX_DOCUMENT, MAX_GUARDIANS, MAX_RULES, Machine, Match, Person,
+    Requirement, Rule, Scope, Voter, Wallet, restriction,
 };
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::{compare, draft};

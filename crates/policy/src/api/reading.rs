@@ -7,6 +7,7 @@
 pub use crate::rules::document::units::format::{amount_in_words, unit};
 #[cfg(not(quorate_node_only))]
 pub use crate::rules::reading::SignedNodeSummary as SignedReading;
+pub use crate::rules::reading::legacy;
 pub use crate::rules::reading::{NodeSummary as Reading, TransactionSummary as Lines};
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::labels::Labels;

@@ -12,11 +12,6 @@
 
 pub use crate::base::moment::Moment;
 pub use crate::base::record_id::RecordId;
-#[cfg(not(quorate_node_only))]
-pub use crate::governance::records::Learnt;
-#[cfg(not(quorate_node_only))]
-#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
-pub use crate::governance::records::moment_of;
 pub use crate::governance::records::{
     Acceptance, AcceptedRestriction as Restricted, ActiveFreeze as Standing, Disagreement,
     GovernanceAttestation as Testimony, GovernanceRecord as Record, MAX_ENTRIES, Origin,

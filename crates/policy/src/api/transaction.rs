@@ -5,7 +5,7 @@
 
 pub use crate::base::path::MAX_PATH;
 pub use crate::chains::transaction::{
-    AssembleError, CachingKeys as Remembering, DecoderRefusal as Refusal, Hash, Memory, RootKey,
+    AssembleError, CachingKeys as Remembering, DecodeError as Refusal, Hash, Memory, RootKey,
     Scheme, Task, Transaction, Transfer, Tweak, WalletKeys,
 };
 pub use crate::rules::decode::{assemble, decode};

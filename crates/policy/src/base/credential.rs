@@ -21,15 +21,16 @@ use crate::base::public_key::{check_ed25519, ed25519_material};
 pub enum CredentialKey {
     /// An Ed25519 key, 32 bytes.
     Ed25519([u8; 32]),
-    /// An OpenSSH key (algorithm name and base64 data, without the comment), or an encoded passkey;
-    /// see [`CredentialKey::passkey`].
+    /// A passkey, as the line that [`CredentialKey::passkey`] reads.
+    Passkey(String),
+    /// An OpenSSH key: its algorithm name and base64 data, without the comment.
     Ssh(String),
 }
 
 impl From<&Passkey> for CredentialKey {
     /// The encoding includes every enrolled field, so comparing credentials detects any change.
     fn from(passkey: &Passkey) -> Self {
-        Self::Ssh(passkey.to_line())
+        Self::Passkey(passkey.to_line())
     }
 }
 
@@ -80,11 +81,8 @@ impl CredentialKey {
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Ed25519(_) => "ed25519",
-            Self::Ssh(line) => match line.as_bytes() {
-                // A constant function cannot compare strings.
-                [b'p', b'a', b's', b's', b'k', b'e', b'y', b' ', ..] => passkey::KIND,
-                _ => "ssh",
-            },
+            Self::Passkey(_) => passkey::KIND,
+            Self::Ssh(_) => "ssh",
         }
     }
 
@@ -92,16 +90,19 @@ impl CredentialKey {
     #[must_use]
     pub fn passkey(&self) -> Option<Passkey> {
         match self {
-            Self::Ed25519(_) => None,
-            Self::Ssh(line) => Passkey::from_line(line),
+            Self::Ed25519(_) | Self::Ssh(_) => None,
+            Self::Passkey(line) => Passkey::from_line(line),
         }
     }
 
     /// Returns whether the key is neither a passkey nor a security key.
     #[cfg(not(quorate_node_only))]
     pub(crate) fn is_plain(&self) -> bool {
-        let is_security_key = matches!(self, Self::Ssh(line) if line.starts_with("sk-"));
-        !is_security_key && self.kind() != passkey::KIND
+        match self {
+            Self::Ed25519(_) => true,
+            Self::Passkey(_) => false,
+            Self::Ssh(line) => !line.starts_with("sk-"),
+        }
     }
 
     /// Returns the `name = value` pairs that enrol the key in a policy or cluster file, starting
@@ -122,9 +123,10 @@ impl CredentialKey {
     pub fn material(&self) -> String {
         match self {
             Self::Ed25519(bytes) => ed25519_material(bytes),
-            Self::Ssh(line) => {
-                self.passkey().map_or_else(|| ssh::material(line), |passkey| passkey.material())
+            Self::Passkey(line) => {
+                Passkey::from_line(line).map_or_else(|| line.clone(), |passkey| passkey.material())
             }
+            Self::Ssh(line) => ssh::material(line),
         }
     }
 
@@ -142,7 +144,7 @@ impl fmt::Display for CredentialKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Ed25519(bytes) => f.write_str(&hex::encode(bytes)),
-            Self::Ssh(line) => f.write_str(line),
+            Self::Passkey(line) | Self::Ssh(line) => f.write_str(line),
         }
     }
 }

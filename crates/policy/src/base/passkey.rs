@@ -4,11 +4,6 @@
 //! user verification are always required, and assertions from cross-origin frames are rejected.
 //! Checking the signature counter needs state and is left to the party that receives new
 //! assertions.
-//!
-//! [`CredentialKey`](crate::credential::CredentialKey) and
-//! [`Signature`](crate::statement::Signature) are released exhaustive enums, so their `Ssh`
-//! variants also carry passkeys and assertions, with a prefix that OpenSSH never writes. A build
-//! without passkey support decodes such a statement but does not count it.
 
 mod assertion;
 pub(crate) mod authenticator_data;

@@ -1,8 +1,4 @@
 //! Validation problems of a document, with their positions.
-//!
-//! The collector also notes valid syntax that older nodes cannot parse. A *frame version* is the
-//! version of the protocol that a node speaks: "administration syntax" needs version 7, and
-//! "decoding syntax" needs version 8.
 
 use core::fmt;
 
@@ -57,9 +53,8 @@ pub const MAX_PROBLEMS: usize = 100;
 pub(crate) struct Problems<'s> {
     source: &'s str,
     list: Vec<Problem>,
-    has_administration_syntax: bool,
-    has_decoding_syntax: bool,
-    spending_control: Option<&'static str>,
+    has_schema_2_syntax: bool,
+    schema_3_key: Option<&'static str>,
 }
 
 /// Decodes a file as UTF-8.
@@ -77,41 +72,27 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<&str, String> {
 
 impl<'s> Problems<'s> {
     pub(crate) const fn new(source: &'s str) -> Self {
-        Self {
-            source,
-            list: Vec::new(),
-            has_administration_syntax: false,
-            has_decoding_syntax: false,
-            spending_control: None,
-        }
+        Self { source, list: Vec::new(), has_schema_2_syntax: false, schema_3_key: None }
     }
 
-    /// Records a key or a value that is a problem only for builds before frame version 7.
-    pub(crate) const fn note_administration_syntax(&mut self) {
-        self.has_administration_syntax = true;
+    /// Records a key or a value that came with schema 2. It is valid in schema 1 too, but changes
+    /// of such a document are classified as in schema 2.
+    pub(crate) const fn note_schema_2_syntax(&mut self) {
+        self.has_schema_2_syntax = true;
     }
 
-    pub(crate) const fn has_administration_syntax(&self) -> bool {
-        self.has_administration_syntax
+    pub(crate) const fn has_schema_2_syntax(&self) -> bool {
+        self.has_schema_2_syntax
     }
 
-    /// Records a key or a value that is a problem only for builds before frame version 8.
-    pub(crate) const fn note_decoding_syntax(&mut self) {
-        self.has_decoding_syntax = true;
+    /// Records a key that needs `schema = 3`.
+    pub(crate) const fn note_schema_3_key(&mut self, key: &'static str) {
+        self.schema_3_key = Some(key);
     }
 
-    pub(crate) const fn has_decoding_syntax(&self) -> bool {
-        self.has_decoding_syntax
-    }
-
-    /// Records a key that needs `schema = 3` and frame version 15.
-    pub(crate) const fn note_spending_control(&mut self, key: &'static str) {
-        self.spending_control = Some(key);
-    }
-
-    /// Returns the last key that [`Self::note_spending_control`] recorded.
-    pub(crate) const fn spending_control(&self) -> Option<&'static str> {
-        self.spending_control
+    /// Returns the last key that [`Self::note_schema_3_key`] recorded.
+    pub(crate) const fn schema_3_key(&self) -> Option<&'static str> {
+        self.schema_3_key
     }
 
     /// Records a problem at a byte offset of the source.

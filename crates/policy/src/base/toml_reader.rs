@@ -2,9 +2,6 @@
 //!
 //! A function that finds a fault records it in `Problems` and returns `None`. Reading continues, so
 //! that all problems are reported at once.
-//!
-//! `note_administration_syntax` reports no problem: it marks valid syntax that nodes cannot read if
-//! they speak a protocol older than frame version 7.
 
 use core::fmt::Display;
 use std::collections::BTreeSet;
@@ -287,10 +284,7 @@ impl<'t, 'i> Value<'t, 'i> {
 impl Value<'_, '_> {
     /// An RFC 3339 timestamp, in Unix milliseconds.
     pub(crate) fn instant(&self, problems: &mut Problems<'_>) -> Option<u64> {
-        parse_utc(self.text(problems)?).ok().or_else(|| {
-            problems.note_administration_syntax();
-            self.parsed(problems, parse_instant)
-        })
+        parse_utc(self.text(problems)?).ok().or_else(|| self.parsed(problems, parse_instant))
     }
 
     /// A label of 1 to `max` characters.
@@ -300,7 +294,6 @@ impl Value<'_, '_> {
         if (1..=max).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             return Some(text.to_owned());
         }
-        problems.note_administration_syntax();
         self.parsed(problems, |text| check_label(text, max).map(|()| text.to_owned()))
     }
 }

@@ -36,6 +36,4 @@ mod networks;
 
 pub use self::decoder::EvmRefusal as Refusal;
 pub(crate) use self::decoder::EvmRefusal;
-#[cfg(feature = "ethereum")]
-pub use self::decoder::{MAX_DATA, decode};
 use self::decoder::{built_in_function, is_withdrawal_request_contract};

@@ -16,7 +16,7 @@ use super::hooks::{
     ContractCalls, FileFormats, LateBinding, MessageFormat, Syntax, TokenAccounts, Validity,
 };
 use super::refusal::DecodeError;
-use super::transaction::{AssembleError, DecoderRefusal, Remarks, Scheme, Transaction, WalletKeys};
+use super::transaction::{AssembleError, Remarks, Scheme, Transaction, WalletKeys};
 use super::types::{Address, Chain, Coin, Family, Kind, SpellingError};
 
 /// A group of chains that share a transaction format and an address format.
@@ -86,7 +86,7 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
     /// `docs/internals/attacks.md`).
     ///
     /// # Errors
-    /// [`DecoderRefusal::Key`] if the wallet's key does not fit the family; otherwise the first reason
+    /// [`DecodeError::Key`] if the wallet's key does not fit the family; otherwise the first reason
     /// found. Anything that the decoder does not fully understand is refused.
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError>;
 
@@ -238,21 +238,21 @@ pub struct WalletRef<'a> {
 
 impl WalletRef<'_> {
     /// Returns the public key at the wallet's path, if it is a key of `scheme`.
-    pub(crate) fn public_key(&self, scheme: Scheme) -> Result<Vec<u8>, DecoderRefusal> {
+    pub(crate) fn public_key(&self, scheme: Scheme) -> Result<Vec<u8>, DecodeError> {
         if self.keys.scheme() != Some(scheme) {
-            return Err(DecoderRefusal::Key);
+            return Err(DecodeError::Key);
         }
-        self.keys.public_key_at(self.path).ok_or(DecoderRefusal::Key)
+        self.keys.public_key_at(self.path).ok_or(DecodeError::Key)
     }
 
     /// Returns the address at the wallet's path.
-    pub(crate) fn address(&self) -> Result<Address, DecoderRefusal> {
-        let scheme = self.keys.scheme().ok_or(DecoderRefusal::Key)?;
+    pub(crate) fn address(&self) -> Result<Address, DecodeError> {
+        let scheme = self.keys.scheme().ok_or(DecodeError::Key)?;
         let key = self.public_key(scheme)?;
         self.chain
             .implementation()
             .address_of(self.chain, scheme, &key)
-            .map_err(|_| DecoderRefusal::Key)
+            .map_err(|_| DecodeError::Key)
     }
 }
 

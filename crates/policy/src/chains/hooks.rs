@@ -9,7 +9,7 @@
 
 use super::family::{Decoded, WalletRef};
 use super::refusal::DecodeError;
-use super::transaction::{AssembleError, DecoderRefusal, Task};
+use super::transaction::{AssembleError, Task};
 use super::types::{Address, Asset, Chain, Selector};
 
 /// Token accounts whose addresses are derived from an owner and a mint.
@@ -112,8 +112,8 @@ pub trait LateBinding {
     /// Returns the unsigned transaction with this blockhash and no other change.
     ///
     /// # Errors
-    /// [`DecoderRefusal`] if `raw` is not a transaction.
-    fn bind(&self, raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, DecoderRefusal>;
+    /// [`DecodeError`] if `raw` is not a transaction.
+    fn bind(&self, raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, DecodeError>;
 
     /// Returns the signing task for the result of [`bind`](Self::bind).
     fn task(&self, bound: Bound<'_>) -> Task;

@@ -29,7 +29,8 @@ pub mod typed;
 
 pub use self::refusal::MessageRefusal as Refusal;
 pub(crate) use self::refusal::MessageRefusal;
-use super::transaction::{self, Caveats, Remarks, Task, Transaction, Transfer};
+use super::refusal::DecodeError;
+use super::transaction::{Caveats, Remarks, Task, Transaction, Transfer};
 use super::types::{Address, Asset, Family, Kind};
 use crate::base::amount::Amount;
 use crate::base::bounds::MAX_BODY;
@@ -133,8 +134,8 @@ pub(crate) fn check_text<'a>(
 pub(crate) fn decoded_text(
     wallet: Address,
     text: &str,
-    task: impl FnOnce() -> Result<Task, transaction::DecoderRefusal>,
-) -> Result<Decoded, transaction::DecoderRefusal> {
+    task: impl FnOnce() -> Result<Task, DecodeError>,
+) -> Result<Decoded, DecodeError> {
     if text.len() > MAX_SHOWN {
         return Err(MessageRefusal::TooLong { shown: text.len(), max: MAX_SHOWN }.into());
     }

@@ -15,7 +15,7 @@ use super::extension::{Extension, ExtensionId};
 use super::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use super::hooks::{MessageFormat, Syntax};
 use super::refusal::DecodeError;
-use super::transaction::{AssembleError, DecoderRefusal, Scheme};
+use super::transaction::{AssembleError, Scheme};
 use super::types::{Address, Chain, Coin, Kind};
 
 const ID: ExtensionId = ExtensionId::new(&Opaque);
@@ -53,9 +53,9 @@ const fn scheme_of(public_key: &[u8]) -> Option<Scheme> {
 }
 
 /// Returns the refusal of a payload that does not start with `PREFIX`.
-fn unframed() -> DecoderRefusal {
+fn unframed() -> DecodeError {
     let reason = "an opaque wallet takes only a framed message; submit it with `quorate request submit` or a client's function for opaque messages";
-    DecoderRefusal::Extension(reason.to_owned())
+    DecodeError::Extension(reason.to_owned())
 }
 
 impl Extension for Opaque {

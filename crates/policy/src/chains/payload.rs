@@ -40,10 +40,7 @@ const MAX_AUTHORIZATION: usize = 8 * 1024;
 
 /// The contents of an intent that holds no raw transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(
-    feature = "extension-chains",
-    expect(clippy::large_enum_variant, reason = "a payload is matched as soon as it is decoded")
-)]
+#[expect(clippy::large_enum_variant, reason = "a payload is matched as soon as it is decoded")]
 pub enum Payload {
     /// A transfer.
     Transfer(TransferIntent),

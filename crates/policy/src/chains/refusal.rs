@@ -1,15 +1,11 @@
 //! The errors of all decoders.
 
-use core::error::Error;
-use core::fmt;
-use std::sync::Arc;
-
 use super::{bitcoin, evm, message, solana};
 
 /// The reason for refusing a transaction or message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
-pub enum DecoderRefusal {
+#[non_exhaustive]
+pub enum DecodeError {
     /// Refused by the Bitcoin decoder.
     #[error(transparent)]
     Bitcoin(#[from] bitcoin::BitcoinRefusal),
@@ -26,58 +22,10 @@ pub enum DecoderRefusal {
     /// Refused by the Solana decoder.
     #[error(transparent)]
     Solana(#[from] solana::SolanaRefusal),
-    /// Refused by the decoder of a family that is added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
+    /// Refused by the decoder of another family.
     #[error("{0}")]
     Extension(String),
+    /// The request names no sender of the policy, or has a malformed transfer, retry or attempt.
+    #[error("{0}")]
+    Request(String),
 }
-
-/// A decoder's refusal.
-///
-/// The error enums of the released API are exhaustive, so a new variant would break its callers. A
-/// newer cause therefore has its own error type, and those callers get the closest existing
-/// variant.
-#[derive(Clone, Debug)]
-pub struct DecodeError {
-    released: Box<DecoderRefusal>,
-    cause: Option<Arc<dyn Error + Send + Sync>>,
-}
-
-impl DecodeError {
-    /// Creates a refusal that displays as `cause`.
-    pub(crate) fn new(
-        released: impl Into<DecoderRefusal>,
-        cause: impl Error + Send + Sync + 'static,
-    ) -> Self {
-        Self { released: Box::new(released.into()), cause: Some(Arc::new(cause)) }
-    }
-
-    /// Returns the closest released variant.
-    #[must_use]
-    pub fn released(&self) -> DecoderRefusal {
-        DecoderRefusal::clone(&self.released)
-    }
-
-    /// Returns the newer cause, if it has this type.
-    #[must_use]
-    pub fn cause<E: Error + 'static>(&self) -> Option<&E> {
-        self.cause.as_deref()?.downcast_ref()
-    }
-}
-
-impl<T: Into<DecoderRefusal>> From<T> for DecodeError {
-    fn from(refusal: T) -> Self {
-        Self { released: Box::new(refusal.into()), cause: None }
-    }
-}
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.cause {
-            Some(cause) => fmt::Display::fmt(cause, f),
-            None => fmt::Display::fmt(&self.released, f),
-        }
-    }
-}
-
-impl Error for DecodeError {}

@@ -45,7 +45,6 @@ pub(crate) mod attempt;
 pub mod build;
 mod derive;
 mod draft;
-mod error;
 pub(super) mod family;
 mod known;
 pub(crate) mod marker;
@@ -67,7 +66,7 @@ use std::collections::BTreeSet;
 
 pub use self::derive::{TokenProgram, associated_token_account};
 use self::draft::MessageEffects;
-use self::error::MessageError;
+pub use self::names::InstructionName;
 #[cfg(not(quorate_node_only))]
 pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
@@ -161,10 +160,10 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, SolanaRefusa
     };
 
     let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
-        decode_message(raw, wallet, &|_| false).map_err(|error| error.released())?;
+        decode_message(raw, wallet, &|_| false)?;
     // Only a relayer's transactions may use markers, so this function refuses them.
     if let Some(instruction) = effects.marker {
-        return Err(MessageError::ReservedSeed { instruction }.released());
+        return Err(SolanaRefusal::ReservedSeed { instruction });
     }
 
     Ok(Transaction {
@@ -199,7 +198,7 @@ fn decode_message(
     raw: &[u8],
     wallet: &[u8; 32],
     is_main_address: MainAddressCheck<'_>,
-) -> Result<DecodedMessage, MessageError> {
+) -> Result<DecodedMessage, SolanaRefusal> {
     check_length(raw, 1)?;
     let message = Message::parse(raw)?;
     let wallet = Address::from_bytes(*wallet);
@@ -218,7 +217,7 @@ fn decode_message(
     let sizes = effects.lines.iter().map(|line| line.len().saturating_add("line: \n".len()));
     let len = sizes.fold(0, usize::saturating_add);
     if len > MAX_SUMMARY {
-        return Err(MessageError::SummaryTooLong { len, max: MAX_SUMMARY });
+        return Err(SolanaRefusal::SummaryTooLong { len, max: MAX_SUMMARY });
     }
 
     let fee_max = Amount::from_u64(if fee_payer == wallet { effects.fee } else { 0 });

@@ -13,8 +13,7 @@ use super::family::{
     ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
 };
 use super::transaction::{
-    AssembleError, Caveats, DecoderRefusal, Hash, Remarks, Scheme, Task, Transaction, Transfer,
-    Tweak,
+    AssembleError, Caveats, Hash, Remarks, Scheme, Task, Transaction, Transfer, Tweak,
 };
 use super::types::{Address, Asset, Chain, Coin, Kind};
 use crate::base::amount::Amount;
@@ -96,7 +95,7 @@ impl ChainFamily for TestChain {
     }
 
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
-        let refuse = |why: &str| DecoderRefusal::Extension(why.to_owned());
+        let refuse = |why: &str| DecodeError::Extension(why.to_owned());
         let own = wallet.address()?;
         let Payment { from, to, amount, fee, nonce } =
             Payment::parse(raw).ok_or_else(|| refuse("not a Testchain transaction"))?;

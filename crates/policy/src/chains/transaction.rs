@@ -28,7 +28,7 @@ use super::message;
 use super::types::{Address, Asset, Kind, Selector};
 use crate::base::amount::Amount;
 use crate::chains::calls::CallTrace;
-pub use crate::chains::refusal::DecoderRefusal;
+pub use crate::chains::refusal::DecodeError;
 
 /// A signature scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,7 +43,7 @@ pub enum Scheme {
 
 /// The hash that turns a task's message into the digest that ECDSA signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
+#[non_exhaustive]
 pub enum Hash {
     /// SHA-256 twice.
     DoubleSha256,
@@ -52,7 +52,6 @@ pub enum Hash {
     /// The scheme takes the message as it is.
     None,
     /// SHA-256, for families that are added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
     Sha256,
 }
 
@@ -147,7 +146,7 @@ pub(crate) struct Remarks {
     pub(crate) stake_merges: BTreeSet<usize>,
     /// The amounts that limits and thresholds count instead of a transfer's own, by its index.
     pub(crate) counted_amounts: std::collections::BTreeMap<usize, Amount>,
-    /// A reason to deny the request whatever the rules say. It is not a [`DecoderRefusal`], so that
+    /// A reason to deny the request whatever the rules say. It is not a [`DecodeError`], so that
     /// payments signed before the check existed still decode.
     pub(crate) violation: Option<Violation>,
     /// A reason to deny the request for a fee that no limit would count, such as the L1 data fee of
@@ -264,7 +263,7 @@ pub enum AssembleError {
     },
     /// The decoder refuses the transaction.
     #[error(transparent)]
-    Refused(#[from] DecoderRefusal),
+    Refused(#[from] DecodeError),
     /// A signature has the wrong format.
     #[error("signature {index} has the wrong format: {why}")]
     Signature {

@@ -23,7 +23,7 @@ use super::{families, token_at};
 /// wallet's. Solana and Bitcoin transactions do not name their network, so a policy may not use one
 /// key on two of their networks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
+#[non_exhaustive]
 pub enum Chain {
     /// `bitcoin:mainnet`, `bitcoin:regtest`, `bitcoin:signet`, `bitcoin:testnet`
     Bitcoin(Network),
@@ -36,7 +36,6 @@ pub enum Chain {
     /// `solana:mainnet`
     SolanaMainnet,
     /// A chain of a family that is added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
     Extension(super::extension::ExtensionChain),
 }
 
@@ -55,7 +54,7 @@ pub enum Network {
 
 /// A group of chains that share a transaction format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
+#[non_exhaustive]
 pub enum Family {
     /// Bitcoin's networks.
     Bitcoin,
@@ -64,13 +63,12 @@ pub enum Family {
     /// Solana's clusters.
     Solana,
     /// A family that is added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
     Extension(super::extension::ExtensionId),
 }
 
 /// The coin or token that a transfer moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
+#[non_exhaustive]
 pub enum Asset {
     /// An ERC-20 token by the 20 bytes of its contract: `erc20:<address>`.
     Erc20([u8; 20]),
@@ -79,13 +77,12 @@ pub enum Asset {
     /// An SPL token by the 32 bytes of its mint: `spl:<base58>`.
     SplMint([u8; 32]),
     /// A token of a family that is added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
     Extension(super::extension::asset::ExtensionAsset),
 }
 
 /// The kind of a transfer, as wallets and rules name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
+#[non_exhaustive]
 pub enum Kind {
     /// A call whose effect the decoder does not know; a rule must name contract and selector:
     /// `contract_call`.
@@ -110,7 +107,6 @@ pub enum Kind {
     /// Typed data with an unknown effect; a rule must name contract and type: `typed_data`.
     TypedData,
     /// A kind of a family that is added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
     Extension(super::extension::kind::ExtensionKind),
 }
 
@@ -194,7 +190,6 @@ impl Chain {
             Self::Bitcoin(_) => Family::Bitcoin,
             Self::Ethereum(_) => Family::Ethereum,
             Self::SolanaDevnet | Self::SolanaLocalnet | Self::SolanaMainnet => Family::Solana,
-            #[cfg(feature = "extension-chains")]
             Self::Extension(chain) => chain.family.family(),
         }
     }
@@ -237,7 +232,6 @@ impl Kind {
             Self::Stake => "stake",
             Self::Transfer => "transfer",
             Self::TypedData => "typed_data",
-            #[cfg(feature = "extension-chains")]
             Self::Extension(kind) => kind.name(),
         }
     }
@@ -250,7 +244,6 @@ impl Kind {
 
     /// Returns the released kind that this one acts like, which for a released kind is itself.
     pub(crate) const fn class(self) -> Self {
-        #[cfg(feature = "extension-chains")]
         if let Self::Extension(kind) = self {
             return kind.class();
         }
@@ -293,7 +286,6 @@ impl Kind {
             | Self::TypedData => matches!(asset, Asset::Native),
             Self::Erc20Approve | Self::Erc20Transfer => matches!(asset, Asset::Erc20(_)),
             Self::SplTransfer => matches!(asset, Asset::SplMint(_)),
-            #[cfg(feature = "extension-chains")]
             Self::Extension(kind) => kind.moves(asset),
         }
     }
@@ -349,7 +341,6 @@ impl fmt::Display for Chain {
             Self::SolanaDevnet => f.write_str("solana:devnet"),
             Self::SolanaLocalnet => f.write_str("solana:localnet"),
             Self::SolanaMainnet => f.write_str("solana:mainnet"),
-            #[cfg(feature = "extension-chains")]
             Self::Extension(chain) => write!(f, "{chain}"),
         }
     }
@@ -367,7 +358,6 @@ impl fmt::Display for Asset {
             Self::Erc20(contract) => write!(f, "erc20:{}", Address::Ethereum(*contract)),
             Self::Native => f.write_str("native"),
             Self::SplMint(mint) => write!(f, "spl:{}", Address::Solana(*mint)),
-            #[cfg(feature = "extension-chains")]
             Self::Extension(token) => write!(f, "{token}"),
         }
     }

@@ -68,7 +68,7 @@ use self::rules::compare_rules;
 pub use self::tightening::{UnsafeTightening, check_tightening};
 use crate::base::id::{GroupId, MachineId};
 use crate::rules::document::relayer::relayers;
-use crate::rules::document::{Clause, Document, Gate, PolicyRule, Requirement};
+use crate::rules::document::{Clause, Document, Gate, Requirement, Rule};
 use crate::rules::installed::Change;
 
 /// The kind of a change, with the reasons if it is a loosening.
@@ -237,12 +237,12 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
 /// require, also as an alternative.
 fn required_groups(document: &Document) -> BTreeSet<&GroupId> {
     let above = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
-    let rules = document.policy_rules().iter().chain(above);
+    let rules = document.rules().iter().chain(above);
 
     let asked = document.gate().into_iter().flat_map(Gate::ask);
     let retries = relayers(document).flat_map(|relayer| &relayer.retry_approvals);
     let others = asked.chain(retries).map(|requirement| &requirement.group);
-    rules.flat_map(PolicyRule::approver_groups).chain(others).collect()
+    rules.flat_map(Rule::approver_groups).chain(others).collect()
 }
 
 fn compare_groups(old: &Document, new: &Document, loosened: &mut Vec<String>) {
@@ -276,8 +276,8 @@ fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<Stri
 }
 
 fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    for wallet in new.policy_wallets().values() {
-        let before = old.policy_wallets().get(&wallet.id);
+    for wallet in new.wallets().values() {
+        let before = old.wallets().get(&wallet.id);
         let tighter = before.is_some_and(|before| {
             before.key_id == wallet.key_id
                 && before.chain == wallet.chain

@@ -20,11 +20,6 @@ mod restrictions;
 
 pub use self::acceptance::Acceptance;
 pub use self::attestation::{GovernanceAttestation, MAX_ENTRIES};
-#[cfg(not(quorate_node_only))]
-pub use self::book::Learnt;
-#[cfg(not(quorate_node_only))]
-#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
-pub use self::book::deprecated::moment_of;
 pub use self::book::{Disagreement, Origin, RecordSet, Replication, Role, Suspension};
 pub use self::chain::Version;
 pub use self::error::RecordError;

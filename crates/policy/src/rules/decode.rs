@@ -12,7 +12,7 @@ use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef, single_signature};
 use crate::chains::message;
 use crate::chains::payload::transaction_of;
-use crate::chains::refusal::{DecodeError, DecoderRefusal};
+use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{AssembleError, Remarks, Transaction, WalletKeys, memory};
 use crate::chains::types::Chain;
 
@@ -28,31 +28,38 @@ use crate::chains::types::Chain;
 /// Does not panic on any input.
 ///
 /// # Errors
-/// [`DecoderRefusal`], the first reason found.
+/// [`DecodeError`], the first reason found.
 pub fn decode(
     chain: Chain,
     raw: &[u8],
     keys: &dyn WalletKeys,
     path: &[u32],
-) -> Result<Transaction, DecoderRefusal> {
-    let decoded = decode_without_policy(chain, raw, keys, path);
-    decoded.map(|(_, transaction)| transaction).map_err(|error| error.released())
+) -> Result<Transaction, DecodeError> {
+    decode_any_version(chain, raw, keys, path).map(|(_, transaction)| transaction)
 }
 
-/// Decodes with the oldest summary version that accepts the payload, so that programs written
-/// against earlier releases get the lines that they always got.
-fn decode_without_policy<'a>(
+/// Decodes as summary version 2 does. A payload that only version 1 accepts is decoded too, because
+/// an earlier release may have signed it, and its signature must still verify.
+fn decode_any_version<'a>(
     chain: Chain,
     raw: &[u8],
     keys: &'a dyn WalletKeys,
     path: &'a [u32],
 ) -> Result<(WalletRef<'a>, Transaction), DecodeError> {
-    let attempt = |version| {
-        let context = DecodeContext::without_policy(version);
-        let wallet = WalletRef { chain, keys, path, context };
-        decode_with_remarks(&wallet, raw).map(|(transaction, _)| (wallet, transaction))
-    };
-    attempt(SummaryVersion::V1).or_else(|_| attempt(SummaryVersion::V2))
+    let decode = |version| decode_without_policy(chain, raw, keys, path, version);
+    decode(SummaryVersion::V2).or_else(|error| decode(SummaryVersion::V1).or(Err(error)))
+}
+
+pub(crate) fn decode_without_policy<'a>(
+    chain: Chain,
+    raw: &[u8],
+    keys: &'a dyn WalletKeys,
+    path: &'a [u32],
+    version: SummaryVersion,
+) -> Result<(WalletRef<'a>, Transaction), DecodeError> {
+    let wallet = WalletRef { chain, keys, path, context: DecodeContext::without_policy(version) };
+    let (transaction, _) = decode_with_remarks(&wallet, raw)?;
+    Ok((wallet, transaction))
 }
 
 /// Decodes a transaction or message, and also returns the facts that only evaluation needs.
@@ -89,8 +96,7 @@ pub fn assemble(
     path: &[u32],
     signatures: &[Vec<u8>],
 ) -> Result<Vec<u8>, AssembleError> {
-    let (wallet, transaction) =
-        decode_without_policy(chain, raw, keys, path).map_err(|error| error.released())?;
+    let (wallet, transaction) = decode_any_version(chain, raw, keys, path)?;
     if transaction.tasks.is_empty() {
         let why = "a transfer is never signed itself; its attempts are";
         return Err(AssembleError::Signature { index: 0, why });

@@ -13,33 +13,29 @@ pub(crate) mod change_bound;
 mod check;
 pub(crate) mod children;
 mod defence;
-mod fee_allowance;
 pub(super) mod gate_answer;
 mod group;
 #[cfg(feature = "passkey")]
 #[cfg(not(quorate_node_only))]
 pub(crate) mod incomplete;
 mod ledger;
+pub(crate) mod legacy;
 pub(crate) mod notation;
 mod parse;
 mod people;
-mod policy_rule;
 pub(crate) mod prices;
 pub(crate) mod relayer;
-mod released;
 pub mod restriction;
 mod retired;
 mod rule;
+mod rule_types;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod sections;
-pub(crate) mod semantics;
 pub(crate) mod signers;
 pub(crate) mod smart_account;
 #[cfg(feature = "passkey")]
 #[cfg(not(quorate_node_only))]
 pub(crate) mod stand_in;
-#[cfg(not(quorate_node_only))]
-pub(crate) mod support;
 mod suspension;
 pub(crate) mod target;
 mod typed;
@@ -60,12 +56,11 @@ use self::ledger::Ledger;
 pub(crate) use self::parse::parse_toml;
 use self::parse::{by_name, read, read_all};
 pub use self::people::{Machine, Person};
-pub(crate) use self::policy_rule::{CallKey, DelayStart, PolicyRule, Recipients, RuleCriteria};
-pub use self::released::{Destinations, Match, Rule};
 use self::restriction::InForce;
 pub use self::rule::{Effect, Limit, Requirement, Scope};
+pub(crate) use self::rule_types::DelayStart;
+pub use self::rule_types::{CallKey, Destinations, Match, Rule};
 pub use self::typed::Allowed;
-pub(crate) use self::wallet::PolicyWallet;
 pub use self::wallet::{AddressEntry, Wallet};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{
@@ -97,22 +92,15 @@ pub struct Document {
     people: BTreeMap<PersonId, Person>,
     machines: BTreeMap<MachineId, Machine>,
     groups: BTreeMap<GroupId, GroupOptions>,
-    /// Whether the text uses syntax that older builds refuse; likewise the next two fields.
-    has_passkeys_key: bool,
-    has_administration_syntax: bool,
-    has_decoding_syntax: bool,
-    /// One of its keys that builds before frame version 15 refuse.
-    spending_control: Option<&'static str>,
+    /// Whether the text has schema 2 or later, or a key that came with that schema. The
+    /// classification of stored versions depends on it.
+    has_schema_2_syntax: bool,
     retired_nodes: BTreeSet<u16>,
     /// Shared between copies, of which a comparison makes many.
-    wallets: Arc<BTreeMap<WalletId, PolicyWallet>>,
-    /// The public view of `wallets`.
-    released_wallets: BTreeMap<WalletId, Wallet>,
+    wallets: Arc<BTreeMap<WalletId, Wallet>>,
     addresses: Vec<AddressEntry>,
     assets: Vec<AssetEntry>,
-    rules: Vec<PolicyRule>,
-    /// The public view of `rules`, in the same order.
-    released_rules: Arc<Vec<Rule>>,
+    rules: Vec<Rule>,
     budgets: Vec<budget::Budget>,
     prices: prices::Prices,
     address_lists: BTreeMap<ListId, AddressList>,
@@ -194,6 +182,12 @@ impl Document {
         Err(DocumentError { problems: vec![problem] })
     }
 
+    /// The schema, which selects how changes of the policy are classified.
+    #[must_use]
+    pub const fn schema(&self) -> u8 {
+        self.schema
+    }
+
     /// The id of the policy, shared by all its versions.
     #[must_use]
     pub const fn policy_id(&self) -> &PolicyId {
@@ -244,12 +238,7 @@ impl Document {
 
     /// The wallets by name.
     #[must_use]
-    pub const fn wallets(&self) -> &BTreeMap<WalletId, Wallet> {
-        &self.released_wallets
-    }
-
-    /// The wallets by name, with the settings that the public type lacks.
-    pub(crate) fn policy_wallets(&self) -> &BTreeMap<WalletId, PolicyWallet> {
+    pub fn wallets(&self) -> &BTreeMap<WalletId, Wallet> {
         &self.wallets
     }
 
@@ -268,11 +257,6 @@ impl Document {
     /// The rules in document order. Their order does not affect evaluation.
     #[must_use]
     pub fn rules(&self) -> &[Rule] {
-        &self.released_rules
-    }
-
-    /// The rules in document order, with the settings that the public type lacks.
-    pub(crate) fn policy_rules(&self) -> &[PolicyRule] {
         &self.rules
     }
 
@@ -380,7 +364,7 @@ impl Document {
                 .filter(|key| !self.is_suspended(key))
                 .filter_map(|key| match key {
                     CredentialKey::Ed25519(bytes) => Some(*bytes),
-                    CredentialKey::Ssh(_) => None,
+                    CredentialKey::Passkey(_) | CredentialKey::Ssh(_) => None,
                 })
                 .collect(),
         }

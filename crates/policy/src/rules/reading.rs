@@ -6,6 +6,7 @@
 //! versioned. An approval contains the lines, so they must fit into one signed statement.
 
 mod headlines;
+pub mod legacy;
 pub(crate) mod signed;
 pub(crate) mod summary;
 

@@ -377,8 +377,9 @@ pub fn is_display_line(text: &str) -> bool {
 pub enum Signature {
     /// Ed25519 (64 bytes, strict) over the tagged hash of the text.
     Ed25519([u8; 64]),
-    /// The armoured output of `ssh-keygen -Y sign -n quorate` over the text, at most 4 KiB, or an
-    /// encoded passkey assertion; see [`SignedStatement::assertion`].
+    /// An encoded passkey assertion, at most 4 KiB; see [`SignedStatement::assertion`].
+    Passkey(String),
+    /// The armoured output of `ssh-keygen -Y sign -n quorate` over the text, at most 4 KiB.
     Ssh(String),
 }
 
@@ -395,7 +396,10 @@ pub struct SignedStatement {
 const VERSION: u8 = 1;
 // The bytes that identify the kind of signature in the encoding.
 const ED25519: u8 = 1;
-const SSH: u8 = 2;
+const TEXT: u8 = 2;
+
+/// The start of every passkey's signature in text form. OpenSSH never writes it.
+const PASSKEY_PREFIX: &str = "webauthn";
 
 impl SignedStatement {
     /// Combines a text and a signature.
@@ -404,8 +408,8 @@ impl SignedStatement {
     /// [`StatementError`] if the text is not a valid statement or the signature is too long.
     pub fn new(body: Vec<u8>, signature: Signature) -> Result<Self, StatementError> {
         let statement = Statement::parse(&body)?;
-        if let Signature::Ssh(pem) = &signature
-            && (pem.len() > sshsig::MAX_PEM || !sshsig::is_armour_text(pem))
+        if let Signature::Passkey(text) | Signature::Ssh(text) = &signature
+            && (text.len() > sshsig::MAX_PEM || !sshsig::is_armour_text(text))
         {
             return Err(StatementError::BadValue { key: "signature" });
         }
@@ -430,11 +434,15 @@ impl SignedStatement {
         let credential = reader.text("credential", MAX_IDENTIFIER)?;
         let signature = match reader.byte("signature kind")? {
             ED25519 => Signature::Ed25519(reader.array("signature")?),
-            SSH => {
-                let pem = reader.bytes("signature", sshsig::MAX_PEM)?;
-                let pem = core::str::from_utf8(pem)
+            TEXT => {
+                let bytes = reader.bytes("signature", sshsig::MAX_PEM)?;
+                let text = String::from_utf8(bytes.to_vec())
                     .map_err(|_| CodecError::BadText { field: "signature" })?;
-                Signature::Ssh(pem.to_owned())
+                if text.starts_with(PASSKEY_PREFIX) {
+                    Signature::Passkey(text)
+                } else {
+                    Signature::Ssh(text)
+                }
             }
             value => {
                 return Err(CodecError::UnknownValue { field: "signature kind", value }.into());
@@ -463,7 +471,9 @@ impl SignedStatement {
             .bytes(self.credential().as_bytes());
         match &self.signature {
             Signature::Ed25519(bytes) => writer.byte(ED25519).array(bytes),
-            Signature::Ssh(pem) => writer.byte(SSH).bytes(pem.as_bytes()),
+            Signature::Passkey(text) | Signature::Ssh(text) => {
+                writer.byte(TEXT).bytes(text.as_bytes())
+            }
         }
         .finish()
     }

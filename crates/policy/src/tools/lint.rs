@@ -22,8 +22,7 @@ use crate::chains::types::{Asset, Chain, Family, Kind};
 use crate::governance::classify::rule_contains;
 use crate::rules::document::relayer::{relayer_of, relayers};
 use crate::rules::document::{
-    AddressEntry, Document, Effect, Gate, PolicyRule, PolicyWallet, Recipients, Requirement,
-    RuleCriteria, Scope,
+    AddressEntry, Destinations, Document, Effect, Gate, Match, Requirement, Rule, Scope, Wallet,
 };
 use crate::rules::evaluate::wrapped::covers_coins;
 use crate::tools::rule_keys::rule_keys;
@@ -154,7 +153,7 @@ pub struct Nodes {
 #[must_use]
 pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    for rule in document.policy_rules() {
+    for rule in document.rules() {
         let mut report = |lint, message: String| {
             warnings.push(Warning {
                 lint,
@@ -188,14 +187,14 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
 /// blockhash expires long before they are signed.
 #[must_use]
 pub fn waits_on_solana(document: &Document) -> Option<Warning> {
-    let waits = |rule: &&PolicyRule| {
-        let on_solana = |wallet: &&PolicyWallet| wallet.chain.family() == Family::Solana;
+    let waits = |rule: &&Rule| {
+        let on_solana = |wallet: &&Wallet| wallet.chain.family() == Family::Solana;
         rule.effect == Effect::Allow
             && (!rule.require.is_empty() || rule.delay.as_ms() > 0)
             && wallets_of(document, &rule.matches).iter().any(on_solana)
     };
     let rules: Vec<&str> =
-        document.policy_rules().iter().filter(waits).map(|rule| rule.id.as_str()).collect();
+        document.rules().iter().filter(waits).map(|rule| rule.id.as_str()).collect();
     if rules.is_empty() {
         return None;
     }
@@ -218,7 +217,7 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
 
 /// Notes that without named quota holders, the quota shares change with the cluster file.
 fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
-    let mut limits = document.policy_rules().iter().flat_map(|rule| &rule.limits);
+    let mut limits = document.rules().iter().flat_map(|rule| &rule.limits);
     let windowed = limits.any(|limit| limit.scope != Scope::Tx)
         || document.budgets().iter().any(|budget| budget.window.is_some());
     (windowed && document.keepers().is_none()).then(|| Warning {
@@ -234,8 +233,8 @@ fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
 
 /// An allow rule for `transfer` covers these kinds as soon as a wallet gains them, so such a deny
 /// rule is useful before it matches.
-fn denies_staking_everywhere(rule: &PolicyRule) -> bool {
-    let RuleCriteria { wallets, assets, kinds, contracts, .. } = &rule.matches;
+fn denies_staking_everywhere(rule: &Rule) -> bool {
+    let Match { wallets, assets, kinds, contracts, .. } = &rule.matches;
     let is_staking = |kind: &Kind| matches!(kind, Kind::OwnAccount | Kind::Stake);
 
     rule.effect == Effect::Deny
@@ -245,7 +244,7 @@ fn denies_staking_everywhere(rule: &PolicyRule) -> bool {
         && kinds.as_ref().is_some_and(|kinds| kinds.iter().all(is_staking))
 }
 
-fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
+fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     let wallets = wallets_of(document, &rule.matches);
     if wallets.is_empty() {
         return Some("it matches no wallet".to_owned());
@@ -256,7 +255,7 @@ fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
         let asset_fits = |asset: &Asset| kind.moves(asset);
         // A rule with selectors matches only those calls, and one with types only typed data. An
         // allow rule with neither matches everything else, but texts only if it names their kind.
-        let RuleCriteria { contracts, types, kinds, .. } = &rule.matches;
+        let Match { contracts, types, kinds, .. } = &rule.matches;
         let call_fits = match (contracts.is_specified(), types, rule.effect) {
             (_, Some(_), _) => !matches!(kind, Kind::ContractCall | Kind::Message),
             (true, None, _) => {
@@ -291,7 +290,7 @@ fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
 
     // Sweeps match such a rule without any entry.
     let can_sweep = wallets.iter().any(|wallet| wallet.children.is_some());
-    if rule.matches.to == Recipients::Allowlist && !can_sweep {
+    if rule.matches.to == Destinations::Allowlist && !can_sweep {
         let assets = rule.matches.assets.as_ref();
         let usable = entries_for(document, &wallets)
             .any(|entry| assets.is_none_or(|assets| !assets.is_disjoint(&entry.assets)));
@@ -303,7 +302,7 @@ fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
         return Some(why);
     }
 
-    let deny = document.policy_rules().iter().find(|other| {
+    let deny = document.rules().iter().find(|other| {
         other.effect == Effect::Deny && other.id != rule.id && rule_contains(document, other, rule)
     });
     match (rule.effect, deny) {
@@ -314,14 +313,14 @@ fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
     }
 }
 
-fn wallets_of<'d>(document: &'d Document, matches: &RuleCriteria) -> Vec<&'d PolicyWallet> {
+fn wallets_of<'d>(document: &'d Document, matches: &Match) -> Vec<&'d Wallet> {
     document.wallets_matching(matches).collect()
 }
 
 /// The `to` of every rule, and the `except_to` of every budget.
-fn named_recipients(document: &Document) -> impl Iterator<Item = &Recipients> {
+fn named_recipients(document: &Document) -> impl Iterator<Item = &Destinations> {
     let exempt = document.budgets().iter().filter_map(|budget| budget.except_to.as_ref());
-    document.policy_rules().iter().map(|rule| &rule.matches.to).chain(exempt)
+    document.rules().iter().map(|rule| &rule.matches.to).chain(exempt)
 }
 
 /// Returns whether two criteria have a value in common. An absent one matches everything.
@@ -330,20 +329,17 @@ fn intersects<T: Ord>(one: Option<&BTreeSet<T>>, other: Option<&BTreeSet<T>>) ->
 }
 
 /// The opaque wallets that a rule names.
-fn undecoded_wallets<'d>(
-    document: &'d Document,
-    rule: &PolicyRule,
-) -> impl Iterator<Item = &'d PolicyWallet> {
+fn undecoded_wallets<'d>(document: &'d Document, rule: &Rule) -> impl Iterator<Item = &'d Wallet> {
     let named = rule.matches.wallets.iter().flatten();
     named
-        .filter_map(|id| document.policy_wallets().get(id))
+        .filter_map(|id| document.wallets().get(id))
         .filter(|wallet| !wallet.chain.decodes_effects())
 }
 
 /// The allow-list entries on the chains of these wallets.
 fn entries_for<'d>(
     document: &'d Document,
-    wallets: &[&PolicyWallet],
+    wallets: &[&Wallet],
 ) -> impl Iterator<Item = &'d AddressEntry> + use<'d> {
     let chains: BTreeSet<Chain> = wallets.iter().map(|wallet| wallet.chain).collect();
     let entries = document.addresses().iter();
@@ -351,20 +347,20 @@ fn entries_for<'d>(
 }
 
 /// Returns whether everything that a rule allows stays under the wallet's control.
-fn stays_in_wallet(rule: &PolicyRule) -> bool {
+fn stays_in_wallet(rule: &Rule) -> bool {
     let kinds = rule.matches.kinds.as_ref();
     let keeps = |kind: &Kind| matches!(kind, Kind::Message | Kind::OwnAccount);
     kinds.is_some_and(|kinds| kinds.iter().all(keeps))
 }
 
-fn lint_approvals(document: &Document, rule: &PolicyRule, report: &mut impl FnMut(Lint, String)) {
+fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
     if let Some(wallet) = undecoded_wallets(document, rule).next()
         && rule.require.is_empty()
     {
         let message = format!("it lets wallet {} sign any bytes without an approval", wallet.id);
         report(Lint::Unattended, message);
     } else if rule.require.is_empty()
-        && rule.matches.to == Recipients::Any
+        && rule.matches.to == Destinations::Any
         && !stays_in_wallet(rule)
         && !budgets::bound_unapproved_total(document, rule)
     {
@@ -411,7 +407,7 @@ fn lint_approvals(document: &Document, rule: &PolicyRule, report: &mut impl FnMu
 /// initiators can never meet.
 fn unreachable_requirements(
     document: &Document,
-    rule: &PolicyRule,
+    rule: &Rule,
     initiators: Option<&BTreeSet<PrincipalId>>,
 ) -> Vec<String> {
     let may_ask = |id: &PrincipalId| initiators.is_none_or(|ids| ids.contains(id));
@@ -454,9 +450,9 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
         warnings.push(Warning { lint, rule: None, message, details: Vec::new() });
     };
 
-    for wallet in document.policy_wallets().values() {
-        let mut allows = document.policy_rules().iter().filter(|rule| rule.effect == Effect::Allow);
-        let covers = |rule: &PolicyRule| match &rule.matches.wallets {
+    for wallet in document.wallets().values() {
+        let mut allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
+        let covers = |rule: &Rule| match &rule.matches.wallets {
             Some(ids) => ids.contains(&wallet.id),
             None => wallet.chain.decodes_effects(),
         };
@@ -465,7 +461,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
         }
     }
 
-    let list_used = named_recipients(document).any(|to| *to == Recipients::Allowlist);
+    let list_used = named_recipients(document).any(|to| *to == Destinations::Allowlist);
     if !document.addresses().is_empty() && !list_used {
         report(
             Lint::AllowlistUnused,
@@ -489,7 +485,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
             .chain(relayers(document).flat_map(|relayer| &relayer.retry_approvals))
             .map(|requirement| &requirement.group),
     );
-    named.extend(document.approval_rules().flat_map(PolicyRule::approver_groups));
+    named.extend(document.approval_rules().flat_map(Rule::approver_groups));
     named.extend(rule_keys(document).filter_map(|keys| keys.initiator_group));
 
     let people = document.people().values().flat_map(|person| &person.groups);

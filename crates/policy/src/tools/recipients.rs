@@ -14,7 +14,7 @@ use crate::chains::payload::Payload;
 use crate::chains::transaction::Transaction;
 use crate::chains::types::{Address, Kind};
 use crate::governance::records::addresses::{EntryWarning, WarningKind};
-use crate::rules::document::{Destinations, Document, Effect, Recipients};
+use crate::rules::document::{Destinations, Document, Effect};
 
 /// The reason for which an address is known, most trusted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -154,7 +154,7 @@ impl KnownAddresses {
         }
 
         for budget in document.budgets() {
-            if let Some(Recipients::Addresses(addresses)) = &budget.except_to {
+            if let Some(Destinations::Addresses(addresses)) = &budget.except_to {
                 addresses.iter().for_each(|to| self.add(AddressSource::Listed, *to, ""));
             }
         }

@@ -1,4 +1,4 @@
-//! Gives our tools the keys of rules and budgets that the released `Rule` lacks.
+//! The keys that rules and budgets have in common, for the tools that read both.
 //!
 //! Rules and budgets share one namespace, so an id names at most one of them.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::base::amount::Amount;
 use crate::base::id::{GroupId, PrincipalId, RuleId, WalletId};
-use crate::rules::document::{Document, PolicyRule, Requirement, Rule, RuleCriteria};
+use crate::rules::document::{Document, Match, Requirement, Rule};
 
 /// The initiators, wallets and approvals of a rule or a budget.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct RuleKeys<'d> {
 
 /// Iterates over the rules in document order, then over the budgets.
 pub fn rule_keys(document: &Document) -> impl Iterator<Item = RuleKeys<'_>> {
-    let rules = document.policy_rules().iter().map(|rule| RuleKeys {
+    let rules = document.rules().iter().map(|rule| RuleKeys {
         part: "rule",
         id: &rule.id,
         wallets: rule.matches.wallets.as_ref(),
@@ -45,7 +45,7 @@ pub fn rule_keys(document: &Document) -> impl Iterator<Item = RuleKeys<'_>> {
         wallets: budget.wallets.as_ref(),
         initiators: budget.initiators.as_ref(),
         initiator_group: budget.initiator_group.as_ref(),
-        approvals: budget.above.iter().flat_map(PolicyRule::requirements).collect(),
+        approvals: budget.above.iter().flat_map(Rule::requirements).collect(),
         delays_from_approval: budget.delay().as_ms() > 0,
     });
     rules.chain(budgets)
@@ -55,12 +55,12 @@ pub fn rule_keys(document: &Document) -> impl Iterator<Item = RuleKeys<'_>> {
 #[must_use]
 pub fn escalation_rules(document: &Document) -> Vec<Rule> {
     let rules = document.budgets().iter().filter_map(|budget| {
-        let matches = RuleCriteria {
+        let matches = Match {
             wallets: budget.wallets.clone(),
             initiators: budget.initiators.clone(),
-            ..RuleCriteria::default()
+            ..Match::default()
         };
-        Some(PolicyRule { matches, ..budget.above.clone()? }.to_released())
+        Some(Rule { matches, ..budget.above.clone()? })
     });
     rules.collect()
 }
@@ -74,8 +74,8 @@ pub fn price_ceilings(document: &Document) -> impl Iterator<Item = (&str, Amount
 
 impl Document {
     /// Iterates over the rules, and over the `above` of each budget.
-    pub(crate) fn approval_rules(&self) -> impl Iterator<Item = &PolicyRule> {
+    pub(crate) fn approval_rules(&self) -> impl Iterator<Item = &Rule> {
         let escalations = self.budgets().iter().filter_map(|budget| budget.above.as_ref());
-        self.policy_rules().iter().chain(escalations)
+        self.rules().iter().chain(escalations)
     }
 }

@@ -3,6 +3,7 @@
 use bitcoin::consensus::{deserialize, serialize};
 use bitcoin::{OutPoint, ScriptBuf, Transaction, TxOut};
 use quorate_policy::bitcoin::{Refusal, slim};
+use quorate_policy::reading::legacy::decode_v1;
 use quorate_policy::transaction::{self, Scheme, assemble, decode};
 
 use crate::chains::bitcoin_rules::{ask, rule};
@@ -152,7 +153,7 @@ fn version_3_is_shown_as_replaceable_whatever_its_sequences() {
     (case.version, case.inputs[0].sequence) = (3, u32::MAX);
     case.outputs[0].script = unknown_party(2);
     let raw = case.maps(0).write();
-    let first = decode(CHAIN, &raw, &case.keys, &case.base).unwrap().rendering.join("\n");
+    let first = decode_v1(CHAIN, &raw, &case.keys, &case.base).unwrap().rendering.join("\n");
     assert!(first.contains("bitcoin:regtest transaction") && first.contains("does not signal"));
     let second = evaluate(&case, raw).unwrap();
     assert!(second.contains("Bitcoin regtest transaction") && second.contains(", signals that"));

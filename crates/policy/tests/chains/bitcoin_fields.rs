@@ -2,6 +2,7 @@
 
 use bitcoin::{ScriptBuf, Sequence};
 use quorate_policy::bitcoin::Refusal;
+use quorate_policy::reading::legacy::decode_v1;
 use quorate_policy::transaction::{self, Scheme, decode};
 
 use crate::chains::keys::Local;
@@ -137,7 +138,7 @@ fn version_3_is_signed_and_no_transaction_is_called_final() {
         for input in &mut case.inputs {
             input.sequence = sequence.0;
         }
-        let decoded = decode(CHAIN, &case.maps(2).write(), &case.keys, &case.base).unwrap();
+        let decoded = decode_v1(CHAIN, &case.maps(2).write(), &case.keys, &case.base).unwrap();
         let words = decoded.rendering.join("\n");
         assert!(words.contains("version 3") && !words.contains("final"), "{words}");
         assert_eq!(words.contains("does not signal"), !signals, "{words}");

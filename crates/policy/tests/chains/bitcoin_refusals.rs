@@ -232,14 +232,17 @@ fn a101_outputs_that_no_address_names_are_refused() {
         ScriptBuf::new_op_return([1, 2, 3]),
         ScriptBuf::new(),
         ScriptBuf::from_bytes([&[0x52, 32][..], &[1; 32]].concat()),
-        // An anchor with too high a value.
-        ScriptBuf::from_bytes(vec![0x51, 2, 0x4e, 0x73]),
     ];
     for script in unknown {
         let mut case = Case::new(Scheme::Bip340);
         case.outputs[0].script = script;
         assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::NotAnAddress { output: 0 });
     }
+
+    let mut case = Case::new(Scheme::Bip340);
+    case.outputs[0].script = ScriptBuf::from_bytes(vec![0x51, 2, 0x4e, 0x73]);
+    let anchor = Refusal::AnchorValue { output: 0, satoshi: 70_000 };
+    assert_eq!(refusal(&case, &case.maps(0).write()), anchor);
 }
 
 /// BIP 322 signs a message like a transaction that spends an output worth nothing.

@@ -5,7 +5,6 @@ use quorate_policy::chain::{Chain, Network};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::evaluate::{Explanation, Facts, Fraction, explain};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::policy_needs_decoding;
 use quorate_policy::ledger::Ledger;
 use quorate_policy::transaction::{Scheme, WalletKeys, decode};
 
@@ -246,6 +245,6 @@ fn testnet4_is_an_alias_that_older_builds_cannot_read() {
         let text = policy("", "m").replace("bitcoin:regtest", name);
         let document = Document::parse(text.as_bytes()).unwrap();
         assert_eq!(document.wallets().values().next().unwrap().chain, testnet);
-        assert_eq!(policy_needs_decoding(&document), is_new);
+        assert_eq!(!document.predates_nested_calls(), is_new);
     }
 }

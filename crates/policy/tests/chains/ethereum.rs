@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain, Kind};
 use quorate_policy::ethereum::Refusal;
+use quorate_policy::internal::CallError;
 use quorate_policy::transaction::{
     self, AssembleError, Hash, RootKey, Scheme, Transaction, Tweak, assemble, decode,
 };
@@ -343,7 +344,7 @@ fn a102_arguments_are_those_of_the_abi_to_the_last_bit() {
         }
         let long = [data.as_slice(), &[0]].concat();
         let found = read(1, &Draft::call(long).write());
-        assert!(matches!(found, Err(Refusal::Arguments { .. })));
+        assert!(matches!(found, Err(Refusal::Call(CallError::Suffix { len: 1, .. }))));
         let coins = Draft { value: U256::from(1), ..Draft::call(data) };
         let found = read(1, &coins.write());
         assert!(matches!(found, Err(Refusal::ValueWithToken { .. })));
@@ -379,16 +380,17 @@ fn a102_calls_that_wrap_others_are_unknown() {
 
 #[test]
 fn a102_types_that_are_not_signed() {
-    for (kind, why) in [
-        (3_u8, "they carry blobs"),
-        (4, "they hand the account over to a contract"),
+    for (kind, refusal) in [
+        (3, Refusal::UnsupportedType { number: 3, name: "EIP-4844 transactions with blobs" }),
+        // An EIP-7702 transaction needs a list of authorisations.
+        (4, Refusal::Malformed),
         // What EIP-7702 hashes for an authorisation starts with 5.
-        (5, "the type is not supported"),
-        (0, "the type is not supported"),
+        (5, Refusal::Authorization),
+        (0, Refusal::Type { number: 0, why: "the type is not supported" }),
     ] {
         let mut raw = Draft::new(2).write();
         raw[0] = kind;
-        assert_eq!(read(1, &raw), Err(Refusal::Type { number: kind, why }));
+        assert_eq!(read(1, &raw), Err(refusal));
     }
     for kind in 0..3 {
         let creation = Draft { to: Vec::new(), ..Draft::new(kind) };

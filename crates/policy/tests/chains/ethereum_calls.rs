@@ -4,9 +4,9 @@ use alloy_consensus::SignableTransaction as _;
 use alloy_primitives::{TxKind, U256, hex};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain, Kind};
+use quorate_policy::ethereum::Refusal;
 use quorate_policy::internal::{
-    CallError, DecodeContext, DecodeError, SummaryVersion, TransactionError, WalletRef,
-    decode_payload,
+    CallError, DecodeContext, DecodeError, SummaryVersion, WalletRef, decode_payload,
 };
 use quorate_policy::transaction::{self, Transaction};
 
@@ -97,12 +97,18 @@ fn nft_transfers_count_items_and_show_ids() {
         dirty[40] = 1;
         for bad in [dirty, data[..data.len() - 1].to_vec(), [&data[..], &[0; 32]].concat()] {
             let error = read(1, COLLECTION, 0, &bad).unwrap_err();
-            assert!(matches!(error.cause(), Some(CallError::Arguments { .. })), "{error}");
+            assert!(
+                matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::Arguments { .. }))),
+                "{error}"
+            );
         }
     }
     for (ids, amounts) in [(&[1, 2][..], &[3][..]), (&[], &[])] {
         let error = read(1, COLLECTION, 0, &erc1155_batch(TO, ids, amounts, &[])).unwrap_err();
-        assert!(matches!(error.cause(), Some(CallError::NftBatch { .. })), "{error}");
+        assert!(
+            matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::NftBatch { .. }))),
+            "{error}"
+        );
     }
 }
 
@@ -140,7 +146,7 @@ fn a_deposit_goes_to_its_withdrawal_address() {
     padded[address - 1] = 1;
     for data in [deposit(3, TO), padded] {
         let error = read(1, DEPOSITS, ETHER, &data).unwrap_err();
-        assert_eq!(error.cause(), Some(&CallError::Credentials));
+        assert_eq!(error, Refusal::Call(CallError::Credentials).into());
     }
 }
 
@@ -158,7 +164,10 @@ fn validator_requests_show_the_validator_and_count_the_fee() {
         assert_eq!(movements(&decoded), [moved(Kind::Stake, Asset::Native, contract, 2)]);
         assert_shows(&decoded, words);
         let error = read(1, contract, 2, &data[1..]).unwrap_err();
-        assert!(matches!(error.cause(), Some(CallError::Length { .. })), "{error}");
+        assert!(
+            matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::Length { .. }))),
+            "{error}"
+        );
     }
     let decoded = read(1, CONSOLIDATIONS, 2, &[&key[..], &[8; 48]].concat()).unwrap();
     assert_eq!(decoded.transfers[0].kind, Kind::ContractCall);
@@ -252,7 +261,7 @@ fn a_large_batch_is_summarised_and_commits_to_every_transfer() {
 
     assert!(batch(&[1; 4096], &[1; 4096]).is_ok());
     let error = batch(&[1; 4097], &[1; 4097]).unwrap_err();
-    assert_eq!(error.cause(), Some(&CallError::TooMany { max: 4096 }));
+    assert_eq!(error, Refusal::Call(CallError::TooMany { max: 4096 }).into());
 }
 
 #[test]
@@ -274,7 +283,10 @@ fn depth_and_size_are_bounded() {
     let innermost = moved(Kind::Erc20Transfer, Asset::Erc20(COLLECTION), TO, 1);
     assert_eq!(movements(&read(1, to, 0, &data).unwrap()), [innermost]);
     let error = read(1, [8; 20], 0, &through_safe(to, 0, &data)).unwrap_err();
-    assert!(matches!(error.cause(), Some(CallError::TooDeep { max: 8, .. })), "{error}");
+    assert!(
+        matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::TooDeep { max: 8, .. }))),
+        "{error}"
+    );
 
     let mut data = vec![0x77; 768 * 1024];
     let decoded = read(1, TO, 0, &data).unwrap();
@@ -324,24 +336,25 @@ fn delegations_and_creations_are_signed_as_eth_account_signs_them() {
 fn only_valid_authorisations_of_other_accounts_are_accepted() {
     let cause = |tx: alloy_consensus::TxEip7702| {
         let error = decode_as(SummaryVersion::V2, 1, &tx.encoded_for_signing()).err()?;
-        Some(error.cause::<TransactionError>().unwrap().clone())
+        let DecodeError::Ethereum(refusal) = error else { panic!("{error}") };
+        Some(refusal)
     };
     let (index, account) = (0, Address::Ethereum(SENDER));
     for chain in [0, 1] {
         assert_eq!(cause(delegating(chain, TO, &signer(9))), None);
         let own = delegating(chain, TO, &signer(SECRET));
-        assert_eq!(cause(own), Some(TransactionError::OwnDelegation { index, account }));
+        assert_eq!(cause(own), Some(Refusal::OwnDelegation { index, account }));
     }
     let other_chain = delegating(2, TO, &signer(9));
-    assert_eq!(cause(other_chain), Some(TransactionError::AuthorizationChain { index }));
+    assert_eq!(cause(other_chain), Some(Refusal::AuthorizationChain { index }));
     for signature in [vec![0; 65], [&[1; 32][..], &[0xf0; 32], &[0]].concat(), vec![2; 65]] {
         let invalid = delegating(1, TO, &|_| signature.clone());
-        assert_eq!(cause(invalid), Some(TransactionError::AuthorizationSignature { index }));
+        assert_eq!(cause(invalid), Some(Refusal::AuthorizationSignature { index }));
     }
     for count in [0, 1025] {
         let mut tx = delegating(1, TO, &signer(9));
         tx.authorization_list = vec![tx.authorization_list[0].clone(); count];
-        assert_eq!(cause(tx), Some(TransactionError::AuthorizationCount { count, max: 1024 }));
+        assert_eq!(cause(tx), Some(Refusal::AuthorizationCount { count, max: 1024 }));
     }
 }
 

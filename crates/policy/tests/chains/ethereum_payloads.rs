@@ -4,7 +4,8 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559, TxEip7702};
 use alloy_dyn_abi::DynSolValue;
 use alloy_primitives::{B256, TxKind, U256, hex, keccak256};
 use alloy_rlp::{Decodable as _, Encodable as _};
-use quorate_policy::transaction::{RootKey, Scheme, Task};
+use quorate_policy::chain::Chain;
+use quorate_policy::transaction::{RootKey, Scheme, Task, decode};
 
 pub(crate) const COLLECTION: [u8; 20] = [0xc0; 20];
 pub(crate) const DEPOSITS: [u8; 20] = hex!("00000000219ab540356cBB839Cbe05303d7705Fa");
@@ -112,7 +113,7 @@ pub(crate) fn delegating(
     code.encode(&mut fields);
     3_u64.encode(&mut fields);
     // Only a decoder constructs tasks.
-    let any = quorate_policy::ethereum::decode(&call(1, code, 0, &[]), 1, &keys().public_key, &[]);
+    let any = decode(Chain::Ethereum(1), &call(1, code, 0, &[]), &keys(), &[]);
     let mut task = any.unwrap().tasks.remove(0);
     task.message = [vec![5], list(fields.clone())].concat();
     let signature = sign(&task);

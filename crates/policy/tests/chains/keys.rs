@@ -48,7 +48,6 @@ impl Local {
             (Scheme::Ecdsa, Hash::Keccak256, Tweak::None) => {
                 self.sign_recoverable(alloy_primitives::keccak256(&task.message).0, &secret)
             }
-            #[cfg(feature = "extension-chains")]
             (Scheme::Ecdsa, Hash::Sha256, Tweak::None) => {
                 let digest = bitcoin::hashes::sha256::Hash::hash(&task.message).to_byte_array();
                 self.sign_recoverable(digest, &secret)

@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use quorate_policy::chain::{Address, Asset, Chain, Family};
+use quorate_policy::reading::legacy::decode_v1;
 use quorate_policy::transaction::{Hash, RootKey, Scheme, WalletKeys, assemble, decode};
 use quorate_policy::transaction_hash::transaction_hash;
 use quorate_policy::{address, message};
@@ -56,7 +57,7 @@ fn describe(raw: &[u8], keys: &dyn WalletKeys, path: &[u32]) -> String {
     let mut out = String::new();
     for name in CHAINS {
         let chain = Chain::parse(name).unwrap();
-        let decoded = match decode(chain, raw, keys, path) {
+        let decoded = match decode_v1(chain, raw, keys, path) {
             Ok(decoded) => decoded,
             Err(refusal) => {
                 let assembled = assemble(chain, raw, keys, path, &[]).unwrap_err();

@@ -9,13 +9,12 @@ use quorate_policy::amount::Amount;
 use quorate_policy::chain::Kind;
 use quorate_policy::document::Document;
 use quorate_policy::document::compare::compare;
+use quorate_policy::ethereum::Refusal;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::Change;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::summary::Summary;
-use quorate_policy::internal::{
-    AccountError, DecodeError, SummaryVersion, decode_request, policy_needs_decoding,
-};
+use quorate_policy::internal::{AccountError, DecodeError, SummaryVersion, decode_request};
 use quorate_policy::lint::lint;
 use quorate_policy::message::typed::find;
 use quorate_policy::transaction::Transaction;
@@ -190,7 +189,10 @@ fn both_forms_of_a_safe_transaction_are_refused_alike() {
     let dirty = format!("{}1{}", &call[..10], &call[11..]);
     for data in [call.clone() + "00", call[..call.len() - 2].to_owned(), dirty] {
         let error = refusal("", &transaction(SAFE, 0, &data));
-        assert!(matches!(error.cause(), Some(AccountError::Encoding { .. })), "{error}");
+        assert!(
+            matches!(error, DecodeError::Ethereum(Refusal::Account(AccountError::Encoding { .. }))),
+            "{error}"
+        );
     }
 }
 
@@ -443,7 +445,10 @@ fn self_calls_delegate_calls_and_unknown_modes_are_refused_by_name() {
     let error = refusal(&named(), &request(&operation("0x4f1ef286"))).to_string();
     assert!(error.contains("function 0x4f1ef286 of the smart account"), "{error}");
     let error = refusal(&smart_account(ACCOUNT, FACTORY), &operation_with("nonce", "1"));
-    assert!(matches!(error.cause(), Some(AccountError::EntryPoint { .. })), "{error}");
+    assert!(
+        matches!(error, DecodeError::Ethereum(Refusal::Account(AccountError::EntryPoint { .. }))),
+        "{error}"
+    );
 }
 
 #[test]
@@ -465,7 +470,7 @@ fn gas_is_the_fee_unless_a_paymaster_pays() {
         (operation_with("paymasterAndData", UNKNOWN_PARTY), AccountError::Paymaster),
         (operation_with("preVerificationGas", &U256::MAX.to_string()), AccountError::GasOverflow),
     ] {
-        assert_eq!(refusal(&named(), &intent).cause(), Some(&expected));
+        assert_eq!(refusal(&named(), &intent), Refusal::Account(expected).into());
     }
 }
 
@@ -505,7 +510,7 @@ fn init_code_needs_a_rule_for_its_function() {
         (&format!("{FACTORY}01"), AccountError::InitCode),
     ] {
         let error = refusal(&named(), &operation_with("initCode", init_code));
-        assert_eq!(error.cause(), Some(&expected));
+        assert_eq!(error, Refusal::Account(expected).into());
     }
 }
 
@@ -526,7 +531,10 @@ fn a_bundle_cannot_carry_an_operation_of_a_named_account() {
     };
     for intent in bundles(ACCOUNT) {
         let error = refusal(&named(), &intent);
-        assert!(matches!(error.cause(), Some(AccountError::Bundle { .. })), "{error}");
+        assert!(
+            matches!(error, DecodeError::Ethereum(Refusal::Account(AccountError::Bundle { .. }))),
+            "{error}"
+        );
     }
     for intent in bundles(UNKNOWN_PARTY) {
         assert_eq!(decoded(&named(), &intent).transfers[0].kind, Kind::ContractCall);
@@ -590,7 +598,7 @@ fn every_change_to_a_smart_account_is_a_loosening() {
         assert_eq!(comparison.differences[0].to_string(), expected);
     }
     assert_eq!(compare(&document(&entry), &document(&entry)).change, Change::Tighten);
-    assert!(policy_needs_decoding(&document(&entry)));
+    assert!(!document(&entry).predates_nested_calls());
 
     let elsewhere = document(&entry.edit("ethereum:1", "ethereum:10"));
     assert!(

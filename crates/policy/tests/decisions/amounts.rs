@@ -144,13 +144,11 @@ fn every_amount_of_a_policy_takes_a_unit() {
     let plain = ["20000000000000000", "10000000000000000", "1500000", "80000000000", "7000000"];
     let written = ["0.02 ETH", "0.01 ETH", "1.5 USDC", "80,000 USDC", "7 USDC"];
     let expected = parse(&text(plain));
-    assert!(!expected.needs_administration_support());
     assert_eq!(expected.rules()[0].matches.fields["value"], Allowed::AtMost(7_000_000.into()));
     for at in 0..plain.len() {
         let mut amounts = plain;
         amounts[at] = written[at];
         let found = parse(&text(amounts));
-        assert!(found.needs_administration_support(), "{}", written[at]);
         assert_eq!((found.wallets(), found.rules()), (expected.wallets(), expected.rules()));
         let comparison = compare(&expected, &found);
         assert_eq!((comparison.change, comparison.differences), (Change::Tighten, Vec::new()));
@@ -225,10 +223,10 @@ fn a_restriction_holds_base_units_and_is_shown_with_units() {
         assert!(read(measure).unwrap_err().to_string().contains("integers in base units"));
     }
     let plain = read(&limit("5000000")).unwrap();
-    assert!(!plain.needs_administration_support());
     assert_eq!(plain.measure.describe(&parse(&treasury(6, ""))), "at most 5 USDC per transaction");
     assert_eq!(plain.measure.describe(&parse(&document(""))), plain.measure.to_string());
-    assert!(read("delay = \"1h\"\nreason = \"警报\"").unwrap().needs_administration_support());
+    let reason = read("delay = \"1h\"\nreason = \"警报\"").unwrap().reason;
+    assert_eq!(reason.as_deref(), Some("警报"));
 }
 
 #[test]
@@ -240,7 +238,6 @@ fn labels_may_be_in_any_script() {
         assert_eq!(check_label(label, 64), Ok(()));
         let document = parse(&listed(label));
         assert_eq!(document.addresses()[0].label, label);
-        assert!(document.needs_administration_support());
         // Signed summaries are ASCII, and show the address first.
         let intent = intent_of(message(&[(place(1), 1)], &[], 3), "svc:payout");
         let transaction = decoded(&intent, &root(wallet_key()));
@@ -248,7 +245,10 @@ fn labels_may_be_in_any_script() {
         let to = place(1);
         assert!(headline.is_ascii() && headline.contains(&format!("to {to}, labelled")));
     }
-    assert!(!parse(&listed(" stored by a release ")).needs_administration_support());
+    assert_eq!(
+        parse(&listed(" stored by a release ")).addresses()[0].label,
+        " stored by a release "
+    );
     for (label, cause) in [
         ("é\\u202Ex", "U+202E"),
         ("é\\u200Dx", "U+200D"),
@@ -292,7 +292,7 @@ fn timestamps_may_have_offsets() {
     ] {
         assert_eq!(parse_instant(text), Ok(NOW), "{text}");
         let policy = parse(&document("").edit("2026-11-01T00:00:00Z", text));
-        assert_eq!((policy.not_before_ms(), policy.needs_administration_support()), (NOW, true));
+        assert_eq!(policy.not_before_ms(), NOW);
     }
     assert_eq!(parse_instant("2026-12-01T00:00:00"), Err(InstantError::NoOffset));
     assert_eq!(parse_instant("2026-12-01T00:00:00.0001Z"), Err(InstantError::TooPrecise));

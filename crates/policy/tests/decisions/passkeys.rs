@@ -449,12 +449,6 @@ fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them(
 }
 
 #[test]
-fn older_builds_cannot_read_the_passkeys_key_with_either_value() {
-    let needs = |option| parse(&text(&group("board", option))).needs_passkey_option_support();
-    assert_eq!([NO_PASSKEYS, "passkeys = true", NO_SYNCED].map(needs), [true, true, false]);
-}
-
-#[test]
 fn lint_warns_where_passkeys_alone_can_loosen_reshare_or_export() {
     let warned = |text: &str| -> Vec<String> {
         let found = lint::credentials(&parse(text)).into_iter();
@@ -525,7 +519,7 @@ fn a_batch_signs_nothing_but_approvals() {
         let hashes = Vec::from_iter(bodies.iter().flat_map(|body| signed_hash(body)));
         let (data, json) = (assertion.authenticator_data(), assertion.client_data_json());
         let words = [&hashes, data, json, assertion.signature()].map(|it| BASE64URL.encode(it));
-        let signature = Signature::Ssh(format!("webauthn-batch {}", words.join(" ")));
+        let signature = Signature::Passkey(format!("webauthn-batch {}", words.join(" ")));
         let verifies = |body: &Vec<u8>| {
             let signed = SignedStatement::new(body.clone(), signature.clone()).unwrap();
             signed.verify(&(&passkey("bob")).into()).is_ok()

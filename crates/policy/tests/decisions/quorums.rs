@@ -130,7 +130,7 @@ fn a_group_of_initiators_is_its_people_or_machines() {
 
     let by_group = parse(&text(&rule("pay", "allow", "{ initiator = { group = 'aml' } }", &[])));
     let by_name = parse(&text(&rule("pay", "allow", "{ initiator = 'aml-1' }", &[])));
-    assert_eq!(by_group.rules(), by_name.rules());
+    assert_eq!(by_group.rules()[0].matches, by_name.rules()[0].matches);
 }
 
 #[test]

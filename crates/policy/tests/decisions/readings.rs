@@ -11,6 +11,7 @@ use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::{Intent, MAX_NOTE, SignedIntent};
 use quorate_policy::message::from_text;
 use quorate_policy::reading::Verdict::{Agrees, Behind, Differs, SetAside, Silent};
+use quorate_policy::reading::legacy::decode_v1;
 use quorate_policy::reading::{Lines, Reading, Readings, SignedReading, amount_in_words};
 use quorate_policy::solana::build::{Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, associated_token_account};
@@ -36,7 +37,7 @@ pub(crate) fn token(name: &str, decimals: u32) -> String {
 }
 
 pub(crate) fn decoded(intent: &Intent, keys: &dyn WalletKeys) -> Transaction {
-    decode(Chain::parse(&intent.chain).unwrap(), &intent.raw_tx, keys, &[]).unwrap()
+    decode_v1(Chain::parse(&intent.chain).unwrap(), &intent.raw_tx, keys, &[]).unwrap()
 }
 
 pub(crate) fn on_solana(entries: &str, intent: &Intent) -> Lines {

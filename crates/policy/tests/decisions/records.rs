@@ -1,16 +1,12 @@
 //! Replication of governance records: a late party reaches the same state in any delivery order
 //! (attack A94).
 
-#![expect(deprecated, reason = "released programs still use that interface")]
-
-use std::collections::BTreeMap;
-
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{FreezeError, GovernanceError, Phase};
 use quorate_policy::internal::suspended_in_policy;
-use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Testimony, moment_of};
+use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Testimony};
 use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
 use quorate_testkit::edit::EditText as _;
 
@@ -93,11 +89,7 @@ fn a94_signatures_are_evaluated_as_of_the_records_time() {
     assert!(matches!(behind, Err(RecordError::Policy(GovernanceError::Unsigned { .. }))));
     // As of their attested time they are valid, in any delivery order.
     for order in [[0, 1], [1, 0]] {
-        let mut book = Book::new(cluster());
-        for number in order {
-            let (record, at_ms) = all[number].clone();
-            book.take([(record, at(at_ms))]);
-        }
+        let book = delivered(&all, &order, month);
         let now = at(month);
         assert_eq!(book.in_force(&now), there.in_force(&now));
         assert_eq!(book.in_force(&now).unwrap().document().version(), 2);
@@ -121,9 +113,8 @@ fn a90_setting_the_clock_back_reverts_no_version() {
     let three = Record::Policy(signed_document(&text, &["erin"], NOW + 2 * MINUTE));
     let book = book.with(three, right).unwrap();
     // Replaying the stored records gives the same state.
-    let mut again = Book::new(cluster());
-    let stored = book.records();
-    again.take(stored.map(|(_, record, at)| (record.clone(), *at)).collect::<Vec<_>>());
+    let stored = book.records().map(|(_, record, at)| (record.clone(), *at, None));
+    let again = Book::restore(cluster(), stored);
     for book in [&book, &again] {
         assert_eq!(version(book, right), 2);
         let later = NOW + 31 * MINUTE;
@@ -146,8 +137,8 @@ fn forked_parties_converge_at_the_next_version() {
         let strict =
             book_with(&[(first(), NOW), (other.clone(), NOW)]).with(next.0.clone(), at(next.1));
         assert!(matches!(strict, Err(RecordError::Policy(GovernanceError::PrevHash { .. }))));
-        let mut book = book_with(&[(first(), NOW), (other.clone(), NOW)]);
-        book.take([(one.clone(), at(NOW + MINUTE)), (next.0, at(next.1))]);
+        let forked = book_with(&[(first(), NOW), (other.clone(), NOW)]);
+        let book = replicated(&forked, &[(one.clone(), NOW + MINUTE), next], 2, NOW + HOUR).book;
         let version = |ms| book.in_force(&at(ms)).unwrap().document().version();
         assert_eq!(version(NOW + 49 * HOUR - 1), 2);
         assert_eq!(version(NOW + 49 * HOUR), reached);
@@ -166,11 +157,7 @@ fn freezes_and_unfreezes_give_the_same_state_in_any_order() {
         let all =
             [(first(), NOW), (stop.clone(), NOW + HOUR), resumed, (again.clone(), NOW + 3 * HOUR)];
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [2, 0, 3, 1], [1, 3, 0, 2]] {
-            let mut book = Book::new(cluster());
-            for number in order {
-                let (record, at_ms) = all[number].clone();
-                book.take([(record, at(at_ms))]);
-            }
+            let book = delivered(&all, &order, NOW + 4 * HOUR);
             // The signers of the unfreeze did not know of the second freeze, so it stays active.
             let much_later = at(NOW + 100 * DAY);
             let since_ms = NOW + 3 * HOUR;
@@ -193,8 +180,8 @@ fn freezes_and_unfreezes_give_the_same_state_in_any_order() {
 #[test]
 fn a_freeze_that_arrives_after_its_unfreeze_is_still_lifted() {
     let stop = order(vec![freeze("erin", "laptop", NOW)]);
-    let mut book = book_with(&[(first(), NOW), (lift(&[stop.id()], NOW), NOW)]);
-    book.take([(stop, at(NOW))]);
+    let lifted = book_with(&[(first(), NOW), (lift(&[stop.id()], NOW), NOW)]);
+    let book = replicated(&lifted, &[(stop, NOW)], 2, NOW).book;
     assert!(matches!(book.phase(&at(NOW)), Phase::Thawing { .. }));
     assert_eq!(book.phase(&at(NOW + 4 * HOUR)), Phase::Running);
     // A party that knows of no freeze refuses an unfreeze that names none.
@@ -379,33 +366,6 @@ fn an_attestation_is_bound_to_its_node_and_cluster() {
 }
 
 #[test]
-fn a_lying_node_cannot_move_a_record_outside_its_plausible_times() {
-    let (policy, stop) = (first(), order(vec![freeze("erin", "laptop", NOW)]));
-    let now = NOW + 90 * DAY;
-    let about = |record: &Record, said: &[(u16, u64)]| {
-        let id = record.id();
-        let all = said.iter().map(|(node, at_ms)| (*node, attestation(*node, &[(id, *at_ms)])));
-        moment_of(record, &id, &all.collect::<BTreeMap<_, _>>(), 2, now)
-    };
-    // A lying node attests the year 1970.
-    assert_eq!(about(&policy, &[(1, 0), (2, NOW), (3, NOW + 5)]), Some(NOW));
-    assert_eq!(about(&policy, &[(1, 0), (2, 0)]), Some(NOW));
-    assert_eq!(about(&policy, &[(1, 0)]), None);
-    assert_eq!(about(&policy, &[]), None);
-    // Another attests a time at which the signatures had expired, to get the record refused.
-    let last = about(&policy, &[(1, NOW + 5), (2, u64::MAX)]).unwrap();
-    assert!(last > NOW + 5 && last < now);
-    let mut book = Book::new(cluster());
-    book.take([(policy, at(last))]);
-    assert_eq!(book.left_out().count(), 0);
-    assert_eq!(book.versions().len(), 1);
-    // A freeze needs only one attestation, and applies from now: with an early date an old unfreeze
-    // could lift it.
-    assert_eq!(about(&stop, &[(3, 0)]), Some(now));
-    assert_eq!(about(&stop, &[]), None);
-}
-
-#[test]
 fn an_expired_freeze_applies_from_its_arrival() {
     let late = NOW + 90 * DAY;
     let stop = order(vec![freeze("erin", "laptop", NOW + HOUR)]);
@@ -415,27 +375,24 @@ fn an_expired_freeze_applies_from_its_arrival() {
     let names = ["erin", "frank", "grace"];
     let next = Record::Policy(signed_document(&text, &names, NOW + 2 * HOUR));
     let book = book_with(&[(first(), NOW), (next, NOW + 2 * HOUR)]);
-    let learnt = book.learn([(stop, at(late))]);
-    assert!(learnt.left_out.is_empty(), "{:?}", learnt.left_out);
-    let mut after = book;
-    after.take(learnt.new);
-    assert_eq!(after.phase(&at(late)), Phase::Frozen { since_ms: late });
+    let learnt = replicated(&book, &[(stop, late)], 2, late);
+    assert_eq!(learnt.refused, []);
+    assert_eq!(learnt.book.phase(&at(late)), Phase::Frozen { since_ms: late });
 }
 
 #[test]
-fn learn_returns_only_new_valid_records() {
+fn replication_accepts_only_new_valid_records() {
     let book = book_with(&[(first(), NOW)]);
     let good = order(vec![freeze("erin", "laptop", NOW)]);
     // Bob may not freeze, whatever a node says.
     let bad = order(vec![freeze("bob", "laptop", NOW)]);
     let shown = [good.clone(), bad.clone(), good.clone(), first()];
-    let learnt = book.learn(shown.map(|record| (record, at(NOW))));
-    assert_eq!(learnt.new, [(good, at(NOW))]);
-    let left_out: Vec<RecordId> = learnt.left_out.iter().map(|(id, _)| *id).collect();
-    assert_eq!(left_out, [bad.id()]);
+    let learnt = replicated(&book, &shown.map(|record| (record, NOW)), 2, NOW);
+    assert_eq!(learnt.accepted, [good.id()]);
+    let refused: Vec<RecordId> = learnt.refused.iter().map(|(id, _)| *id).collect();
+    assert_eq!(refused, [bad.id()]);
     // If an invalid record was stored anyway, resubmitting it reports why it is invalid.
-    let mut kept = book;
-    kept.take([(bad.clone(), at(NOW))]);
+    let kept = Book::restore(cluster(), [first(), bad.clone()].map(|row| (row, at(NOW), None)));
     assert!(kept.contains(&bad.id()) && !kept.follows(&bad.id()));
     assert!(matches!(
         kept.with(bad, at(NOW)),

@@ -1,8 +1,6 @@
 //! Guardians and restrictions: what a guardian key can do, and the limits on a thief who has it.
 
-#![expect(deprecated, reason = "released programs still use that interface")]
-
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use quorate_policy::document::restriction::Restriction;
@@ -12,7 +10,7 @@ use quorate_policy::governance::{
     Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument, classify,
 };
 use quorate_policy::records::{
-    Book, Moment, ROOM, Record, RecordError, RecordId, RestrictionError, Testimony, moment_of,
+    Book, Moment, ROOM, Record, RecordError, RecordId, RestrictionError,
 };
 use quorate_policy::statement::{
     Common, PolicyConsent, SignedStatement, Statement, Suspend, Unfreeze,
@@ -229,21 +227,18 @@ fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
 fn a_late_party_gets_the_same_restrictions_in_any_order() {
     let text = guarded(PAY);
     let records = [
-        (first(&text), at(NOW - HOUR)),
-        (Record::Policy(restriction(LIMIT, SIEM)), at(NOW + 2)),
+        (first(&text), NOW - HOUR),
+        (Record::Policy(restriction(LIMIT, SIEM)), NOW + 2),
         // The suspension reached this party before the restriction that other nodes accepted.
-        (suspension(SIEM, "key", "erin"), at(NOW + 1)),
+        (suspension(SIEM, "key", "erin"), NOW + 1),
     ];
     for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [2, 1, 0]] {
-        let mut late = Book::new(cluster());
-        for number in order {
-            late.take([records[number].clone()]);
-        }
+        let late = delivered(&records, &order, NOW + 2);
         assert_eq!(late.left_out().count(), 0);
         assert_eq!(denied(&verdict(&late, NOW + 900 * HOUR, SOL)), [Code::Limit]);
     }
     let forged = Record::Policy(restriction(LIMIT, "svc:payout"));
-    assert!(book(&text).learn([(forged, at(NOW))]).new.is_empty());
+    assert_eq!(replicated(&book(&text), &[(forged, NOW)], 2, NOW).accepted, []);
 }
 
 /// Returns the records that a party accepts when `nodes` nodes attest them, with a threshold of
@@ -254,20 +249,9 @@ fn accepted_on_attestations(
     nodes: u16,
     now_ms: u64,
 ) -> Vec<Record> {
-    let attestation = |node| Testimony {
-        node,
-        said_ms: now_ms,
-        entries: records.iter().map(|one| (one.id(), one.signed_ms())).collect(),
-        signature: [0; 64],
-    };
-    let said: BTreeMap<_, _> = (1..=nodes).map(|node| (node, attestation(node))).collect();
-    let dated = records.iter().filter_map(|one| {
-        let at_ms = moment_of(one, &one.id(), &said, 2, now_ms)?;
-        Some((one.clone(), at(at_ms)))
-    });
-    let learnt = book.learn_from_nodes(dated, &[&said], 2, &at(now_ms));
-    assert_eq!(learnt.left_out, []);
-    learnt.new.into_iter().map(|(record, _)| record).collect()
+    let dated: Vec<_> = records.iter().map(|one| (one.clone(), one.signed_ms())).collect();
+    let accepted = replicated(book, &dated, nodes, now_ms).accepted;
+    records.iter().filter(|one| accepted.contains(&one.id())).cloned().collect()
 }
 
 /// A freeze that has expired by `NOW`.
@@ -308,13 +292,14 @@ fn one_attestation_is_not_enough_for_a_suspended_removed_or_rekeyed_guardian() {
 
 #[test]
 fn one_attestation_cannot_exceed_a_guardians_freeze_limit() {
-    let mut book = book(&guarded(PAY));
+    let book = book(&guarded(PAY));
     let flood: Vec<Record> = (0..300).map(|n| old_freeze(SIEM, "key", n)).collect();
     let of_people: Vec<Record> = (0..6).map(|n| old_freeze("erin", "laptop", n)).collect();
     let taken = accepted_on_attestations(&book, &[&flood[..], &of_people].concat(), 1, NOW);
     assert_eq!(taken.len(), 4 + of_people.len());
     assert!(of_people.iter().all(|one| taken.contains(one)));
-    book.take(taken.into_iter().map(|one| (one, at(NOW))));
+    let taken: Vec<_> = taken.into_iter().map(|one| (one, NOW)).collect();
+    let book = replicated(&book, &taken, 1, NOW).book;
     let more = [old_freeze(SIEM, "key", 300)];
     assert_eq!(accepted_on_attestations(&book, &more, 1, NOW), []);
     assert_eq!(accepted_on_attestations(&book, &more, 2, NOW), more);

@@ -36,7 +36,6 @@ fn retired() -> (Book, String) {
 #[test]
 fn a_retirement_is_a_loosening_and_waits() {
     let (accepted, text) = retired();
-    assert!(parse(&text).needs_administration_support());
     let classification = classify(&parse(&document("")), &parse(&text));
     assert_eq!(classification.change, Change::Loosen);
     assert_eq!(classification.loosened, ["node 3 is retired, which cannot be undone"]);

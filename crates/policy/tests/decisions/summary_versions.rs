@@ -5,13 +5,12 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{TxKind, U256, keccak256};
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
-use quorate_policy::document::restriction::Restriction;
 use quorate_policy::evaluate::{Code, Explanation, Facts, Fraction, Verdict};
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::SummaryVersion::{V1, V2};
+use quorate_policy::internal::explain_as;
 use quorate_policy::internal::summary::{Summaries, Summary};
-use quorate_policy::internal::{explain_as, policy_needs_decoding, restriction_needs_decoding};
 use quorate_policy::ledger::Ledger;
 use quorate_policy::reading::{Lines, Reading};
 use quorate_policy::statement::{SignedStatement, Statement};
@@ -219,7 +218,7 @@ fn version_1_does_not_count_for_a_function_that_the_policy_defines() {
         Asset::Erc20(TOKEN)
     );
     let policy = installed(&ethereum(&rule("vault", &matches, &transfers)));
-    assert!(policy_needs_decoding(policy.document()));
+    assert!(!policy.document().predates_nested_calls());
     let signed = call(VAULT, "pay(address,uint256)", &[word(DESK), number(7)], 0);
     let both = summaries(&policy, &signed);
     assert!(both.v1.is_none());
@@ -233,13 +232,11 @@ fn version_1_does_not_count_for_a_function_that_the_policy_defines() {
 }
 
 #[test]
-fn an_empty_list_under_a_new_key_needs_the_upgrade() {
-    assert!(policy_needs_decoding(&parse(&format!("smart_account = []\n{}", ethereum("")))));
+fn an_empty_list_under_a_key_of_schema_2_selects_its_classification() {
+    assert!(!parse(&format!("smart_account = []\n{}", ethereum(""))).predates_nested_calls());
 }
 
 #[test]
-fn texts_that_older_builds_read_need_no_upgrade() {
-    assert!(!policy_needs_decoding(safe_policy().document()));
-    let text = "restriction = 1\npolicy_id = \"treasury\"\ncluster_id = \"c-01\"\nissued = \"2026-12-01T00:00:00Z\"\ndelay = \"2h\"\n";
-    assert!(!restriction_needs_decoding(&Restriction::parse(text.as_bytes()).unwrap()));
+fn a_policy_without_such_a_key_keeps_its_classification() {
+    assert!(safe_policy().document().predates_nested_calls());
 }

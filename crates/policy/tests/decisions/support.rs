@@ -16,6 +16,7 @@ use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::check_tightening;
 use quorate_policy::ledger::{Entry, Ledger};
+use quorate_policy::records::{Book, Moment, Record, Replication, Role, Testimony};
 use quorate_policy::solana::build::{self, Instruction};
 use quorate_policy::solana::{self, Version};
 use quorate_policy::statement::{
@@ -403,4 +404,32 @@ pub(crate) fn assert_needs_schema_3(old: &str, new: &str, allows_more: bool) {
     );
     assert_eq!(classify(&before, &raised).change == Change::Loosen, allows_more, "{new}");
     assert_eq!(check_tightening(&before, &raised), Ok(()));
+}
+
+/// Shows a node records that `nodes` others have applied, each as of its time.
+pub(crate) fn replicated(
+    book: &Book,
+    records: &[(Record, u64)],
+    nodes: u16,
+    now_ms: u64,
+) -> Replication {
+    let now = Moment::of_wall(now_ms);
+    let mut entries = book.attestation(&now);
+    entries.extend(records.iter().map(|(record, at_ms)| (record.id(), *at_ms)));
+    let attestation =
+        |node| Testimony { node, said_ms: now_ms, entries: entries.clone(), signature: [0; 64] };
+    let attestations: Vec<_> = (1..=nodes).map(attestation).collect();
+    book.replicate(records.iter().map(|(record, _)| record.clone()), &attestations, Role::Node, now)
+}
+
+/// Builds a node that gets attested records one by one. As between real nodes, each exchange
+/// repeats those that it could not accept before.
+pub(crate) fn delivered(records: &[(Record, u64)], order: &[usize], now_ms: u64) -> Book {
+    let mut book = Book::new(cluster());
+    let mut shown = Vec::new();
+    for number in order {
+        shown.push(records[*number].clone());
+        book = replicated(&book, &shown, 2, now_ms).book;
+    }
+    book
 }

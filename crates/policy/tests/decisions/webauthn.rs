@@ -184,7 +184,7 @@ fn a95_an_assertions_signature_is_not_malleable() {
 
     let signed = SignedStatement::with_assertion(body.clone(), &low).unwrap();
     assert_eq!(signed.verify(&device.passkey().into()), Ok(()));
-    let Signature::Ssh(line) = signed.signature() else {
+    let Signature::Passkey(line) = signed.signature() else {
         panic!("an assertion is encoded as text")
     };
     let mirrored = line.edit(&BASE64URL.encode(low.signature()), &BASE64URL.encode(high));
@@ -195,7 +195,7 @@ fn a95_an_assertions_signature_is_not_malleable() {
         format!("{line}="),
         format!("{line}AAAA"),
     ] {
-        let other = SignedStatement::new(body.clone(), Signature::Ssh(other)).unwrap();
+        let other = SignedStatement::new(body.clone(), Signature::Passkey(other)).unwrap();
         assert!(other.verify(&device.passkey().into()).is_err());
     }
 }

@@ -166,7 +166,7 @@ class Transfers:
             message = f"transfer {transfer} is {status.state}; only a transfer in the state unknown can be retried"
             raise FixError("conflict", message, request=transfer)
         closing = await self._closing(transfer)
-        payload = _retry_payload(status, closing.conflict_key if closing else None)
+        payload = _retry_payload(status, closing.conflict_key)
         intent, now = status.intent, now_ms()
         if intent.expires_ms <= now:
             message = f"transfer {transfer} has expired and cannot be retried; {NOT_PROOF}"
@@ -202,14 +202,9 @@ class Transfers:
             return status.model_copy(update={"closing_verified": True})
         return unverified(status)
 
-    async def _closing(self, transfer: str) -> schema.TransferClosing | None:
-        """Fetches a transfer's closing, unverified. An older coordinator has none."""
-        try:
-            return await self._http.call(schema.TransferClosing, get(f"{_path(transfer)}/closing"))
-        except FixError as error:
-            if error.code != "unknown":
-                raise
-            return None
+    async def _closing(self, transfer: str) -> schema.TransferClosing:
+        """Fetches a transfer's closing, unverified."""
+        return await self._http.call(schema.TransferClosing, get(f"{_path(transfer)}/closing"))
 
     @contextmanager
     def _distrusting_denial(self, transfer: str | None = None) -> Iterator[None]:
@@ -285,7 +280,7 @@ def _retry_payload(status: TransferStatus, conflict_key: str | None) -> bytes:
         if conflict_key:
             ensure(matches(conflict_key, r"[0-9A-Za-z:]{1,2048}"), "its conflict key is invalid")
             return encode_keyed_retry(signed, status.round, conflict_key)
-        # An older coordinator or node knows only a list of hashes.
+        # A round without a decodable attempt has no conflict key, so the retry lists its hashes.
         hashes = [*dict.fromkeys(it.transaction_hash for it in status.attempts if it.transaction_hash)]
         ensure(all(matches(it, r"[0-9A-Za-z]{1,96}") for it in hashes), "a transaction hash is invalid")
         return encode_retry(signed, status.round, hashes[-MAX_EARLIER_HASHES:])

@@ -38,7 +38,6 @@ pub(crate) use self::psbt::split_advice;
 pub use self::refusal::BitcoinRefusal;
 use self::render::{Role, SummaryItem};
 use self::spend::{Source, sources, tasks};
-use self::unsupported::Unsupported;
 use self::weight::SignedWeight;
 use super::address::BitcoinAddress;
 use crate::base::amount::{Amount, decimal};
@@ -172,13 +171,11 @@ fn check_envelope(parsed: &Psbt, scheme: Scheme) -> Result<SignedWeight, DecodeE
     let anchors = spent.filter(|output| is_anchor(&output.script_pubkey)).count();
     let weight = SignedWeight::of(parsed, scheme, anchors);
     if tx.input.len().max(tx.output.len()) > MAX_ENDS || weight.usual > MAX_WEIGHT.into() {
-        // The released error enum cannot gain variants, so the precise cause goes beside it.
-        let released = BitcoinRefusal::TooMany { max: MAX_ENDS };
-        let inputs = tx.input.len();
-        return Err(match weight.relayable_inputs() {
-            0 => released.into(),
-            fit => DecodeError::new(released, Unsupported::TooManyInputs { inputs, fit }),
-        });
+        let refusal = match weight.relayable_inputs() {
+            0 => BitcoinRefusal::TooMany { max: MAX_ENDS },
+            fit => BitcoinRefusal::TooManyInputs { inputs: tx.input.len(), fit },
+        };
+        return Err(refusal.into());
     }
 
     if !matches!(tx.version.0, 1..=3) {

@@ -12,7 +12,7 @@ use crate::chains::address::AddressError;
 use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use crate::chains::hooks::MessageFormat;
 use crate::chains::refusal::DecodeError;
-use crate::chains::transaction::{AssembleError, DecoderRefusal, Scheme};
+use crate::chains::transaction::{AssembleError, Scheme};
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Network, SpellingError};
 
 pub(in crate::chains) struct Bitcoin;
@@ -116,7 +116,7 @@ impl ChainFamily for Bitcoin {
         raw: &[u8],
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
-        plan(wallet, raw).map_err(|error| error.released())?.assemble(signatures)
+        plan(wallet, raw)?.assemble(signatures)
     }
 
     #[cfg(not(feature = "bitcoin"))]
@@ -155,12 +155,12 @@ impl ChainFamily for Bitcoin {
     }
 }
 
-fn network_and_scheme(wallet: &WalletRef<'_>) -> Result<(Network, Scheme), DecoderRefusal> {
+fn network_and_scheme(wallet: &WalletRef<'_>) -> Result<(Network, Scheme), DecodeError> {
     match (wallet.chain, wallet.keys.scheme()) {
         (Chain::Bitcoin(network), Some(scheme @ (Scheme::Bip340 | Scheme::Ecdsa))) => {
             Ok((network, scheme))
         }
-        _ => Err(DecoderRefusal::Key),
+        _ => Err(DecodeError::Key),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::chains::hooks::MessageFormat;
 #[cfg(feature = "bitcoin")]
 use crate::chains::message;
 use crate::chains::refusal::DecodeError;
-use crate::chains::transaction::{AssembleError, DecoderRefusal};
+use crate::chains::transaction::AssembleError;
 
 /// The tag under which BIP 322 hashes a message. A request holds it in front of the text.
 pub(super) const TAG: &[u8] = b"BIP0322-signed-message";
@@ -38,7 +38,7 @@ impl MessageFormat for Bip322 {
 
     #[cfg(not(feature = "bitcoin"))]
     fn decode(&self, _: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, DecodeError> {
-        Err(DecoderRefusal::Key.into())
+        Err(DecodeError::Key.into())
     }
 
     #[cfg(feature = "bitcoin")]
@@ -49,7 +49,7 @@ impl MessageFormat for Bip322 {
         signature: &[u8],
     ) -> Result<Vec<u8>, AssembleError> {
         let text =
-            message::check_text(self, raw, raw.strip_prefix(TAG)).map_err(DecoderRefusal::from)?;
+            message::check_text(self, raw, raw.strip_prefix(TAG)).map_err(DecodeError::from)?;
         proof(wallet, text)?.witness(signature)
     }
 
@@ -60,7 +60,7 @@ impl MessageFormat for Bip322 {
         _: &[u8],
         _: &[u8],
     ) -> Result<Vec<u8>, AssembleError> {
-        Err(DecoderRefusal::Key.into())
+        Err(DecodeError::Key.into())
     }
 
     /// Writes base64 after `smp`, the prefix of the simple format.
@@ -70,7 +70,7 @@ impl MessageFormat for Bip322 {
 }
 
 #[cfg(feature = "bitcoin")]
-fn proof(wallet: &WalletRef<'_>, text: &str) -> Result<Proof, DecoderRefusal> {
-    let scheme = wallet.keys.scheme().ok_or(DecoderRefusal::Key)?;
-    Proof::new(text, scheme, wallet.keys, wallet.path).ok_or(DecoderRefusal::Key)
+fn proof(wallet: &WalletRef<'_>, text: &str) -> Result<Proof, DecodeError> {
+    let scheme = wallet.keys.scheme().ok_or(DecodeError::Key)?;
+    Proof::new(text, scheme, wallet.keys, wallet.path).ok_or(DecodeError::Key)
 }

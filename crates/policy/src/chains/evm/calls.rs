@@ -28,8 +28,8 @@ use self::render::{ANY_TIME, NativeUnit, TokenNotes};
 pub(crate) use self::render::{allowance_text, permit2_expiry};
 use self::summary::{LineGroup, Role};
 use self::token::TokenCall;
+use super::EvmRefusal;
 use super::abi::{self, CallSite};
-use super::{EvmRefusal, MAX_DATA};
 use crate::base::amount::Amount;
 use crate::chains::calls::{CallFrame, Decoding, FrameId};
 use crate::chains::context::{DecodeContext, SummaryVersion};
@@ -37,14 +37,16 @@ use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
 use crate::chains::token_address;
 use crate::chains::transaction::wording::Wording;
-use crate::chains::transaction::{self, Caveats, Remarks, Scheme, Transfer};
+use crate::chains::transaction::{Caveats, Remarks, Scheme, Transfer};
 use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
 
 /// The maximum nesting of calls, the outermost included.
 pub(crate) const MAX_DEPTH: usize = 8;
 /// The most calls, and the most transfers, in one payload.
 pub(crate) const MAX_CALLS: usize = 4096;
-/// The maximum length of calldata in bytes. Version 1 of the summary allows only [`MAX_DATA`].
+/// The maximum length of calldata in version 1 of the summary, in bytes.
+const MAX_V1_CALLDATA: usize = 4096;
+/// The maximum length of calldata in bytes.
 pub(crate) const MAX_CALLDATA: usize = 768 * 1024;
 
 /// Everything that the calls of one payload do.
@@ -83,12 +85,12 @@ pub(crate) struct CallReader<'a> {
 }
 
 impl<'a> CallReader<'a> {
-    pub(crate) fn new(wallet: &WalletRef<'a>) -> Result<Self, transaction::DecoderRefusal> {
+    pub(crate) fn new(wallet: &WalletRef<'a>) -> Result<Self, DecodeError> {
         wallet.public_key(Scheme::Ecdsa)?;
         let (Chain::Ethereum(chain_id), Ok(Address::Ethereum(address))) =
             (wallet.chain, wallet.address())
         else {
-            return Err(EvmRefusal::Key.into());
+            return Err(DecodeError::Key);
         };
 
         Ok(Self {
@@ -110,7 +112,7 @@ impl<'a> CallReader<'a> {
 
     /// Reads a call and the calls that it makes.
     pub(crate) fn read(&mut self, call: &Call<'_>) -> Result<(), DecodeError> {
-        let max = if self.is_v1() { MAX_DATA } else { MAX_CALLDATA };
+        let max = if self.is_v1() { MAX_V1_CALLDATA } else { MAX_CALLDATA };
         if call.data.len() > max {
             return Err(EvmRefusal::DataTooLong { len: call.data.len(), max }.into());
         }
@@ -262,9 +264,7 @@ impl<'a> CallReader<'a> {
             token: &token,
         };
 
-        let defined = abi::decode_defined(&self.context, &site).map_err(|error| {
-            DecodeError::new(EvmRefusal::Arguments { function: "a function of the policy" }, error)
-        })?;
+        let defined = abi::decode_defined(&self.context, &site).map_err(EvmRefusal::DefinedCall)?;
         let Some(defined) = defined else {
             return Ok(false);
         };

@@ -23,94 +23,20 @@ use alloy_consensus::{SignableTransaction, TxEip1559, TxEip2930, TxEip7702, TxLe
 use alloy_primitives::{Signature, TxKind, U256};
 use alloy_rlp::{Decodable, Encodable as _, Header};
 
-pub use self::error::TransactionError;
+pub use self::error::EvmRefusal;
 use super::calls::{self, Call, CallReader, Effects, MAX_CALLDATA, token};
 use crate::base::amount::Amount;
 use crate::base::digest::{self, Tag, keccak256};
 use crate::chains::calls::Decoding;
 use crate::chains::conflict::ConflictKey;
-use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::wording::Wording;
-use crate::chains::transaction::{
-    self, AssembleError, Hash, RootKey, Scheme, Task, Transaction, Transfer, Tweak,
-};
+use crate::chains::transaction::{AssembleError, Hash, Scheme, Task, Transaction, Transfer, Tweak};
 use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
-
-/// The maximum length of calldata in bytes that [`decode`] accepts. Requests may have more.
-pub const MAX_DATA: usize = 4096;
 
 /// The type of EIP-7702 transactions.
 const DELEGATING_TYPE: u8 = 4;
-
-/// The reason for refusing a transaction.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EvmRefusal {
-    /// A known function has the wrong arguments or non-zero padding.
-    #[error("the data is a call of {function} with malformed arguments")]
-    Arguments {
-        /// The function's name.
-        function: &'static str,
-    },
-    /// The chain id is not the wallet's.
-    #[error("the transaction is for chain id {got}, the wallet is on {expected}")]
-    ChainId {
-        /// The wallet's chain id.
-        expected: u64,
-        /// The transaction's chain id.
-        got: u64,
-    },
-    /// It creates a contract.
-    #[error(
-        "the transaction creates a contract, which needs init code and a rule that names its hash"
-    )]
-    Creation,
-    /// The calldata has one to three bytes, too few for a selector.
-    #[error("the data has {len} bytes, fewer than a selector")]
-    DataTooShort {
-        /// The length in bytes.
-        len: usize,
-    },
-    /// The calldata is too long.
-    #[error("the data has {len} bytes; at most {max} are signed, so split the call")]
-    DataTooLong {
-        /// The length in bytes.
-        len: usize,
-        /// The maximum length.
-        max: usize,
-    },
-    /// The public key is not a curve point.
-    #[error("the wallet's key is not a secp256k1 key")]
-    Key,
-    /// The payload does not decode, or does not re-encode to the same bytes.
-    #[error("the transaction does not decode; submit the canonically encoded signing payload")]
-    Malformed,
-    /// A legacy transaction without a chain id, which is valid on every chain.
-    #[error("the transaction names no chain id and would be valid on every chain; use EIP-155")]
-    NoChainId,
-    /// The priority fee exceeds the maximum fee per gas.
-    #[error("the priority fee is higher than the highest fee")]
-    Priority,
-    /// An unsupported transaction type.
-    #[error("transactions of type {number} are not signed: {why}")]
-    Type {
-        /// The type number.
-        number: u8,
-        /// The reason.
-        why: &'static str,
-    },
-    /// A call of a token function carries a value, which the token contract would keep.
-    #[error(
-        "{value} base units of the coin are sent along with a call of {function}; set the value to 0"
-    )]
-    ValueWithToken {
-        /// The value in base units of the coin.
-        value: Amount,
-        /// The function's name.
-        function: &'static str,
-    },
-}
 
 /// An unsigned transaction of a supported type.
 #[derive(Clone, Debug)]
@@ -128,13 +54,7 @@ impl Unsigned {
         let parsed = match raw.split_first() {
             Some((1, body)) => Self::Eip2930(decode_exact(body)?),
             Some((2, body)) => Self::Eip1559(decode_exact(body)?),
-            Some((&DELEGATING_TYPE, body)) => {
-                // Callers of the released functions always got this refusal for type 4.
-                Self::Eip7702(
-                    decode_exact(body)
-                        .map_err(|cause| DecodeError::new(error::DELEGATION, cause))?,
-                )
-            }
+            Some((&DELEGATING_TYPE, body)) => Self::Eip7702(decode_exact(body)?),
             Some((0xc0.., _)) => Self::Legacy(legacy(raw)?),
             Some((number @ ..0x80, _)) => return Err(error::unsupported_type(*number)),
             Some(_) | None => return Err(EvmRefusal::Malformed.into()),
@@ -199,34 +119,6 @@ fn legacy(mut bytes: &[u8]) -> Result<TxLegacy, EvmRefusal> {
     tx.chain_id = Some(chain_id);
     // The caller checks the two zeros by re-encoding.
     Ok(tx)
-}
-
-/// Decodes the signing payload of a transaction from the account of `key` (SEC1, 33 bytes), as
-/// version 1 of the transaction summary does. `transaction::decode` also accepts batches, contract
-/// creation and EIP-7702.
-///
-/// Does not panic on any input. An accepted payload re-encodes to exactly the same bytes, and their
-/// hash is signed.
-///
-/// # Errors
-/// [`Refusal`](EvmRefusal), the first reason found.
-pub fn decode(
-    raw: &[u8],
-    chain_id: u64,
-    key: &[u8],
-    path: &[u32],
-) -> Result<Transaction, EvmRefusal> {
-    let wallet = WalletRef {
-        chain: Chain::Ethereum(chain_id),
-        keys: &RootKey { scheme: Scheme::Ecdsa, public_key: key.to_vec() },
-        path: &[],
-        context: DecodeContext::without_policy(SummaryVersion::V1),
-    };
-    match decode_for(&wallet, raw).map_err(|error| error.released()) {
-        Ok(decoded) => Ok(Transaction { tasks: vec![task(path, raw)], ..decoded.transaction }),
-        Err(transaction::DecoderRefusal::Ethereum(refusal)) => Err(refusal),
-        Err(_) => Err(EvmRefusal::Key),
-    }
 }
 
 /// Decodes the signing payload of a transaction from the wallet.
@@ -382,7 +274,7 @@ fn amount(value: U256) -> Amount {
 /// # Errors
 /// [`AssembleError`].
 pub(crate) fn assemble(raw: &[u8], signature: &[u8]) -> Result<Vec<u8>, AssembleError> {
-    let unsigned = Unsigned::parse(raw).map_err(|error| error.released())?;
+    let unsigned = Unsigned::parse(raw)?;
     Ok(unsigned.sign(&self::signature(signature)?))
 }
 

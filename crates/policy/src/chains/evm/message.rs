@@ -66,7 +66,7 @@ impl MessageFormat for EvmMessages {
         _: &[u8],
         _: &[u8],
     ) -> Result<Vec<u8>, AssembleError> {
-        Err(crate::chains::transaction::DecoderRefusal::Key.into())
+        Err(crate::chains::DecodeError::Key.into())
     }
 
     fn print_signature(&self, encoded: &[u8]) -> String {

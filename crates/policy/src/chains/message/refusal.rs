@@ -4,6 +4,7 @@ use super::bounds::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
 
 /// The reason for refusing a message. Text quoted from the message is printable ASCII.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum MessageRefusal {
     /// A Safe batch that is malformed or holds anything but plain calls.
     #[error("the Safe batch is malformed or holds something other than plain calls")]

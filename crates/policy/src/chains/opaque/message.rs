@@ -12,9 +12,7 @@ use crate::chains::hooks::MessageFormat;
 use crate::chains::message;
 use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::wording::Wording;
-use crate::chains::transaction::{
-    AssembleError, DecoderRefusal, Hash, Scheme, Task, Transfer, Tweak,
-};
+use crate::chains::transaction::{AssembleError, Hash, Scheme, Task, Transfer, Tweak};
 use crate::chains::types::Asset;
 
 /// The longest message, in bytes: the most that one FROST request signs.
@@ -44,7 +42,7 @@ impl MessageFormat for OpaqueMessages {
             Some(Scheme::Ecdsa) => (Scheme::Ecdsa, Hash::Sha256, "ECDSA over its SHA-256"),
             _ => (Scheme::Ed25519, Hash::None, "Ed25519"),
         };
-        check(message, scheme).map_err(DecoderRefusal::Extension)?;
+        check(message, scheme).map_err(DecodeError::Extension)?;
 
         let length = message.len();
         let digest = hex::encode(sha256(message));

@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::budget::Budget;
 use self::stake::{STAKE_RENT, SplitDestination};
 use super::build::NONCE_ACCOUNT_LAMPORTS;
-use super::error::MessageError;
 use super::known::Program;
 use super::marker::MARKER_LAMPORTS;
 use super::program::{AccountType, Action, DecodedInstruction, NewTokenAccount, Token};
@@ -92,7 +91,7 @@ pub(super) fn effects(
     message: &Message,
     wallet: Address,
     is_main_address: MainAddressCheck<'_>,
-) -> Result<MessageEffects, MessageError> {
+) -> Result<MessageEffects, SolanaRefusal> {
     let instructions: Vec<_> = (message.instructions.iter().enumerate())
         .map(|(index, compiled)| {
             DecodedInstruction::decode(index, message, compiled, &wallet, is_main_address)
@@ -131,17 +130,17 @@ pub(super) fn effects(
 }
 
 impl Draft<'_> {
-    fn add(&mut self, action: Action, instruction: usize) -> Result<(), MessageError> {
+    fn add(&mut self, action: Action, instruction: usize) -> Result<(), SolanaRefusal> {
         match action {
             Action::AdvanceNonce(account) => {
                 self.effects.lines.push(render::nonce(&account));
                 self.effects.nonce_account = Some(account);
             }
-            Action::AllocateStake { account, signs, name, code } => {
+            Action::AllocateStake { account, signs, name } => {
                 if !self.allocate_split(account, signs) {
                     let account = Box::new(account);
                     let error =
-                        MessageError::AllocationWithoutSplit { instruction, name, code, account };
+                        SolanaRefusal::AllocationWithoutSplit { instruction, name, account };
                     return Err(error);
                 }
             }
@@ -217,7 +216,7 @@ impl Draft<'_> {
         account: Address,
         created: Created,
         lamports: u64,
-    ) -> Result<(), MessageError> {
+    ) -> Result<(), SolanaRefusal> {
         let Created { instruction, purpose, signs, .. } = created;
         // The destination of a stake split may get only its rent, because it inherits authorities
         // that the message does not state.
@@ -225,11 +224,11 @@ impl Draft<'_> {
             if purpose == AccountType::Stake && self.deposit_split_rent(account, lamports) {
                 return Ok(());
             }
-            return Err(MessageError::SplitFunding { instruction, account, max: STAKE_RENT });
+            return Err(SolanaRefusal::SplitFunding { instruction, account, max: STAKE_RENT });
         }
 
         if purpose == AccountType::WrappedSol && account == self.wallet {
-            return Err(MessageError::WalletAsNewAccount { instruction });
+            return Err(SolanaRefusal::WalletAsNewAccount { instruction });
         }
         if self.created.insert(account, created).is_some() {
             return Err(SolanaRefusal::NewAccount { instruction }.into());
@@ -311,7 +310,7 @@ impl Draft<'_> {
     }
 
     /// Runs the checks that span instructions.
-    fn finish(mut self) -> Result<MessageEffects, MessageError> {
+    fn finish(mut self) -> Result<MessageEffects, SolanaRefusal> {
         self.message.check_every_account_is_used()?;
         // A durable nonce's value goes in the blockhash field, which therefore cannot be left
         // `OPEN` to be filled in after approval.

@@ -14,7 +14,6 @@ use super::attempt::SolanaTransfers;
 use super::build::NONCE_ACCOUNT_LAMPORTS;
 use super::derive::{TokenProgram, associated_token_account, is_possible_key};
 use super::draft::MessageEffects;
-use super::error::MessageError;
 use super::known::NATIVE_MINTS;
 use super::message::OffchainMessages;
 use super::{DecodedMessage, OPEN, decode_message, signed};
@@ -31,8 +30,7 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::token_address;
 use crate::chains::transaction::wording::Wording;
 use crate::chains::transaction::{
-    AssembleError, Caveats, DecoderRefusal, Hash, Remarks, Scheme, Task, Transaction, Tweak,
-    Violation,
+    AssembleError, Caveats, Hash, Remarks, Scheme, Task, Transaction, Tweak, Violation,
 };
 use crate::chains::types::{Address, Chain, Coin, Family, Kind};
 
@@ -100,14 +98,13 @@ impl ChainFamily for Solana {
 
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let DecodedMessage { effects, fee_payer, fee_max, blockhash } =
-            decode_message(raw, &public_key(wallet)?, &|to| is_main_address(wallet, to))
-                .map_err(MessageError::into_decode_error)?;
+            decode_message(raw, &public_key(wallet)?, &|to| is_main_address(wallet, to))?;
 
         let wordings = match wallet.context.version {
             SummaryVersion::V1 if effects.headlines.is_empty() => BTreeMap::new(),
             // Refuse a message that needs its own headlines: version 1 of the summary would call a
             // split or a merge a withdrawal.
-            SummaryVersion::V1 => return Err(MessageError::SummaryVersion.into_decode_error()),
+            SummaryVersion::V1 => return Err(super::SolanaRefusal::SummaryVersion.into()),
             SummaryVersion::V2 => wordings(&effects),
         };
         let nonce = effects.nonce_account.map(|account| ConflictKey::DurableNonce {
@@ -160,8 +157,7 @@ impl ChainFamily for Solana {
         signatures: &[Vec<u8>],
     ) -> Result<Vec<u8>, AssembleError> {
         let signature = signature_of_64_bytes(single_signature(signatures)?)?;
-        Ok(super::assemble_for(raw, &public_key(wallet)?, signature)
-            .map_err(DecoderRefusal::from)?)
+        Ok(super::assemble_for(raw, &public_key(wallet)?, signature).map_err(DecodeError::from)?)
     }
 
     /// Returns the fee payer's signature, or `None` while that is missing.
@@ -223,7 +219,7 @@ impl LateBinding for Solana {
         super::is_open(raw)
     }
 
-    fn bind(&self, raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, DecoderRefusal> {
+    fn bind(&self, raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, DecodeError> {
         Ok(super::with_blockhash(raw, blockhash)?)
     }
 
@@ -260,8 +256,8 @@ fn is_main_address(wallet: &WalletRef<'_>, address: &Address) -> bool {
     })
 }
 
-fn public_key(wallet: &WalletRef<'_>) -> Result<[u8; 32], DecoderRefusal> {
-    wallet.public_key(Scheme::Ed25519)?.try_into().map_err(|_| DecoderRefusal::Key)
+fn public_key(wallet: &WalletRef<'_>) -> Result<[u8; 32], DecodeError> {
+    wallet.public_key(Scheme::Ed25519)?.try_into().map_err(|_| DecodeError::Key)
 }
 
 /// Returns the task that signs `raw` itself, as both transactions and messages require.
@@ -281,7 +277,7 @@ fn overfunded_nonce(account: Address) -> Violation {
             "nonce account {account} gets more than its rent and has a key of its own, which could spend the rest as fees"
         ),
         remedy: format!(
-            "fund it with at most {NONCE_ACCOUNT_LAMPORTS} lamports, or create it with a seed: quorate nonce-account create"
+            "fund it with at most {NONCE_ACCOUNT_LAMPORTS} lamports, or create it with a seed: quorate wallet nonce-account create"
         ),
     }
 }

@@ -31,7 +31,7 @@ const UNSUPPORTED: [(Address, &str); 13] = [
 
 /// The names of an instruction and its program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct InstructionName {
+pub struct InstructionName {
     pub(super) program: &'static str,
     pub(super) instruction: Option<&'static str>,
 }

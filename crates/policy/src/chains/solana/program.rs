@@ -13,7 +13,6 @@ mod token;
 pub(super) use self::budget::{BudgetRequest, is_heap_size};
 pub(super) use self::marker::seed_of;
 pub(super) use self::token::TOKEN_2022_ACCOUNT;
-use super::error::MessageError;
 use super::known::Program;
 use super::names::InstructionName;
 use super::wire::{Compiled, Message};
@@ -32,9 +31,8 @@ pub(super) enum Action {
         account: Address,
         /// Whether the account has a key, which signs too.
         signs: bool,
-        /// The name and discriminator, for a refusal.
+        /// The name, for a refusal.
         name: InstructionName,
-        code: u32,
     },
     Budget(BudgetRequest),
     /// Closes a token account and sends its lamports to the sending or the main address.
@@ -191,7 +189,7 @@ impl AccountType {
 #[derive(Debug)]
 pub(super) struct DecodedInstruction {
     pub(super) action: Action,
-    /// Read-only accounts that the program ignores. Recipients use them to find a payment.
+    /// Read-only accounts that the program ignores. Destinations use them to find a payment.
     pub(super) references: Vec<Address>,
 }
 
@@ -203,7 +201,7 @@ impl DecodedInstruction {
         compiled: &Compiled,
         wallet: &Address,
         is_main_address: MainAddressCheck<'_>,
-    ) -> Result<Self, MessageError> {
+    ) -> Result<Self, SolanaRefusal> {
         let resolve = |index: &u8| {
             let address = message.accounts.get(usize::from(*index)).copied();
             address.ok_or(SolanaRefusal::AccountIndex { instruction, index: *index })
@@ -213,7 +211,7 @@ impl DecodedInstruction {
         let Some(program) = Program::find(&address) else {
             return Err(match InstructionName::of_unsupported(address, data) {
                 Some(name) => {
-                    MessageError::UnsupportedProgram { instruction, name, program: address.into() }
+                    SolanaRefusal::UnsupportedProgram { instruction, name, program: address.into() }
                 }
                 None => SolanaRefusal::UnknownProgram { instruction, program: address }.into(),
             });
@@ -261,14 +259,16 @@ impl<'a> Context<'a> {
     }
 
     /// Adds the instruction's name to a refusal that lacks it.
-    fn with_name(&self, error: MessageError) -> MessageError {
+    fn with_name(&self, error: SolanaRefusal) -> SolanaRefusal {
         let name = self.name();
         match error {
-            MessageError::Released(SolanaRefusal::UnknownInstruction {
-                instruction, code, ..
-            }) => MessageError::UnsupportedInstruction { instruction, name, code },
-            MessageError::Released(refusal) if name.instruction.is_some() => {
-                MessageError::InvalidInstruction { name, refusal: Box::new(refusal) }
+            SolanaRefusal::UnknownInstruction { instruction, .. } => {
+                SolanaRefusal::UnsupportedInstruction { instruction, name }
+            }
+            // These are complete.
+            SolanaRefusal::BalanceToThirdParty { .. } | SolanaRefusal::ReservedSeed { .. } => error,
+            refusal if name.instruction.is_some() => {
+                SolanaRefusal::InvalidInstruction { name, refusal: Box::new(refusal) }
             }
             other => other,
         }
@@ -341,7 +341,7 @@ fn address(reader: &mut Reader<'_>) -> Result<Address, CodecError> {
     reader.array("address").map(Address::from_bytes)
 }
 
-fn interpret(context: &Context<'_>) -> Result<Action, MessageError> {
+fn interpret(context: &Context<'_>) -> Result<Action, SolanaRefusal> {
     Ok(match context.program {
         Program::AssociatedToken => token::open(context)?,
         Program::ComputeBudget => budget::interpret(context)?,

@@ -1,11 +1,13 @@
 //! Errors of the Solana decoder.
 
+use super::marker::SEED_PREFIX;
 use super::names::InstructionName;
 use crate::base::codec::CodecError;
 use crate::chains::types::Address;
 
 /// The reason for refusing a message. Instructions are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum SolanaRefusal {
     /// An account is writable that no instruction changes, or read-only though one must change it.
     #[error("account {address} is writable without need, or read-only where it must be writable")]
@@ -212,4 +214,167 @@ pub enum SolanaRefusal {
         /// The fee payer.
         payer: Address,
     },
+    /// A supported instruction with data or accounts that are not accepted.
+    #[error("{name}: {refusal}")]
+    InvalidInstruction {
+        /// The name of the instruction.
+        name: InstructionName,
+        /// The fault.
+        refusal: Box<Self>,
+    },
+    /// An unsupported instruction whose name is known.
+    #[error(
+        "instruction {instruction} is {name}, which is not supported; remove it from the transaction"
+    )]
+    UnsupportedInstruction {
+        /// The index of the instruction.
+        instruction: usize,
+        /// The name of the instruction.
+        name: InstructionName,
+    },
+    /// A call of an unsupported program whose name is known.
+    #[error(
+        "instruction {instruction} is {name}, a call to the unknown program {program}, whose effect cannot be verified; remove it from the transaction"
+    )]
+    UnsupportedProgram {
+        /// The index of the instruction.
+        instruction: usize,
+        /// The name of the instruction.
+        name: InstructionName,
+        /// The program's address.
+        program: Box<Address>,
+    },
+    /// A token account's whole balance would leave the wallet.
+    #[error(
+        "instruction {instruction} ({name}) sends the balance of token account {account} to {to}, and the message does not state that amount; close or unwrap towards the wallet, then pay with a transfer"
+    )]
+    BalanceToThirdParty {
+        /// The index of the instruction.
+        instruction: usize,
+        /// The name of the instruction.
+        name: InstructionName,
+        /// The account.
+        account: Box<Address>,
+        /// The recipient.
+        to: Box<Address>,
+    },
+    /// An account is prepared for a stake split that does not follow.
+    #[error(
+        "instruction {instruction} ({name}) prepares account {account}, but no stake is split into it; create other accounts with CreateAccount or CreateAccountWithSeed"
+    )]
+    AllocationWithoutSplit {
+        /// The index of the instruction.
+        instruction: usize,
+        /// The name of the instruction.
+        name: InstructionName,
+        /// The account.
+        account: Box<Address>,
+    },
+    /// The account for a stake split gets more than its rent.
+    #[error(
+        "instruction {instruction} creates {account} for a stake split, but not as a stake account with at most its rent of {max} lamports; the account gets the authorities of the split stake, which the message does not state, so fund it with the rent only"
+    )]
+    SplitFunding {
+        /// The index of the instruction.
+        instruction: usize,
+        /// The account.
+        account: Address,
+        /// The bound.
+        max: u64,
+    },
+    /// The wallet's own address is used as a new account.
+    #[error(
+        "instruction {instruction} would turn the wallet's own address into a stake or token account; use a new account"
+    )]
+    WalletAsNewAccount {
+        /// The index of the instruction.
+        instruction: usize,
+    },
+    /// A stake account is used in the transaction that creates it.
+    #[error(
+        "instruction {instruction} splits from or merges into stake account {account}, which the same transaction creates; use two transactions"
+    )]
+    NewStakeAccount {
+        /// The index of the instruction.
+        instruction: usize,
+        /// The account.
+        account: Address,
+    },
+    /// A version 1 message has an invalid configuration mask.
+    #[error(
+        "the version 1 message has the configuration mask {mask:#b}, with an unknown bit or half a priority fee; set only the priority fee, compute unit limit, loaded data limit and heap size"
+    )]
+    ConfigMask {
+        /// The mask.
+        mask: u32,
+    },
+    /// A version 1 message requests an invalid heap size.
+    #[error(
+        "the version 1 message requests a heap of {bytes} bytes; request a multiple of 1024 from 32768 to 262144"
+    )]
+    HeapSize {
+        /// The requested size.
+        bytes: u32,
+    },
+    /// A version 1 message has too many accounts, instructions or signers.
+    #[error("the version 1 message has {count} {what}, and at most {max} are allowed; divide it")]
+    TooMany {
+        /// The things that are counted.
+        what: &'static str,
+        /// Their number.
+        count: usize,
+        /// The bound.
+        max: usize,
+    },
+    /// The transaction summary is too long to show.
+    #[error(
+        "the transaction summary has {len} bytes, and at most {max} can be shown to approvers; shorten the memo or divide the transaction"
+    )]
+    SummaryTooLong {
+        /// Its length.
+        len: usize,
+        /// The bound.
+        max: usize,
+    },
+    /// Version 1 of the transaction summary cannot describe the message.
+    #[error("the transaction needs version 2 of the transaction summary")]
+    SummaryVersion,
+    /// A seed is reserved for *markers*: the empty accounts that let only one attempt of a
+    /// transfer succeed.
+    #[error(
+        "instruction {instruction} has a seed that starts with {SEED_PREFIX}, which is reserved for the markers of transfers; use another seed"
+    )]
+    ReservedSeed {
+        /// The index of the instruction.
+        instruction: usize,
+    },
+}
+
+impl SolanaRefusal {
+    /// Returns the fault inside an [`Self::InvalidInstruction`], or else the refusal itself.
+    #[must_use]
+    pub fn cause(&self) -> &Self {
+        match self {
+            Self::InvalidInstruction { refusal, .. } => refusal,
+            other => other,
+        }
+    }
+
+    /// Returns whether the decoder has stopped at accounts or instructions that it cannot
+    /// interpret, in a message that may be valid.
+    #[must_use]
+    pub fn has_unknown_effect(&self) -> bool {
+        matches!(
+            self.cause(),
+            Self::AllocationWithoutSplit { .. }
+                | Self::BalanceToThirdParty { .. }
+                | Self::LookupTables { .. }
+                | Self::Token2022 { .. }
+                | Self::UncheckedTokenTransfer { .. }
+                | Self::UnknownInstruction { .. }
+                | Self::UnknownProgram { .. }
+                | Self::UnsupportedInstruction { .. }
+                | Self::UnsupportedProgram { .. }
+        )
+    }
 }

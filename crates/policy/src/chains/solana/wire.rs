@@ -8,7 +8,6 @@ pub(super) mod v1;
 
 use std::collections::BTreeSet;
 
-use super::error::MessageError;
 use super::{SolanaRefusal, Version};
 use crate::base::codec::Reader;
 use crate::chains::types::Address;
@@ -139,7 +138,7 @@ impl Message {
     }
 
     /// Applies the chain's bounds on the counts of a version 1 message.
-    pub(super) fn check_counts(&self) -> Result<(), MessageError> {
+    pub(super) fn check_counts(&self) -> Result<(), SolanaRefusal> {
         let counts = [
             ("signers", self.signers().len(), v1::MAX_SIGNATURES),
             ("accounts", self.accounts.len(), v1::MAX_ACCOUNTS),
@@ -147,7 +146,7 @@ impl Message {
         ];
         match (&self.format, counts.into_iter().find(|(_, count, max)| count > max)) {
             (Format::V1(_), Some((what, count, max))) => {
-                Err(MessageError::TooMany { what, count, max })
+                Err(SolanaRefusal::TooMany { what, count, max })
             }
             _ => Ok(()),
         }

@@ -23,7 +23,6 @@ pub const fn ecdsa_hash(task: &Task) -> Option<EcdsaHash> {
     match (task.scheme, task.hash) {
         (Scheme::Ecdsa, Hash::DoubleSha256) => Some(EcdsaHash::DoubleSha256),
         (Scheme::Ecdsa, Hash::Keccak256) => Some(EcdsaHash::Keccak256),
-        #[cfg(feature = "extension-chains")]
         (Scheme::Ecdsa, Hash::Sha256) => Some(EcdsaHash::Sha256),
         _ => None,
     }

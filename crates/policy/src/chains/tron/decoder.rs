@@ -36,7 +36,7 @@ pub(super) struct Effects {
 }
 
 pub(super) fn decode(wallet: &WalletRef<'_>, bytes: &[u8]) -> Result<Decoded, DecodeError> {
-    decode_for(wallet, wallet.address()?, bytes).map_err(TronError::into_decode_error)
+    decode_for(wallet, wallet.address()?, bytes).map_err(|error| error.to_decode_error())
 }
 
 fn decode_for(wallet: &WalletRef<'_>, own: Address, bytes: &[u8]) -> Result<Decoded, TronError> {

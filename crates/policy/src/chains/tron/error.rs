@@ -2,7 +2,7 @@
 
 use super::protobuf::FieldError;
 use crate::chains::evm::abi::DefinedCallError;
-use crate::chains::refusal::{DecodeError, DecoderRefusal};
+use crate::chains::refusal::DecodeError;
 use crate::chains::types::Address;
 
 /// The reason for refusing a Tron transaction.
@@ -41,7 +41,7 @@ impl TronError {
         Self::OtherOwner { owner: owner.to_string(), wallet: wallet.to_string() }
     }
 
-    pub(super) fn into_decode_error(self) -> DecodeError {
-        DecodeError::new(DecoderRefusal::Extension(self.to_string()), self)
+    pub(super) fn to_decode_error(&self) -> DecodeError {
+        DecodeError::Extension(self.to_string())
     }
 }

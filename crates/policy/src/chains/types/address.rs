@@ -13,7 +13,7 @@ pub(super) const MAX_TEXT: usize = 90;
 /// An address, or on Solana any account. Each has one canonical text, which
 /// [`Display`](fmt::Display) writes and [`parse`](Self::parse) reads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "extension-chains", non_exhaustive)]
+#[non_exhaustive]
 pub enum Address {
     /// A Bitcoin address.
     Bitcoin(BitcoinAddress),
@@ -22,7 +22,6 @@ pub enum Address {
     /// A Solana account: 32 bytes, shown in base58.
     Solana([u8; 32]),
     /// An address of a family that is added through a cargo feature.
-    #[cfg(feature = "extension-chains")]
     Extension(crate::chains::extension::ExtensionAddress),
 }
 
@@ -83,7 +82,6 @@ impl Address {
             Self::Bitcoin(_) => Family::Bitcoin,
             Self::Ethereum(_) => Family::Ethereum,
             Self::Solana(_) => Family::Solana,
-            #[cfg(feature = "extension-chains")]
             Self::Extension(address) => address.family.family(),
         }
     }
@@ -95,7 +93,6 @@ impl fmt::Display for Address {
             Self::Bitcoin(address) => write!(f, "{address}"),
             Self::Ethereum(bytes) => write!(f, "0x{}", checksummed(bytes)),
             Self::Solana(bytes) => f.write_str(&super::base58::encode(bytes)),
-            #[cfg(feature = "extension-chains")]
             Self::Extension(address) => write!(f, "{address}"),
         }
     }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chains::types::{Asset, Chain};
-use crate::rules::document::{AddressEntry, Document, RuleCriteria};
+use crate::rules::document::{AddressEntry, Document, Match};
 
 pub(super) fn compare_addresses(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     let entries = old.addresses().iter();
@@ -56,7 +56,7 @@ impl Losses {
     }
 
     /// Returns whether a loss concerns a matched asset on the chain of a matched wallet.
-    pub(super) fn affect(&self, matches: &RuleCriteria, document: &Document) -> bool {
+    pub(super) fn affect(&self, matches: &Match, document: &Document) -> bool {
         let wallets = document.wallets_matching(matches);
         let chains: BTreeSet<Chain> = wallets.map(|wallet| wallet.chain).collect();
         let assets = matches.assets.as_ref();

@@ -5,14 +5,10 @@
 //! from other approvals. A requirement's *alternative* is the group in its `or` key.
 
 use crate::base::id::GroupId;
-use crate::rules::document::{Document, PolicyRule, Requirement};
+use crate::rules::document::{Document, Requirement, Rule};
 
 /// Lists the ways in which the covering rules of `new` ask less of approvers than an old rule.
-pub(super) fn missing_approvals(
-    old: &PolicyRule,
-    covering: &[&PolicyRule],
-    new: &Document,
-) -> Vec<String> {
+pub(super) fn missing_approvals(old: &Rule, covering: &[&Rule], new: &Document) -> Vec<String> {
     let mut missing: Vec<String> = old
         .requirements()
         .filter_map(|(first, alternative)| relaxation(old, first, alternative, covering))
@@ -33,13 +29,13 @@ pub(super) fn missing_approvals(
 
 /// Says how one requirement of an old rule is relaxed, unless a covering rule keeps it.
 fn relaxation(
-    old: &PolicyRule,
+    old: &Rule,
     first: &Requirement,
     alternative: Option<&Requirement>,
-    covering: &[&PolicyRule],
+    covering: &[&Rule],
 ) -> Option<String> {
     let group = &first.group;
-    let mut successors: Vec<&PolicyRule> = covering.to_vec();
+    let mut successors: Vec<&Rule> = covering.to_vec();
 
     successors.retain(|rule| rule.require.iter().any(|new| asks_as_many(new, first)));
     if successors.is_empty() {

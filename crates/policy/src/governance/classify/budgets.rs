@@ -11,14 +11,14 @@ use super::approvals::missing_approvals;
 use super::matches::{follows_group, recipients_contain, set_contains};
 use super::rules::{is_window_kept, reach};
 use crate::rules::document::budget::Budget;
-use crate::rules::document::{Document, RuleCriteria};
+use crate::rules::document::{Document, Match};
 
 pub(super) fn compare_budgets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for before in old.budgets() {
-        let senders = RuleCriteria {
+        let senders = Match {
             wallets: before.wallets.clone(),
             initiators: before.initiators.clone(),
-            ..RuleCriteria::default()
+            ..Match::default()
         };
         let Some(remaining) = reach(&senders, new) else {
             continue;
@@ -55,7 +55,7 @@ pub(super) fn compare_prices(old: &Document, new: &Document, loosened: &mut Vec<
 /// initiators that still exist.
 fn match_gains(
     before: &Budget,
-    remaining: &RuleCriteria,
+    remaining: &Match,
     after: &Budget,
 ) -> impl Iterator<Item = &'static str> {
     let keeps_wallets = set_contains(after.wallets.as_ref(), remaining.wallets.as_ref());

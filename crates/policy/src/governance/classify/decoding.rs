@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use crate::chains::context::queries::PolicyQueries;
 use crate::chains::types::{Asset, Kind};
 use crate::rules::decode::context::queries::{bounded_assets, own_rules};
-use crate::rules::document::{Document, Effect, PolicyRule, RuleCriteria, Wallet};
+use crate::rules::document::{Document, Effect, Match, Rule, Wallet};
 
 /// Returns the way in which a wallet's calls are decoded less strictly under `new`, if any.
 pub(super) fn weaker_decoding(old: &Document, new: &Document, wallet: &Wallet) -> Option<String> {
@@ -18,9 +18,8 @@ pub(super) fn weaker_decoding(old: &Document, new: &Document, wallet: &Wallet) -
     let contracts = wallet.chain.implementation().contracts()?;
 
     // A wallet that can sign nothing is unaffected by its decoding.
-    let matches_everything = |rule: &PolicyRule| {
-        RuleCriteria { wallets: None, ..rule.matches.clone() } == RuleCriteria::default()
-    };
+    let matches_everything =
+        |rule: &Rule| Match { wallets: None, ..rule.matches.clone() } == Match::default();
     if own_rules(new, id).all(|rule| rule.effect == Effect::Deny)
         || own_rules(new, id).any(|rule| rule.effect == Effect::Deny && matches_everything(rule))
     {
@@ -33,7 +32,7 @@ pub(super) fn weaker_decoding(old: &Document, new: &Document, wallet: &Wallet) -
         // A restriction outlives the version, whether or not `new` has it yet.
         let has_own = |document: &Document| {
             let found = document.restricts_token_only(id, token);
-            document.policy_rules().iter().any(|own| Some(&own.id) == found)
+            document.rules().iter().any(|own| Some(&own.id) == found)
         };
         if (has_own(old) && !has_own(new)) || (new.names_coin(id) && !old.names_coin(id)) {
             return Some(format!("rule {rule} no longer stops calls of the coin's token contract"));
@@ -57,8 +56,8 @@ pub(super) fn weaker_decoding(old: &Document, new: &Document, wallet: &Wallet) -
 
 /// Returns whether a rule may allow a transfer of an ERC-20 token. A rule for a call or for typed
 /// data can allow the transfers inside it, whatever their kind and asset.
-fn may_allow_transfer(rule: &PolicyRule, wallet: &Wallet, token: Asset) -> bool {
-    let RuleCriteria { kinds, assets, contracts, types, .. } = &rule.matches;
+fn may_allow_transfer(rule: &Rule, wallet: &Wallet, token: Asset) -> bool {
+    let Match { kinds, assets, contracts, types, .. } = &rule.matches;
     let matches_transfer = wallet.kinds.contains(&Kind::Erc20Transfer)
         && kinds.as_ref().is_none_or(|kinds| kinds.contains(&Kind::Erc20Transfer))
         && assets.as_ref().is_none_or(|assets| assets.contains(&token));

@@ -10,7 +10,7 @@
 use super::matches::{set_contains, set_disjoint};
 use super::rules::reach;
 use crate::chains::calls::definition::FunctionDefinition;
-use crate::rules::document::{Document, Effect, PolicyRule, RuleCriteria};
+use crate::rules::document::{Document, Effect, Match, Rule};
 
 pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for (rule, definition) in definitions(new) {
@@ -23,7 +23,7 @@ pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut
 
     // Removing a definition loosens the policy if a rule still allows the call by its selector:
     // limits would no longer count the tokens that it moves.
-    let by_selector = new.policy_rules().iter().filter(|rule| {
+    let by_selector = new.rules().iter().filter(|rule| {
         rule.effect == Effect::Allow
             && rule.matches.contracts.is_specified()
             && rule.matches.types.is_none()
@@ -31,7 +31,7 @@ pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut
     });
     for (rule, definition) in definitions(old) {
         // A definition holds for all initiators, whichever its rule names.
-        let all = RuleCriteria { initiators: None, ..rule.matches.clone() };
+        let all = Match { initiators: None, ..rule.matches.clone() };
         let Some(lost) = reach(&all, new).filter(|criteria| !defines(new, definition, criteria))
         else {
             continue;
@@ -47,17 +47,13 @@ pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut
     }
 }
 
-fn definitions(document: &Document) -> impl Iterator<Item = (&PolicyRule, FunctionDefinition<'_>)> {
-    let rules = document.policy_rules().iter();
+fn definitions(document: &Document) -> impl Iterator<Item = (&Rule, FunctionDefinition<'_>)> {
+    let rules = document.rules().iter();
     rules.filter_map(|rule| Some((rule, rule.target.definition()?)))
 }
 
 /// Returns whether one rule has this definition for all wallets and contracts of a match.
-fn defines(
-    document: &Document,
-    definition: FunctionDefinition<'_>,
-    matches: &RuleCriteria,
-) -> bool {
+fn defines(document: &Document, definition: FunctionDefinition<'_>, matches: &Match) -> bool {
     definitions(document).any(|(rule, own)| {
         own == definition
             && rule.matches.contracts.accepts_values_of(&matches.contracts)
@@ -66,7 +62,7 @@ fn defines(
 }
 
 /// Returns whether two matches name a common function for a common wallet.
-pub(super) fn overlap(criteria: &RuleCriteria, other: &RuleCriteria) -> bool {
+pub(super) fn overlap(criteria: &Match, other: &Match) -> bool {
     !(criteria.selectors.is_disjoint(&other.selectors)
         || criteria.contracts.is_disjoint(&other.contracts)
         || set_disjoint(criteria.wallets.as_ref(), other.wallets.as_ref()))

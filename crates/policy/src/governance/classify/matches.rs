@@ -18,9 +18,8 @@ use crate::base::id::{GroupId, WalletId};
 use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
 use crate::chains::types::{Address, Asset, Chain, Kind};
-use crate::rules::document::notation::policy_needs_decoding;
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{CallKey, Document, PolicyRule, Recipients, RuleCriteria};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{CallKey, Destinations, Document, Match, Rule};
 
 /// The most functions of one rule that are looked up. A rule with more may name a built-in one.
 const MAX_LOOKUPS: usize = 4096;
@@ -39,12 +38,12 @@ pub(super) enum Nesting {
 
 impl Nesting {
     /// Returns the assumption under which a change is classified. It must never change for two
-    /// documents that older builds can read.
+    /// documents that a release has stored.
     pub(super) const fn between(old: &Document, new: &Document) -> Self {
-        if policy_needs_decoding(old) || policy_needs_decoding(new) {
-            Self::Any
-        } else {
+        if old.predates_nested_calls() && new.predates_nested_calls() {
             Self::Ignored
+        } else {
+            Self::Any
         }
     }
 }
@@ -67,11 +66,11 @@ pub(super) fn set_disjoint<T: Ord>(own: Option<&BTreeSet<T>>, other: Option<&BTr
 
 /// Returns whether `wide` has all recipients of `narrow`, under the same allow-list and address
 /// lists.
-pub(super) fn recipients_contain(wide: &Recipients, narrow: &Recipients) -> bool {
+pub(super) fn recipients_contain(wide: &Destinations, narrow: &Destinations) -> bool {
     match (wide, narrow) {
-        (Recipients::Any, _) | (Recipients::Allowlist, Recipients::Allowlist) => true,
-        (Recipients::Addresses(wide), Recipients::Addresses(named)) => named.is_subset(wide),
-        (Recipients::List(wide), Recipients::List(named)) => wide == named,
+        (Destinations::Any, _) | (Destinations::Allowlist, Destinations::Allowlist) => true,
+        (Destinations::Addresses(wide), Destinations::Addresses(named)) => named.is_subset(wide),
+        (Destinations::List(wide), Destinations::List(named)) => wide == named,
         _ => false,
     }
 }
@@ -83,7 +82,7 @@ pub(super) fn follows_group(wide: Option<&GroupId>, narrow: Option<&GroupId>) ->
 }
 
 /// Like [`Selection::contains_now`], ignoring destinations.
-fn rest_contains(wide: &RuleCriteria, narrow: &RuleCriteria) -> bool {
+fn rest_contains(wide: &Match, narrow: &Match) -> bool {
     let amounts = match (wide.amount_over, narrow.amount_over) {
         (None, _) => true,
         (Some(_), None) => false,
@@ -128,26 +127,26 @@ fn target_contains(wide: &Selection<'_>, narrow: &Selection<'_>) -> bool {
 }
 
 /// Returns whether a match is about creations, or about typed data without a verifying contract.
-fn names_no_contract(matches: &RuleCriteria) -> bool {
+fn names_no_contract(matches: &Match) -> bool {
     matches.contracts == CallKey::MustBeAbsent
 }
 
-fn names_messages(matches: &RuleCriteria) -> bool {
+fn names_messages(matches: &Match) -> bool {
     let kinds = matches.kinds.as_ref();
     kinds.is_some_and(|kinds| kinds.contains(&Kind::Message))
 }
 
 /// Returns whether one rule of a document matches every transfer that another one matches.
 #[cfg(not(quorate_node_only))]
-pub(crate) fn rule_contains(document: &Document, wide: &PolicyRule, narrow: &PolicyRule) -> bool {
+pub(crate) fn rule_contains(document: &Document, wide: &Rule, narrow: &Rule) -> bool {
     Selection::of(document, wide).contains_now(&Selection::of(document, narrow))
 }
 
 /// The transfers that one rule matches, with caches for comparing it with many others.
 pub(super) struct Selection<'m> {
     document: &'m Document,
-    rule: &'m PolicyRule,
-    matches: &'m RuleCriteria,
+    rule: &'m Rule,
+    matches: &'m Match,
     names_possible_owner: OnceCell<bool>,
     /// Cached, because it takes a curve operation for each address.
     names_possible_token_account: OnceCell<bool>,
@@ -156,16 +155,12 @@ pub(super) struct Selection<'m> {
 }
 
 impl<'m> Selection<'m> {
-    pub(super) fn of(document: &'m Document, rule: &'m PolicyRule) -> Self {
+    pub(super) fn of(document: &'m Document, rule: &'m Rule) -> Self {
         Self::narrowed(document, rule, &rule.matches)
     }
 
     /// Returns the selection of a rule with another match.
-    pub(super) fn narrowed(
-        document: &'m Document,
-        rule: &'m PolicyRule,
-        matches: &'m RuleCriteria,
-    ) -> Self {
+    pub(super) fn narrowed(document: &'m Document, rule: &'m Rule, matches: &'m Match) -> Self {
         Self {
             document,
             rule,
@@ -198,8 +193,8 @@ impl<'m> Selection<'m> {
     /// Returns the named destinations whose family has token accounts.
     fn with_token_accounts(&self) -> impl Iterator<Item = (&Address, &'static dyn TokenAccounts)> {
         let named = match &self.matches.to {
-            Recipients::Addresses(named) => Some(named),
-            Recipients::List(_) | Recipients::Allowlist | Recipients::Any => None,
+            Destinations::Addresses(named) => Some(named),
+            Destinations::List(_) | Destinations::Allowlist | Destinations::Any => None,
         };
         let named = named.into_iter().flatten();
         named.filter_map(|address| Some((address, family_of_address(address).token_accounts()?)))
@@ -217,7 +212,7 @@ impl<'m> Selection<'m> {
     /// Returns whether this may name a call or message that has other transfers inside it. It then
     /// matches those whatever their kind, asset and recipient.
     pub(super) fn may_enclose(&self, nesting: Nesting) -> bool {
-        let RuleCriteria { contracts, types, kinds, assets, .. } = self.matches;
+        let Match { contracts, types, kinds, assets, .. } = self.matches;
         match nesting {
             _ if !contracts.is_specified() || self.rule.target.signature.is_some() => false,
             Nesting::Ignored => false,
@@ -304,7 +299,7 @@ impl<'m> Selection<'m> {
     /// Returns whether no recipient can match both.
     fn names_other_destinations(&self, selection: &Selection<'_>) -> bool {
         match (&self.matches.to, &selection.matches.to) {
-            (Recipients::Addresses(own), Recipients::Addresses(other)) => {
+            (Destinations::Addresses(own), Destinations::Addresses(other)) => {
                 own.is_disjoint(other) && !self.may_own(selection) && !selection.may_own(self)
             }
             // Any address can be added to a list.

@@ -12,7 +12,6 @@
 use super::rules::is_window_kept;
 use crate::rules::document::Document;
 use crate::rules::document::relayer::{Relayer, relayers};
-use crate::rules::document::semantics::policy_needs_closing;
 use crate::rules::transfers::initiation::new_initiators;
 use crate::rules::transfers::terms::default_fee_cap;
 
@@ -58,7 +57,7 @@ pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Ve
     // four share two nodes, and of five one.
     if old.keepers() != new.keepers() && !after.relayers.is_empty() {
         loosened.push("the quota holders, who acknowledge each transfer, change".to_owned());
-    } else if old.keepers() != new.keepers() && [old, new].into_iter().any(policy_needs_closing) {
+    } else if old.keepers() != new.keepers() && old.schema().max(new.schema()) >= 3 {
         // Nodes that are shown different lists each divide the whole of a limit.
         loosened.push("the quota holders, who divide each rolling limit, change".to_owned());
     }

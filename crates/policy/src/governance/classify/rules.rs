@@ -21,10 +21,8 @@ use super::matches::{Nesting, Selection};
 use super::wrapped::coin_limits;
 use crate::base::id::{PrincipalId, WalletId};
 use crate::base::time::Period;
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{
-    Document, Effect, Limit, PolicyRule, PolicyWallet, Recipients, RuleCriteria,
-};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{Destinations, Document, Effect, Limit, Match, Rule, Wallet};
 use crate::rules::evaluate::explicit::ExplicitOperation;
 use crate::rules::evaluate::wrapped::covers_coins;
 use crate::rules::ledger::bucket_ms;
@@ -45,7 +43,7 @@ pub(super) fn compare_rules(
     let losses = Losses::between(old, new);
 
     for (deny, _) in &old_rules.deny {
-        let is_kept = |reach: Cow<'_, RuleCriteria>| {
+        let is_kept = |reach: Cow<'_, Match>| {
             has_container(&new_rules.deny, deny, &Selection::narrowed(old, deny, &reach))
         };
         if !reach(&deny.matches, new).is_none_or(is_kept) {
@@ -75,8 +73,8 @@ pub(super) fn compare_rules(
         );
 
         // The allowance is part of the total, so a higher one lets smaller payments match.
-        let is_raised = |wallet: &PolicyWallet| {
-            let before = old.policy_wallets().get(&wallet.id);
+        let is_raised = |wallet: &Wallet| {
+            let before = old.wallets().get(&wallet.id);
             wallet.fee_allowance > before.and_then(|before| before.fee_allowance)
         };
         let mut wallets = new.wallets_matching(&allow.matches);
@@ -93,7 +91,7 @@ pub(super) fn compare_rules(
         let Some(reach) = reach(&allow.matches, new) else {
             continue;
         };
-        let is_list_shorter = reach.to == Recipients::Allowlist && !losses.is_empty();
+        let is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
         let selection = Selection::narrowed(old, allow, &reach);
         let mut dropped = new_rules.dropped_conditions(allow, &selection, is_list_shorter);
         if is_list_shorter && !dropped.is_empty() && !losses.affect(&reach, new) {
@@ -119,7 +117,7 @@ pub(super) fn compare_rules(
 }
 
 /// A rule and the transfers that it matches.
-type Selected<'d> = (&'d PolicyRule, Selection<'d>);
+type Selected<'d> = (&'d Rule, Selection<'d>);
 
 /// The rules of one document by effect.
 struct Rules<'d> {
@@ -132,7 +130,7 @@ struct Rules<'d> {
 
 impl<'d> Rules<'d> {
     fn of(document: &'d Document, nesting: Nesting, semantics: Semantics) -> Self {
-        let all = document.policy_rules().iter();
+        let all = document.rules().iter();
         let (allow, deny) = all
             .map(|rule| (rule, Selection::of(document, rule)))
             .partition(|(rule, _)| rule.effect == Effect::Allow);
@@ -143,7 +141,7 @@ impl<'d> Rules<'d> {
     fn allows_explicitly(
         &self,
         operation: ExplicitOperation,
-        like: &PolicyRule,
+        like: &Rule,
         narrow: &Selection<'_>,
     ) -> bool {
         let mut candidates = same_name(&self.allow, like).into_iter().chain(&self.allow);
@@ -152,12 +150,12 @@ impl<'d> Rules<'d> {
 
     /// The conditions of an old rule on the coin without which these rules allow wrapped coins. Deny
     /// rules on the coin are not counted, because older builds do not apply them to the token.
-    fn dropped_for_wrapped(&self, old: &PolicyRule, reach: &Selection<'_>) -> Vec<String> {
+    fn dropped_for_wrapped(&self, old: &Rule, reach: &Selection<'_>) -> Vec<String> {
         if self.nesting == Nesting::Ignored || !covers_coins(&old.matches) {
             return Vec::new();
         }
 
-        let missing = |covering: &[&PolicyRule]| match self.semantics {
+        let missing = |covering: &[&Rule]| match self.semantics {
             Semantics::Legacy => missing_conditions(&coin_limits(old), covering, self.document),
             Semantics::Current => missing_conditions(old, covering, self.document),
         };
@@ -180,17 +178,17 @@ impl<'d> Rules<'d> {
     /// one of the two looks up the called contract and the other the recipient.
     fn dropped_conditions(
         &self,
-        old: &PolicyRule,
+        old: &Rule,
         reach: &Selection<'_>,
         is_list_shorter: bool,
     ) -> Vec<String> {
-        let missing = |covering: &[&PolicyRule]| missing_conditions(old, covering, self.document);
+        let missing = |covering: &[&Rule]| missing_conditions(old, covering, self.document);
         let overlapping = || {
             let allow = self.allow.iter();
             allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))
         };
 
-        let is_listed = |rule: &PolicyRule| rule.matches.to == Recipients::Allowlist;
+        let is_listed = |rule: &Rule| rule.matches.to == Destinations::Allowlist;
         let allows_unlisted = |(rule, other): &Selected<'_>| {
             !is_listed(rule)
                 || (self.semantics == Semantics::Current
@@ -216,24 +214,21 @@ impl<'d> Rules<'d> {
     }
 }
 
-fn same_name<'r, 'd>(rules: &'r [Selected<'d>], like: &PolicyRule) -> Option<&'r Selected<'d>> {
+fn same_name<'r, 'd>(rules: &'r [Selected<'d>], like: &Rule) -> Option<&'r Selected<'d>> {
     rules.iter().find(|(rule, _)| rule.id == like.id)
 }
 
 /// Returns whether one of the rules matches everything that `narrow` does. The rule with the same
 /// id as `like` is the most likely one and is tried first.
-fn has_container(rules: &[Selected<'_>], like: &PolicyRule, narrow: &Selection<'_>) -> bool {
+fn has_container(rules: &[Selected<'_>], like: &Rule, narrow: &Selection<'_>) -> bool {
     let mut candidates = same_name(rules, like).into_iter().chain(rules);
     candidates.any(|(_, selection)| selection.contains(narrow))
 }
 
 /// Narrows an old rule's match to the wallets and initiators that still exist; `None` if none do.
 /// Requests of any others are denied before rules are evaluated.
-pub(super) fn reach<'r>(
-    matches: &'r RuleCriteria,
-    new: &Document,
-) -> Option<Cow<'r, RuleCriteria>> {
-    let has_wallet = |id: &WalletId| new.policy_wallets().contains_key(id);
+pub(super) fn reach<'r>(matches: &'r Match, new: &Document) -> Option<Cow<'r, Match>> {
+    let has_wallet = |id: &WalletId| new.wallets().contains_key(id);
     let has_voter = |id: &PrincipalId| new.voter(id.as_str()).is_some();
 
     let mut left = Cow::Borrowed(matches);
@@ -255,11 +250,7 @@ pub(super) fn reach<'r>(
 
 /// Lists the old rule's conditions that none of the covering rules of `document` imposes at least
 /// as strictly.
-fn missing_conditions(
-    old: &PolicyRule,
-    covering: &[&PolicyRule],
-    document: &Document,
-) -> Vec<String> {
+fn missing_conditions(old: &Rule, covering: &[&Rule], document: &Document) -> Vec<String> {
     let mut missing = Vec::new();
     for limit in &old.limits {
         let kept = |part: &Limit| {

@@ -9,8 +9,8 @@ use super::classify;
 use super::matches::Nesting;
 use super::rules::compare_rules;
 use crate::chains::transaction::change::AddressRole;
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{Document, PolicyWallet};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{Document, Wallet};
 use crate::rules::installed::Change;
 
 /// Error for a version that is classified as a tightening, but may allow something new.
@@ -29,7 +29,7 @@ pub struct UnsafeTightening {
 /// # Errors
 /// [`UnsafeTightening`].
 pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTightening> {
-    let mut counts_less = new.policy_wallets().values().filter_map(|wallet| {
+    let mut counts_less = new.wallets().values().filter_map(|wallet| {
         #[cfg(feature = "ethereum")]
         if let Some(reason) = super::decoding::weaker_decoding(old, new, wallet) {
             return Some(reason);
@@ -81,11 +81,11 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
 
 /// Names a deposit address that becomes a change address. Limits would no longer count its gains,
 /// while the watcher would still credit them to its customer.
-fn freed_deposit_address(old: &Document, wallet: &PolicyWallet) -> Option<String> {
+fn freed_deposit_address(old: &Document, wallet: &Wallet) -> Option<String> {
     if !wallet.chain.implementation().info().owns_child_keys {
         return None;
     }
-    let before = old.policy_wallets().get(&wallet.id)?.children.as_ref()?;
+    let before = old.wallets().get(&wallet.id)?.children.as_ref()?;
     let after = wallet.children.as_ref();
 
     // Change addresses have the lowest indices of a branch, so the lowest dropped index decides.

@@ -10,26 +10,26 @@ use std::collections::BTreeSet;
 use crate::base::id::WalletId;
 use crate::chains::token_at;
 use crate::chains::types::{Asset, Kind};
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{Document, Limit, PolicyRule, PolicyWallet, Recipients};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{Destinations, Document, Limit, Rule, Wallet};
 
 /// Reduces a rule on the coin to the limits that legacy semantics impose on wrapped coins.
-pub(super) fn coin_limits(rule: &PolicyRule) -> PolicyRule {
+pub(super) fn coin_limits(rule: &Rule) -> Rule {
     let limits = rule.limits.iter().filter(|limit| limit.asset == Some(Asset::Native));
     let limits: Vec<Limit> = limits.cloned().collect();
-    PolicyRule {
+    Rule {
         limits,
         effect: rule.effect,
         matches: rule.matches.clone(),
         target: rule.target.clone(),
-        ..PolicyRule::requiring(rule.id.clone(), Vec::new())
+        ..Rule::requiring(rule.id.clone(), Vec::new())
     }
 }
 
 /// Returns the wallets from which an allow rule can pay wrapped coins.
 pub(crate) fn wrapped_payers<'d>(
     document: &'d Document,
-    rule: &PolicyRule,
+    rule: &Rule,
     semantics: Semantics,
 ) -> BTreeSet<&'d WalletId> {
     let matches = &rule.matches;
@@ -37,19 +37,19 @@ pub(crate) fn wrapped_payers<'d>(
         return BTreeSet::new();
     }
 
-    let wrapped = |wallet: &PolicyWallet| {
+    let wrapped = |wallet: &Wallet| {
         let hook = wallet.chain.implementation().token_accounts();
         hook.into_iter().flat_map(|hook| hook.native_mints()).filter_map(|mint| token_at(*mint))
     };
     let is_listed = |asset: &Asset| {
-        document.list_named_by(rule).is_none_or(|list| list.assets.contains(asset))
-            && (matches.to != Recipients::Allowlist
+        document.list_of(rule).is_none_or(|list| list.assets.contains(asset))
+            && (matches.to != Destinations::Allowlist
                 || document.addresses().iter().any(|entry| entry.assets.contains(asset)))
     };
     let assets: BTreeSet<Asset> = document.wallets_matching(matches).flat_map(wrapped).collect();
     let listed: BTreeSet<Asset> = assets.into_iter().filter(is_listed).collect();
 
-    let pays = |wallet: &&PolicyWallet| {
+    let pays = |wallet: &&Wallet| {
         let named = |kind: &&Kind| matches.kinds.as_ref().is_none_or(|kinds| kinds.contains(kind));
         let moves = |asset: Asset| wallet.kinds.iter().filter(named).any(|kind| kind.moves(&asset));
         // A sweep needs no list entry. It is exempt from limits, but not from other conditions.

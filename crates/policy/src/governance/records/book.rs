@@ -12,8 +12,6 @@
 
 pub(crate) mod catch_up;
 pub(crate) mod closing_terms;
-#[cfg(not(quorate_node_only))]
-pub(super) mod deprecated;
 mod evaluate;
 mod legacy;
 mod replicate;
@@ -24,8 +22,6 @@ pub(crate) mod voting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-#[cfg(not(quorate_node_only))]
-pub use self::deprecated::Learnt;
 pub use self::evaluate::Origin;
 use self::evaluate::basis::Basis;
 pub use self::replicate::{Disagreement, Replication, Role};

@@ -273,7 +273,7 @@ impl VersionChain {
             keys: newest.keys.clone(),
             transfer_terms: TransferTerms {
                 applied_ms: in_force_ms.max(decided.wall_ms),
-                has_strict_rule: newest.document.policy_rules().iter().any(|rule| rule.is_strict),
+                has_strict_rule: newest.document.rules().iter().any(|rule| rule.is_strict),
                 key_retention_ms: newest.document.names().as_ms(),
             },
         }));

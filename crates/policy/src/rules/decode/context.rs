@@ -4,37 +4,20 @@
 pub(crate) mod queries;
 
 use crate::chains::context::{DecodeContext, SummaryVersion, WalletPolicy};
-use crate::rules::document::{Document, PolicyWallet, Wallet};
+use crate::rules::document::{Document, Wallet};
 use crate::rules::transfers::terms::default_fee_cap;
 
 /// Returns the context in which the requests of a wallet are evaluated.
 #[must_use]
 pub fn decode_context<'a>(document: &'a Document, wallet: &'a Wallet) -> DecodeContext<'a> {
-    build_context(document, wallet, document.policy_wallets().get(&wallet.id))
-}
-
-/// Like [`decode_context`], for a wallet that has been found in the document.
-pub(crate) fn wallet_context<'a>(
-    document: &'a Document,
-    wallet: &'a PolicyWallet,
-) -> DecodeContext<'a> {
-    build_context(document, wallet, Some(wallet))
-}
-
-/// Builds the context. `defined` is the document's wallet of the same name, if it has one.
-fn build_context<'a>(
-    document: &'a Document,
-    wallet: &'a Wallet,
-    defined: Option<&'a PolicyWallet>,
-) -> DecodeContext<'a> {
     let policy = WalletPolicy {
         id: &wallet.id,
         path: &wallet.path,
         key_id: &wallet.key_id,
         kinds: &wallet.kinds,
-        children: defined.and_then(|wallet| wallet.children.as_ref()),
-        max_change_index: defined.and_then(|wallet| wallet.max_change_index),
-        fee_allowance: defined.and_then(|wallet| wallet.fee_allowance),
+        children: wallet.children.as_ref(),
+        max_change_index: wallet.max_change_index,
+        fee_allowance: wallet.fee_allowance,
         default_fee_cap: default_fee_cap(wallet),
         assets: document.assets(),
         smart_accounts: document.smart_accounts(),

@@ -20,7 +20,7 @@ use crate::chains::family::WalletRef;
 use crate::chains::transaction::change::{AddressRole, Change, PAYS_NOBODY};
 use crate::chains::transaction::deposit_use::OwnAddress;
 use crate::chains::transaction::wording::Wording;
-use crate::chains::transaction::{DecoderRefusal, Remarks, Transaction, Transfer, Violation};
+use crate::chains::transaction::{DecodeError, Remarks, Transaction, Transfer, Violation};
 use crate::chains::types::{Asset, Kind, Selector};
 use crate::rules::document::units::format::network_unit_among;
 
@@ -37,12 +37,12 @@ pub(crate) enum Counting {
 /// Completes a transaction that was decoded for `wallet`.
 ///
 /// # Errors
-/// [`DecoderRefusal::Key`] if the wallet's address cannot be derived.
+/// [`DecodeError::Key`] if the wallet's address cannot be derived.
 pub(crate) fn add_outflows(
     wallet: &WalletRef<'_>,
     transaction: &mut Transaction,
     remarks: &mut Remarks,
-) -> Result<(), DecoderRefusal> {
+) -> Result<(), DecodeError> {
     count_item_zero(wallet, transaction, remarks);
 
     // The rest concerns raw requests only. A relayer's transaction must not have an access list,
@@ -115,7 +115,7 @@ fn add_top_ups(
     wallet: &WalletRef<'_>,
     gains: &[(u32, Change)],
     transaction: &mut Transaction,
-) -> Result<(), DecoderRefusal> {
+) -> Result<(), DecodeError> {
     let from = wallet.address()?;
     // The zero transfer stands for a transaction that pays nobody.
     transaction.transfers.retain(|transfer| !transfer.is_empty());

@@ -57,8 +57,8 @@ pub(crate) fn decode(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Option<Decode
     Ok(Some(decoded))
 }
 
-fn malformed(cause: impl core::error::Error + Send + Sync + 'static) -> DecodeError {
-    DecodeError::new(message::MessageRefusal::Malformed, cause)
+fn malformed(cause: impl core::error::Error) -> DecodeError {
+    DecodeError::Request(cause.to_string())
 }
 
 /// Describes a transfer as a transaction with one payment. `warning` opens its headline.

@@ -11,7 +11,7 @@ use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::WalletRef;
 use crate::chains::intent::Intent;
 use crate::chains::refusal::DecodeError;
-use crate::chains::transaction::{DecoderRefusal, Remarks, Transaction, WalletKeys};
+use crate::chains::transaction::{Remarks, Transaction, WalletKeys};
 use crate::rules::deposit::{Sender, resolve_sender, sweep};
 use crate::rules::document::{Document, Wallet};
 
@@ -27,7 +27,7 @@ pub fn decode_request(
     version: SummaryVersion,
 ) -> Result<Transaction, DecodeError> {
     let sender = resolve_sender(document, intent)
-        .map_err(|cause| DecodeError::new(DecoderRefusal::Key, cause))?;
+        .map_err(|cause| DecodeError::Request(cause.to_string()))?;
     let context = match version {
         SummaryVersion::V1 => DecodeContext::without_policy(version),
         SummaryVersion::V2 => decode_context(document, wallet),

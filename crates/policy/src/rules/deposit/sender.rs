@@ -9,7 +9,7 @@ use crate::base::id::WalletId;
 use crate::base::wallet_selector::{SelectorError, WalletSelector};
 use crate::chains::intent::Intent;
 use crate::chains::message::is_message;
-use crate::rules::document::{Document, PolicyWallet, Wallet};
+use crate::rules::document::{Document, Wallet};
 
 /// The wallet of a request and the key that signs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,8 +17,6 @@ use crate::rules::document::{Document, PolicyWallet, Wallet};
 pub struct Sender<'d> {
     /// The wallet whose rules and limits apply.
     pub wallet: &'d Wallet,
-    /// The same wallet with the settings that the public type lacks.
-    pub(crate) policy_wallet: &'d PolicyWallet,
     /// The derivation path at which the payload is decoded, signed and verified.
     pub path: Vec<u32>,
     /// The child that sends; `None` for the main address.
@@ -72,17 +70,10 @@ pub(crate) fn resolve_selector<'d>(
     raw: &[u8],
 ) -> Result<Sender<'d>, SenderError> {
     let WalletSelector { wallet: id, child, to_child } = WalletSelector::parse(selector)?;
-    let wallet = WalletId::parse(id).ok().and_then(|id| document.policy_wallets().get(&id));
+    let wallet = WalletId::parse(id).ok().and_then(|id| document.wallets().get(&id));
     let wallet = wallet.ok_or_else(|| SenderError::UnknownWallet(id.to_owned()))?;
 
-    let mut sender = Sender {
-        wallet,
-        policy_wallet: wallet,
-        path: wallet.path.clone(),
-        child,
-        to_child,
-        children: None,
-    };
+    let mut sender = Sender { wallet, path: wallet.path.clone(), child, to_child, children: None };
     if child.is_none() && to_child.is_none() {
         return Ok(sender);
     }

@@ -10,7 +10,7 @@ use super::Sender;
 use crate::base::path::path_text;
 use crate::chains::family::WalletRef;
 use crate::chains::transaction::deposit_use::OwnAddress;
-use crate::chains::transaction::{DecoderRefusal, Remarks, Transaction, Transfer, Violation};
+use crate::chains::transaction::{DecodeError, Remarks, Transaction, Transfer, Violation};
 use crate::chains::types::{Address, Asset, Kind};
 use crate::chains::{token_accounts, token_address};
 
@@ -18,13 +18,13 @@ use crate::chains::{token_accounts, token_address};
 /// children that its request names. Does nothing if the request names none.
 ///
 /// # Errors
-/// [`DecoderRefusal::Key`] if an address cannot be derived.
+/// [`DecodeError::Key`] if an address cannot be derived.
 pub(crate) fn mark(
     sender: &Sender<'_>,
     wallet: &WalletRef<'_>,
     transaction: &mut Transaction,
     remarks: &mut Remarks,
-) -> Result<(), DecoderRefusal> {
+) -> Result<(), DecodeError> {
     let Some(children) = sender.children else {
         return Ok(());
     };
@@ -34,7 +34,7 @@ pub(crate) fn mark(
     let main = address_at(&sender.wallet.path)?;
     let mut recipients = Vec::from_iter(sender.child.map(|_| (OwnAddress::Main, main)));
     if let Some(index) = sender.to_child {
-        let path = children.path_of(index).ok_or(DecoderRefusal::Key)?;
+        let path = children.path_of(index).ok_or(DecodeError::Key)?;
         recipients.push((OwnAddress::Child(index), address_at(&path)?));
     }
 

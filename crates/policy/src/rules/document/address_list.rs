@@ -10,9 +10,9 @@ use std::sync::Arc;
 use super::address_book::index::AddressIndex;
 use super::chain_name::read_chains;
 use super::check::{Parts, Placed, named_groups};
-use super::rule::{Effect, Requirement, read_requirement};
+use super::rule::{Requirement, read_requirement};
 use super::signers::Signers;
-use super::{Destinations, Document, GroupOptions, PolicyRule, Rule};
+use super::{Document, GroupOptions, Rule};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{CredentialId, GroupId, PersonId, RuleId};
 use crate::base::problem::Problems;
@@ -67,23 +67,9 @@ impl Document {
         &self.address_lists
     }
 
-    /// Returns the list that a rule names with `to = { list = "…" }`. The rule's own
-    /// [`Destinations`] are the empty set, so code that ignores lists sees a rule that matches
-    /// nothing.
-    #[doc(hidden)]
+    /// Returns the list that a rule names with `to = { list = "…" }`.
     #[must_use]
     pub fn list_of(&self, rule: &Rule) -> Option<&AddressList> {
-        // The rule of a restriction may have the same id as a rule of the document.
-        if rule.effect != Effect::Allow
-            || rule.matches.to != Destinations::Addresses(BTreeSet::new())
-        {
-            return None;
-        }
-        self.list_named_by(self.rules.iter().find(|own| own.id == rule.id)?)
-    }
-
-    /// Returns the definition of the list that a rule names, if it names one.
-    pub(crate) fn list_named_by(&self, rule: &PolicyRule) -> Option<&AddressList> {
         self.address_lists.get(rule.matches.to.list_id()?)
     }
 
@@ -129,8 +115,6 @@ impl Document {
 }
 
 pub(super) fn read_list(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<AddressList> {
-    // Record that older builds cannot read this document.
-    problems.note_administration_syntax();
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, ListId::parse));
     let chains = table.required("chains", problems, |v, p| read_chains(v, p));

@@ -8,7 +8,7 @@ pub(super) mod read;
 use std::collections::BTreeSet;
 
 use super::prices::{BUDGET_DECIMALS, BudgetUnit};
-use super::{Document, PolicyRule, Recipients};
+use super::{Destinations, Document, Rule};
 use crate::base::amount::{Amount, grouped};
 use crate::base::id::{GroupId, PrincipalId, RuleId, WalletId};
 use crate::base::time::Period;
@@ -22,8 +22,8 @@ pub struct Budget {
     pub(crate) initiators: Option<BTreeSet<PrincipalId>>,
     /// The group whose members `initiators` are, if the document names one. Later members join them.
     pub(crate) initiator_group: Option<GroupId>,
-    /// The recipients whose plain payments are exempt; never [`Recipients::Any`].
-    pub(crate) except_to: Option<Recipients>,
+    /// The recipients whose plain payments are exempt; never [`Destinations::Any`].
+    pub(crate) except_to: Option<Destinations>,
     pub(crate) per: Option<BudgetSplit>,
     /// `None` if the budget has neither `each` nor `max`.
     pub(crate) unit: Option<BudgetUnit>,
@@ -38,7 +38,7 @@ pub struct Budget {
     /// Whether other assets and unknown effects are exempt. Otherwise they never fit.
     pub(crate) ignores_other_assets: bool,
     /// The approvals with which a payment is not charged.
-    pub(crate) above: Option<PolicyRule>,
+    pub(crate) above: Option<Rule>,
 }
 
 /// The parties that each have their own counter of a budget: its `per` key.

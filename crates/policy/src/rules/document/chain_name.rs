@@ -1,7 +1,7 @@
 //! Reads chain names in a policy.
 //!
 //! A chain has one canonical name, and may have aliases. Older builds cannot read an alias, so its
-//! use is recorded with `note_decoding_syntax`.
+//! use is recorded with `note_schema_2_syntax`.
 
 use core::cell::Cell;
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ fn noting_aliases<T>(
         Ok(chain)
     });
     if has_alias.get() {
-        problems.note_decoding_syntax();
+        problems.note_schema_2_syntax();
     }
     result
 }

@@ -9,8 +9,8 @@ use super::Document;
 use crate::base::id::WalletId;
 use crate::base::problem::Problems;
 use crate::base::toml_reader::Value;
-use crate::chains::parse_in_policy;
 use crate::chains::transaction::change::{GAP_LIMIT, MAX_CHANGE_INDEX};
+use crate::chains::types::Chain;
 
 /// The valid values of `max_change_index`. The lowest includes the change of relayers and sweeps.
 /// With the highest, a branch is still one range that Bitcoin Core can import.
@@ -22,16 +22,12 @@ pub fn max_change_index_of(document: &Document, wallet: &WalletId) -> Option<u32
     document.wallets.get(wallet)?.max_change_index
 }
 
-/// Reads the bound of a wallet that has one. The wallet's own reader reports all other problems.
-pub(super) fn read(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<(WalletId, u32)> {
-    if !value.is_table() {
-        return None;
-    }
-    let mut wallet = value.table(problems)?;
-    let bound = wallet.take("max_change_index")?;
-    problems.note_spending_control("max_change_index");
-
-    let chain = wallet.take("chain")?.parsed(problems, parse_in_policy)?;
+pub(super) fn read(
+    bound: &Value<'_, '_>,
+    chain: Chain,
+    problems: &mut Problems<'_>,
+) -> Option<u32> {
+    problems.note_schema_3_key("max_change_index");
     if !chain.implementation().info().owns_child_keys {
         let message = format!("max_change_index is not supported on {chain}; remove it");
         return bound.fault(message, problems);
@@ -43,5 +39,5 @@ pub(super) fn read(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option
         let message = format!("{index} is out of range; use a number from {lowest} to {highest}");
         return bound.fault(message, problems);
     }
-    Some((wallet.take("id")?.parsed(problems, WalletId::parse)?, index))
+    Some(index)
 }

@@ -13,8 +13,7 @@ use super::relayer::{TransferTables, check_relayers};
 use super::target::check_definitions;
 use super::undecoded::check_undecoded;
 use super::wallet::{AddressEntry, Wallet};
-use super::{PolicyRule, Requirement};
-use crate::base::child_range::ChildRange;
+use super::{Requirement, Rule};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{GroupId, PrincipalId, WalletId};
 use crate::base::problem::Problems;
@@ -36,10 +35,9 @@ pub(super) struct Parts {
     pub(super) machines: Vec<Placed<Machine>>,
     pub(super) groups: Vec<Placed<GroupTable>>,
     pub(super) wallets: Vec<Placed<Wallet>>,
-    pub(super) child_ranges: Vec<Placed<(WalletId, ChildRange)>>,
     pub(super) addresses: Vec<Placed<AddressEntry>>,
     pub(super) assets: Vec<Placed<AssetEntry>>,
-    pub(super) rules: Vec<Placed<PolicyRule>>,
+    pub(super) rules: Vec<Placed<Rule>>,
     pub(super) address_lists: Vec<Placed<AddressList>>,
     /// The guardians and the risk gate.
     pub(super) defence: Defence,

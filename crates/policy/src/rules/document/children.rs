@@ -1,7 +1,5 @@
 //! The `children` key of a wallet: the range of child keys that are its deposit addresses.
 
-use std::collections::BTreeMap;
-
 use super::check::{Parts, Placed};
 use super::{Document, Wallet};
 use crate::base::child_range::ChildRange;
@@ -25,27 +23,15 @@ impl Document {
     }
 }
 
-/// Reads the range of a wallet that has one. The wallet's own reader reports all other problems.
-pub(super) fn read_children(
-    value: &Value<'_, '_>,
-    problems: &mut Problems<'_>,
-) -> Option<(WalletId, ChildRange)> {
-    if !value.is_table() {
-        return None;
-    }
-    let mut wallet = value.table(problems)?;
-    let range = wallet.take("children")?.parsed(problems, ChildRange::parse)?;
-    // Record that older builds cannot read this document.
-    problems.note_decoding_syntax();
-    Some((wallet.take("id")?.parsed(problems, WalletId::parse)?, range))
+pub(super) fn read(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<ChildRange> {
+    problems.note_schema_2_syntax();
+    value.parsed(problems, ChildRange::parse)
 }
 
 /// Checks that each wallet can spend from its children, and that no key belongs to two wallets.
 pub(super) fn check_children(parts: &Parts, problems: &mut Problems<'_>) {
-    let ranges: BTreeMap<&WalletId, &ChildRange> =
-        parts.child_ranges.iter().map(|placed| (&placed.value.0, &placed.value.1)).collect();
     for Placed { value: wallet, offset, path } in &parts.wallets {
-        let Some(range) = ranges.get(&wallet.id) else {
+        let Some(range) = &wallet.children else {
             continue;
         };
 
@@ -55,7 +41,7 @@ pub(super) fn check_children(parts: &Parts, problems: &mut Problems<'_>) {
                 && other.key_id == wallet.key_id
                 && other.chain.shares_transactions_with(wallet.chain)
                 && (range.contains(&other.path)
-                    || ranges.get(&other.id).is_some_and(|theirs| range.intersects(theirs)))
+                    || other.children.as_ref().is_some_and(|theirs| range.intersects(theirs)))
         };
 
         let message = if range.contains(&wallet.path) {

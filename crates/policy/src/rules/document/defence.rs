@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use super::authority::read_quorum;
 use super::check::{Parts, Placed, named_groups};
 use super::gate_answer::Answer;
-use super::{Document, PolicyRule, Requirement, RuleCriteria, read_all};
+use super::{Document, Match, Requirement, Rule, read_all};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{MachineId, RuleId, WalletId};
 use crate::base::problem::Problems;
@@ -38,7 +38,7 @@ pub struct Gate {
     pub(super) timeout: Period,
     pub(super) silence: Answer,
     /// The gate's name, its wallets, and the approvals required when it answers `ask`.
-    pub(super) rule: PolicyRule,
+    pub(super) rule: Rule,
 }
 
 impl Gate {
@@ -82,7 +82,7 @@ impl Gate {
         wallets.is_none_or(|wallets| wallets.contains(wallet))
     }
 
-    pub(crate) const fn rule(&self) -> &PolicyRule {
+    pub(crate) const fn rule(&self) -> &Rule {
         &self.rule
     }
 }
@@ -210,7 +210,7 @@ pub(super) fn read_key(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -
     });
     match key? {
         CredentialKey::Ed25519(bytes) => Some(bytes),
-        CredentialKey::Ssh(_) => None,
+        CredentialKey::Passkey(_) | CredentialKey::Ssh(_) => None,
     }
 }
 
@@ -246,9 +246,9 @@ fn read_gate(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Gate>
         key: key?,
         timeout: timeout?,
         silence: silence?,
-        rule: PolicyRule {
-            matches: RuleCriteria { wallets: wallets?, ..RuleCriteria::default() },
-            ..PolicyRule::requiring(id?, ask?)
+        rule: Rule {
+            matches: Match { wallets: wallets?, ..Match::default() },
+            ..Rule::requiring(id?, ask?)
         },
     })
 }

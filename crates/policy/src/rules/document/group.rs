@@ -33,8 +33,6 @@ pub struct GroupOptions {
 pub(super) struct GroupTable {
     pub(super) id: GroupId,
     pub(super) options: GroupOptions,
-    /// Whether it has the key `passkeys`, with either value.
-    pub(super) has_passkeys_key: bool,
 }
 
 /// The people and machines of each group, while a document is read.
@@ -133,7 +131,7 @@ pub(super) fn read_group(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
         user_verification: verification?.unwrap_or(default.user_verification),
         passkeys: passkeys?.unwrap_or(default.passkeys),
     };
-    Some(GroupTable { id: id?, options, has_passkeys_key: passkeys?.is_some() })
+    Some(GroupTable { id: id?, options })
 }
 
 /// Reads `match.initiator`: a name, a list of names, or `{ group = "..." }`, which stands for the
@@ -152,7 +150,7 @@ pub(super) fn read_initiators(
         return value.fault(message, problems);
     };
 
-    problems.note_spending_control("initiator.group");
+    problems.note_schema_3_key("initiator.group");
     let mut table = value.table(problems)?;
     let group = table.required("group", problems, |v, p| v.parsed(p, GroupId::parse));
     table.finish(problems);

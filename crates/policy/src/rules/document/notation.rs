@@ -1,28 +1,18 @@
 //! Reads the values that people can write in several ways: amounts with units, timestamps with
-//! offsets, and labels in any script. Builds before frame version 7 accept only base units, UTC and
-//! ASCII, so the readers record any other form.
-//!
-//! A *frame version* is the version of the protocol between services, and identifies the age of a
-//! build. *Administration syntax* needs version 7, and *decoding syntax* version 8.
+//! offsets, and labels in any script.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Wallet;
 use super::check::Placed;
 use super::units::Units;
 use super::units::written::{UnitError, WrittenAmount};
-use super::{Document, Wallet};
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
 use crate::base::problem::Problems;
 use crate::base::toml_reader::Value;
 use crate::chains::context::entries::AssetEntry;
 use crate::chains::types::{Asset, Chain};
-
-/// Returns whether builds before frame version 8 refuse a document.
-#[must_use]
-pub const fn policy_needs_decoding(document: &Document) -> bool {
-    document.has_decoding_syntax
-}
 
 /// The parts of a document that define the units of its amounts.
 #[derive(Debug, Default)]
@@ -78,7 +68,6 @@ pub(super) fn read_amount(
         return Some(amount);
     }
 
-    problems.note_administration_syntax();
     let Some(units) = units else {
         let message =
             "amounts in a restriction are integers in base units; `quorate tighten` converts units";

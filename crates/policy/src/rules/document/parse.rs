@@ -1,7 +1,6 @@
 //! Reads a document's top-level keys, and passes each table to its reader.
 //!
-//! A reader takes a TOML value (`v`) and the list of problems (`p`). That list also records the use
-//! of syntax that older builds refuse, in two generations: *administration* and *decoding* syntax.
+//! A reader takes a TOML value (`v`) and the list of problems (`p`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,20 +11,19 @@ use super::budget::read::read_budgets;
 use super::check::{Parts, Placed};
 use super::defence::Defence;
 use super::notation::AmountContext;
-use super::semantics::CURRENT_SCHEMA;
 use super::wallet::parse_hex32;
 use super::{
-    Document, MAX_RULES, PolicyRule, PolicyWallet, Wallet, address_list, asset, authority,
-    change_bound, check, children, fee_allowance, group, ledger, people, relayer, retired, rule,
-    smart_account, wallet,
+    Document, MAX_RULES, Rule, address_list, asset, authority, check, group, ledger, people,
+    relayer, retired, rule, smart_account, wallet,
 };
-use crate::base::amount::Amount;
-use crate::base::child_range::ChildRange;
-use crate::base::id::{ClusterId, PolicyId, WalletId};
+use crate::base::id::{ClusterId, PolicyId};
 use crate::base::problem;
 use crate::base::problem::{DocumentError, Problem, Problems};
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::base::toml_reader::{Table, Value};
+
+/// The newest schema.
+const CURRENT_SCHEMA: u8 = 3;
 
 /// Strictly parses a TOML text of at most `max` bytes.
 pub(crate) fn parse_toml<T>(
@@ -69,10 +67,9 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     let schema_offset = table.take("schema").map_or(0, |value| value.offset);
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(1),
-        // Schemas 2 and 3 have the syntax of schema 1. Older builds refuse them, so changes need
-        // not be classified as they did.
+        // Schemas 2 and 3 differ from schema 1 in how changes are classified.
         schema @ (2 | 3) => {
-            p.note_decoding_syntax();
+            p.note_schema_2_syntax();
             u8::try_from(schema).ok()
         }
         other => v.fault(format!("unsupported schema {other}; use schema 1, 2 or 3"), p),
@@ -118,9 +115,6 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     let wallets =
         read_all(&mut table, "wallet", problems, |v, p| wallet::read_wallet(v, &context, p));
     context.add_wallets(&wallets);
-    let fee_allowances =
-        read_all(&mut table, "wallet", problems, |v, p| fee_allowance::read(v, &context, p));
-    let change_bounds = read_all(&mut table, "wallet", problems, change_bound::read);
 
     // People and machines define the groups that may stand for initiators.
     let people = read_all(&mut table, "person", problems, people::read_person);
@@ -135,7 +129,6 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         machines,
         groups: read_all(&mut table, "group", problems, group::read_group),
         wallets,
-        child_ranges: read_all(&mut table, "wallet", problems, children::read_children),
         addresses: read_all(&mut table, "address", problems, wallet::read_address),
         assets,
         rules,
@@ -145,7 +138,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     };
 
     if table.take("smart_account").is_some() {
-        problems.note_decoding_syntax();
+        problems.note_schema_2_syntax();
     }
     let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
     let smart_accounts = smart_account::index(smart_accounts, problems);
@@ -157,7 +150,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
             format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
         problems.add(0, "rule", message);
     }
-    if let Some(key) = problems.spending_control()
+    if let Some(key) = problems.schema_3_key()
         && schema.is_some_and(|schema| schema < CURRENT_SCHEMA)
     {
         let message = format!("{key} needs a newer schema; set schema = {CURRENT_SCHEMA}");
@@ -170,9 +163,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         check::check(&parts, problems);
     }
 
-    let wallets =
-        complete_wallets(parts.wallets, parts.child_ranges, fee_allowances, change_bounds);
-    let mut rules: Vec<PolicyRule> = parts.rules.into_iter().map(|placed| placed.value).collect();
+    let mut rules: Vec<Rule> = parts.rules.into_iter().map(|placed| placed.value).collect();
     parts.transfers.mark_strict(&mut rules);
 
     Some(Document {
@@ -182,27 +173,19 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         prev_hash,
         cluster_id: cluster_id?,
         not_before_ms: not_before?,
-        has_administration_syntax: problems.has_administration_syntax(),
-        has_decoding_syntax: problems.has_decoding_syntax(),
-        spending_control: problems.spending_control(),
+        has_schema_2_syntax: problems.has_schema_2_syntax(),
         retired_nodes: retired_nodes?.unwrap_or_default(),
         authority: parts.authority?.value,
         people: by_name(parts.people, |person| person.id.clone()),
         machines: by_name(parts.machines, |machine| machine.id.clone()),
-        has_passkeys_key: parts.groups.iter().any(|group| group.value.has_passkeys_key),
         groups: parts
             .groups
             .into_iter()
             .map(|placed| (placed.value.id, placed.value.options))
             .collect(),
-        released_wallets: wallets
-            .iter()
-            .map(|(id, wallet)| (id.clone(), wallet.released.clone()))
-            .collect(),
-        wallets: Arc::new(wallets),
+        wallets: Arc::new(by_name(parts.wallets, |wallet| wallet.id.clone())),
         addresses: parts.addresses.into_iter().map(|placed| placed.value).collect(),
         assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
-        released_rules: Arc::new(rules.iter().map(PolicyRule::to_released).collect()),
         rules,
         budgets,
         prices,
@@ -218,31 +201,6 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         restrictions: Arc::default(),
         suspended: BTreeSet::new(),
     })
-}
-
-/// Joins each wallet with the keys that were read in passes of their own.
-fn complete_wallets(
-    wallets: Vec<Placed<Wallet>>,
-    child_ranges: Vec<Placed<(WalletId, ChildRange)>>,
-    fee_allowances: Vec<Placed<(WalletId, Amount)>>,
-    change_bounds: Vec<Placed<(WalletId, u32)>>,
-) -> BTreeMap<WalletId, PolicyWallet> {
-    let mut child_ranges: BTreeMap<_, _> =
-        child_ranges.into_iter().map(|placed| placed.value).collect();
-    let mut fee_allowances: BTreeMap<_, _> =
-        fee_allowances.into_iter().map(|placed| placed.value).collect();
-    let mut change_bounds: BTreeMap<_, _> =
-        change_bounds.into_iter().map(|placed| placed.value).collect();
-
-    let mut complete = BTreeMap::new();
-    for Placed { value: released, .. } in wallets {
-        let children = child_ranges.remove(&released.id);
-        let fee_allowance = fee_allowances.remove(&released.id);
-        let max_change_index = change_bounds.remove(&released.id);
-        let wallet = PolicyWallet { released, children, fee_allowance, max_change_index };
-        complete.insert(wallet.id.clone(), wallet);
-    }
-    complete
 }
 
 fn read_records(list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BTreeSet<RecordId>> {

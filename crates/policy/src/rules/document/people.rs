@@ -123,7 +123,7 @@ pub(super) fn read_machine(value: &Value<'_, '_>, problems: &mut Problems<'_>) -
 
     let key = match key? {
         CredentialKey::Ed25519(bytes) => bytes,
-        CredentialKey::Ssh(_) => return None,
+        CredentialKey::Passkey(_) | CredentialKey::Ssh(_) => return None,
     };
     Some(Machine { id: id?, groups: groups?, key, may_count_as_human: human?.unwrap_or(false) })
 }

@@ -178,7 +178,7 @@ pub(super) fn read_prices(
     symbols: &BTreeSet<String>,
     problems: &mut Problems<'_>,
 ) -> Option<Prices> {
-    problems.note_spending_control("prices");
+    problems.note_schema_3_key("prices");
     // An unknown symbol may only be the consequence of an invalid wallet or asset.
     let are_symbols_complete = problems.is_empty();
 

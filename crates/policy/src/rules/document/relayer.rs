@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::authority::read_quorum;
 use super::check::{Parts, Placed};
 use super::defence::read_key;
-use super::{Document, PolicyRule, Requirement, by_name, read_all};
+use super::{Document, Requirement, Rule, by_name, read_all};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{MachineId, RuleId, WalletId};
 use crate::base::problem::Problems;
@@ -67,8 +67,6 @@ pub(crate) struct TransferSettings {
     pub(crate) observers: BTreeMap<MachineId, Observer>,
     /// The machines with `top_ups_only = true`.
     pub(crate) top_up_machines: BTreeSet<MachineId>,
-    /// Whether the text has any of these keys, even with an empty or default value.
-    pub(super) is_written: bool,
 }
 
 impl Document {
@@ -137,7 +135,6 @@ pub(super) struct TransferTables {
     acknowledgements: Vec<Placed<(RuleId, bool)>>,
     /// Each machine that has `top_ups_only`, and its value.
     top_ups_only: Vec<Placed<(MachineId, bool)>>,
-    is_written: bool,
 }
 
 impl TransferTables {
@@ -146,14 +143,12 @@ impl TransferTables {
         let observers = read_all(table, "observer", problems, read_observer);
         let acknowledgements = read_all(table, "rule", problems, read_acknowledgements);
         let top_ups_only = read_all(table, "machine", problems, read_top_ups_only);
-        let has_tables = table.take("relayer").or_else(|| table.take("observer")).is_some();
-        let is_written = has_tables || !acknowledgements.is_empty() || !top_ups_only.is_empty();
         for (key, count) in [("relayer", relayers.len()), ("observer", observers.len())] {
             if count > MAX_SERVICES {
                 problems.add(0, key, format!("at most {MAX_SERVICES} {key}s are allowed"));
             }
         }
-        Self { relayers, observers, acknowledgements, top_ups_only, is_written }
+        Self { relayers, observers, acknowledgements, top_ups_only }
     }
 
     /// Returns the name, key and source position of each relayer and observer.
@@ -168,7 +163,7 @@ impl TransferTables {
     }
 
     /// Marks the rules that have `acknowledgements = "strict"`.
-    pub(super) fn mark_strict(&self, rules: &mut [PolicyRule]) {
+    pub(super) fn mark_strict(&self, rules: &mut [Rule]) {
         let written: BTreeMap<_, _> =
             self.acknowledgements.iter().map(|placed| placed.value.clone()).collect();
         for rule in rules {
@@ -181,7 +176,6 @@ impl TransferTables {
             relayers: by_name(self.relayers, |relayer| relayer.id.clone()),
             observers: by_name(self.observers, |observer| observer.id.clone()),
             top_up_machines: flagged(self.top_ups_only),
-            is_written: self.is_written,
         }
     }
 }

@@ -27,7 +27,7 @@ use super::amount_format::AmountFormat;
 use super::notation::AmountContext;
 use super::rule::{Effect, Limit, read_limit, read_match};
 use super::words::Value as Words;
-use super::{Destinations, Match, Recipients, Rule, parse_toml};
+use super::{Destinations, Match, Rule, parse_toml};
 use crate::base::id::{ClusterId, PolicyId, RuleId, WalletId};
 use crate::base::problem::{DocumentError, Problems};
 use crate::base::record_id::RecordId;
@@ -76,8 +76,6 @@ pub struct Restriction {
     pub reason: Option<String>,
     /// The measure that it imposes.
     pub measure: Measure,
-    /// Whether the text uses syntax that older builds refuse.
-    pub(super) has_decoding_syntax: bool,
 }
 
 /// The measure that a restriction imposes. `Display` writes it in English.
@@ -176,13 +174,11 @@ fn read(mut table: Table<'_, '_>, bytes: &[u8], p: &mut Problems<'_>) -> Option<
     let id = RuleId::parse(&format!("restriction:{short}")).ok()?;
     let rule = |effect, matches, limit: Option<Limit>, delay: Option<Period>| {
         Box::new(Rule {
-            id,
             effect,
             matches,
             limits: Vec::from_iter(limit),
-            require: Vec::new(),
             delay: delay.unwrap_or_default(),
-            expires: None,
+            ..Rule::requiring(id, Vec::new())
         })
     };
 
@@ -216,7 +212,6 @@ fn read(mut table: Table<'_, '_>, bytes: &[u8], p: &mut Problems<'_>) -> Option<
         issued_ms: issued_ms?,
         reason: reason?,
         measure,
-        has_decoding_syntax: p.has_decoding_syntax(),
     })
 }
 
@@ -225,10 +220,10 @@ fn read_deny(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Match
     if matches.to.is_list() {
         return value.fault("a deny restriction cannot name an address list", problems);
     }
-    if matches.to == Recipients::Allowlist || !matches.fields.is_empty() {
+    if matches.to == Destinations::Allowlist || !matches.fields.is_empty() {
         return value.fault("a deny restriction cannot use the allow-list or fields", problems);
     }
-    Some(matches.into_released())
+    Some(matches)
 }
 
 fn read_list(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BlockList> {
@@ -305,8 +300,8 @@ impl Measure {
             write_key(f, "to", Some(to))?;
         }
         write_key(f, "asset", matches.assets.as_ref())?;
-        write_key(f, "contract", matches.contracts.as_ref())?;
-        write_key(f, "selector", matches.selectors.as_ref())?;
+        write_key(f, "contract", matches.contracts.named())?;
+        write_key(f, "selector", matches.selectors.named())?;
         write_key(f, "type", matches.types.as_ref())?;
         let over = matches.amount_over.map(|over| format.text(&Words::Amount(over)));
         over.map_or(Ok(()), |over| write!(f, "; over {over}"))

@@ -23,8 +23,6 @@ pub(super) fn read(
     ledger: Option<&Option<Ledger>>,
     problems: &mut Problems<'_>,
 ) -> Option<BTreeSet<u16>> {
-    // Record that older builds cannot read this document.
-    problems.note_administration_syntax();
     let retired = read_nodes(value, problems)?;
     let holders = ledger?.as_ref().and_then(|ledger| ledger.quota_holders.as_ref());
     match retired.iter().find(|node| holders.is_none_or(|holders| holders.contains(node))) {

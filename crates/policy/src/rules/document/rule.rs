@@ -11,7 +11,7 @@ use super::notation::{AmountContext, only, read_amount};
 use super::target::{RuleTarget, add_transfers};
 use super::typed::{parse_type, read_fields};
 use super::units::Units;
-use super::{CallKey, DelayStart, PolicyRule, Recipients, RuleCriteria};
+use super::{CallKey, DelayStart, Destinations, Match, Rule};
 use crate::base::amount::Amount;
 use crate::base::id::{GroupId, RuleId, WalletId};
 use crate::base::problem::Problems;
@@ -98,7 +98,7 @@ pub(super) fn read_rule(
     context: &AmountContext,
     members: &GroupMembers,
     problems: &mut Problems<'_>,
-) -> Option<PolicyRule> {
+) -> Option<Rule> {
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, RuleId::parse));
     let effect = table.required("effect", problems, |v, p| {
@@ -133,7 +133,7 @@ pub(super) fn read_rule(
     let require = table.optional("require", problems, read_approvals);
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
     let delay_from = table.optional("delay_from", problems, |v, p| {
-        p.note_spending_control("delay_from");
+        p.note_schema_3_key("delay_from");
         v.parsed(p, DelayStart::parse)
     });
     let expires = table.optional("expires", problems, |v, p| v.parsed(p, Period::parse));
@@ -144,7 +144,7 @@ pub(super) fn read_rule(
     let (matches, target) = transfers.and(matches)?;
     let RequiredApprovals { require, alternatives } = require?.unwrap_or_default();
     let delay_from = delay_from?;
-    let rule = PolicyRule {
+    let rule = Rule {
         id: id?,
         effect: effect?,
         matches,
@@ -159,7 +159,7 @@ pub(super) fn read_rule(
         is_strict: false,
     };
 
-    if denies && rule.matches.to == Recipients::Allowlist {
+    if denies && rule.matches.to == Destinations::Allowlist {
         return value.fault(
             "a deny rule cannot name the allow-list; name addresses or leave `to` out",
             problems,
@@ -201,7 +201,7 @@ pub(super) fn read_above(
     value: &Value<'_, '_>,
     id: Option<&RuleId>,
     problems: &mut Problems<'_>,
-) -> Option<PolicyRule> {
+) -> Option<Rule> {
     let mut table = value.table(problems)?;
     let approvals = table.required("require", problems, read_approvals);
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
@@ -212,11 +212,11 @@ pub(super) fn read_above(
         let message = "above requires nobody; name a group, or remove above for a hard cap";
         return value.fault(message, problems);
     }
-    Some(PolicyRule {
+    Some(Rule {
         alternatives,
         delay: delay?.unwrap_or_default(),
         delay_from: DelayStart::Approval,
-        ..PolicyRule::requiring(id?.clone(), require)
+        ..Rule::requiring(id?.clone(), require)
     })
 }
 
@@ -225,7 +225,7 @@ fn read_rule_match(
     context: &AmountContext,
     members: &GroupMembers,
     problems: &mut Problems<'_>,
-) -> Option<(RuleCriteria, RuleTarget)> {
+) -> Option<(Match, RuleTarget)> {
     let mut table = value.table(problems)?;
     let target = RuleTarget::read(&mut table, problems);
     let (matches, target) = read_match_keys(table, context, Some(members), problems).zip(target)?;
@@ -237,7 +237,7 @@ pub(super) fn read_match(
     value: &Value<'_, '_>,
     context: &AmountContext,
     problems: &mut Problems<'_>,
-) -> Option<RuleCriteria> {
+) -> Option<Match> {
     let matches = read_match_keys(value.table(problems)?, context, None, problems)?;
     check_match(value, matches, &RuleTarget::default(), problems)
 }
@@ -247,7 +247,7 @@ fn read_match_keys(
     context: &AmountContext,
     members: Option<&GroupMembers>,
     problems: &mut Problems<'_>,
-) -> Option<RuleCriteria> {
+) -> Option<Match> {
     let wallets = table.optional("wallet", problems, |v, p| v.one_or_more(p, WalletId::parse));
     let kinds = table.optional("kind", problems, |v, p| v.one_or_more(p, Kind::parse));
     let to = table.optional("to", problems, read_destinations);
@@ -273,7 +273,7 @@ fn read_match_keys(
     // to.
     let only_typed = |kinds: &BTreeSet<Kind>| kinds.iter().eq([&Kind::TypedData]);
     let named = kinds?.filter(|kinds| types.is_none() || !only_typed(kinds));
-    Some(RuleCriteria {
+    Some(Match {
         wallets: wallets?,
         kinds: named.map(Kind::meant_by),
         to: to?.unwrap_or_default(),
@@ -290,10 +290,10 @@ fn read_match_keys(
 /// Checks the keys of a match against each other.
 fn check_match(
     value: &Value<'_, '_>,
-    mut matches: RuleCriteria,
+    mut matches: Match,
     target: &RuleTarget,
     problems: &mut Problems<'_>,
-) -> Option<RuleCriteria> {
+) -> Option<Match> {
     if let Err(why) = target.complete(&mut matches) {
         return value.fault(why, problems);
     }
@@ -318,7 +318,7 @@ fn check_match(
         && matches.contracts.named().is_some_and(|all| all.iter().all(has_no_functions))
     {
         // A contract without functions needs no selector. Older builds refuse such a rule.
-        problems.note_decoding_syntax();
+        problems.note_schema_2_syntax();
     } else if matches.contracts.is_specified() != matches.selectors.is_specified() {
         return value
             .fault("contract and selector must be set together to identify a function", problems);
@@ -337,13 +337,13 @@ fn check_match(
 pub(super) fn read_destinations(
     value: &Value<'_, '_>,
     problems: &mut Problems<'_>,
-) -> Option<Recipients> {
+) -> Option<Destinations> {
     if value.is_table() {
-        return read_reference(value, problems).map(Recipients::List);
+        return read_reference(value, problems).map(Destinations::List);
     }
     let named = |text: &str| match text {
-        "allowlist" => Some(Recipients::Allowlist),
-        "any" => Some(Recipients::Any),
+        "allowlist" => Some(Destinations::Allowlist),
+        "any" => Some(Destinations::Any),
         _ => None,
     };
     if value.is_text()
@@ -360,7 +360,7 @@ pub(super) fn read_destinations(
                 misspelt => misspelt.to_string(),
             })
         })
-        .map(Recipients::Addresses)
+        .map(Destinations::Addresses)
 }
 
 /// Parses a contract address.
@@ -454,7 +454,7 @@ fn read_with_alternative(
 ) -> Option<(Requirement, Option<Requirement>)> {
     let mut table = value.table(problems)?;
     let alternative = table.optional("or", problems, |v, p| {
-        p.note_spending_control("or");
+        p.note_schema_3_key("or");
         read_requirement(v, p)
     });
     let requirement = read_requirement_keys(table, problems)?;

@@ -11,8 +11,8 @@ use super::prices::{BUDGET_DECIMALS, BudgetUnit, Price};
 use super::relayer::{Observer, Relayer};
 use super::words::Value;
 use super::{
-    AddressEntry, Allowed, DelayStart, Document, Effect, Gate, GroupOptions, Guardian, Machine,
-    Person, PolicyRule, PolicyWallet, Recipients, Requirement,
+    AddressEntry, Allowed, DelayStart, Destinations, Document, Effect, Gate, GroupOptions,
+    Guardian, Machine, Person, Requirement, Rule, Wallet,
 };
 use crate::base::amount::{Amount, grouped};
 use crate::base::credential::CredentialKey;
@@ -257,29 +257,27 @@ const OBSERVER: Section<Observer> = Section {
     keys: keys!["key": key => |key| text(&hex::encode(key)),],
 };
 
-const WALLET: Section<PolicyWallet> = Section {
+const WALLET: Section<Wallet> = Section {
     name: "wallet",
     entries: |document| by_id(&document.wallets),
     put: |document, name, entry| {
-        let released = entry.as_ref().map(|wallet| wallet.released.clone());
-        put_by_id(&mut document.released_wallets, name.parse(), released);
         put_by_id(Arc::make_mut(&mut document.wallets), name.parse(), entry);
     },
     keys: keys![
-        "chain": released.chain => text,
-        "key_id": released.key_id => |key| text(&hex::encode(key)),
-        "path": released.path => |path| text(&path_text(path)),
+        "chain": chain => text,
+        "key_id": key_id => |key| text(&hex::encode(key)),
+        "path": path => |path| text(&path_text(path)),
         "children": children => texts,
         "max_change_index": max_change_index => texts,
-        "kinds": released.kinds => texts,
-        "max_fee" if has_fees: released.max_fee => |fee| vec![Value::Amount(*fee)],
-        "max_replacement_fee": released.max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
+        "kinds": kinds => texts,
+        "max_fee" if has_fees: max_fee => |fee| vec![Value::Amount(*fee)],
+        "max_replacement_fee": max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
         "fee_allowance": fee_allowance => |fee| Vec::from_iter(fee.map(Value::Amount)),
-        "refresh_every": released.refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
+        "refresh_every": refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
     ],
 };
 
-fn has_fees(wallet: &PolicyWallet) -> bool {
+fn has_fees(wallet: &Wallet) -> bool {
     wallet.chain.decodes_effects()
 }
 
@@ -330,7 +328,7 @@ const ADDRESS_LIST: Section<AddressList> = Section {
     ],
 };
 
-const RULE: Section<PolicyRule> = Section {
+const RULE: Section<Rule> = Section {
     name: "rule",
     entries: |document| by_name(&document.rules, rule_name),
     put: |document, name, mut entry| {
@@ -339,12 +337,9 @@ const RULE: Section<PolicyRule> = Section {
             && rule.effect == Effect::Deny
             && rule.matches.to.is_list()
         {
-            rule.matches.to = Recipients::Addresses(BTreeSet::new());
+            rule.matches.to = Destinations::Addresses(BTreeSet::new());
         }
 
-        let released = entry.as_ref().map(PolicyRule::to_released);
-        let released_rules = Arc::make_mut(&mut document.released_rules);
-        put_by_name(released_rules, |rule| rule.id.to_string(), name, released);
         put_by_name(&mut document.rules, rule_name, name, entry);
     },
     keys: keys![
@@ -432,7 +427,7 @@ fn approvals(require: &[Requirement], alternatives: &BTreeMap<GroupId, Requireme
 }
 
 /// Returns the approvals and the wait of a budget's `above`.
-fn escalation(above: &PolicyRule) -> Vec<Value> {
+fn escalation(above: &Rule) -> Vec<Value> {
     let mut values = approvals(&above.require, &above.alternatives);
     values.extend(above.approval_delay().map(Value::AfterApprovals));
     values
@@ -467,7 +462,7 @@ fn address_name(entry: &AddressEntry) -> String {
     format!("{:?} ({})", entry.label, entry.chain)
 }
 
-fn rule_name(rule: &PolicyRule) -> String {
+fn rule_name(rule: &Rule) -> String {
     rule.id.to_string()
 }
 
@@ -506,12 +501,12 @@ fn effect(effect: &Effect) -> Vec<Value> {
     })
 }
 
-fn destinations(to: &Recipients) -> Vec<Value> {
+fn destinations(to: &Destinations) -> Vec<Value> {
     match to {
-        Recipients::List(list) => text(&format!("{{ list = \"{list}\" }}")),
-        Recipients::Addresses(all) => texts(all),
-        Recipients::Allowlist => vec![Value::Allowlist],
-        Recipients::Any => vec![Value::Any],
+        Destinations::List(list) => text(&format!("{{ list = \"{list}\" }}")),
+        Destinations::Addresses(all) => texts(all),
+        Destinations::Allowlist => vec![Value::Allowlist],
+        Destinations::Any => vec![Value::Any],
     }
 }
 
@@ -546,8 +541,8 @@ pub(crate) fn size(document: &Document) -> usize {
     const RULE: usize = 8;
     let rules = document.rules.iter().flat_map(|rule| {
         let addresses = match &rule.matches.to {
-            Recipients::Addresses(addresses) => addresses.len(),
-            Recipients::List(_) | Recipients::Allowlist | Recipients::Any => 0,
+            Destinations::Addresses(addresses) => addresses.len(),
+            Destinations::List(_) | Destinations::Allowlist | Destinations::Any => 0,
         };
         let wallets = rule.matches.wallets.as_ref().map_or(0, BTreeSet::len);
         [RULE, rule.limits.len(), addresses, wallets]

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::transfers::read_transfers;
 use super::check::{Parts, Placed};
-use super::{Allowed, CallKey, Document, PolicyRule, RuleCriteria};
+use super::{Allowed, CallKey, Document, Match, Rule};
 use crate::base::id::{RuleId, WalletId};
 use crate::base::problem::Problems;
 use crate::base::toml_reader::{Table, Value};
@@ -57,14 +57,13 @@ impl RuleTarget {
         let domains = domains?;
         let target = Self { signature, transfers: Vec::new(), code_hashes, domains };
         if target != Self::default() {
-            // Record that older builds cannot read this document.
-            problems.note_decoding_syntax();
+            problems.note_schema_2_syntax();
         }
         Some(target)
     }
 
     /// Checks this against the other keys of the match, and fills in those that it implies.
-    pub(super) fn complete(&self, matches: &mut RuleCriteria) -> Result<(), String> {
+    pub(super) fn complete(&self, matches: &mut Match) -> Result<(), String> {
         if self.domains.is_some() {
             if matches.types.is_none() {
                 return Err("domain applies only to typed data: also set type".to_owned());
@@ -146,7 +145,7 @@ impl Document {
         contract: &Address,
         selector: Selector,
     ) -> Option<FunctionDefinition<'_>> {
-        let names = |PolicyRule { matches, .. }: &&PolicyRule| {
+        let names = |Rule { matches, .. }: &&Rule| {
             matches.selectors.names(&selector)
                 && matches.contracts.names(contract)
                 && matches.wallets.as_ref().is_none_or(|all| all.contains(wallet))
@@ -169,7 +168,7 @@ pub(super) fn check_definitions(parts: &Parts, problems: &mut Problems<'_>) {
     let wallets: BTreeMap<&WalletId, Chain> = wallets.collect();
 
     let mut seen: BTreeMap<Selector, Vec<Definer<'_>>> = BTreeMap::new();
-    for Placed { value: PolicyRule { id, matches, target, .. }, offset, path } in &parts.rules {
+    for Placed { value: Rule { id, matches, target, .. }, offset, path } in &parts.rules {
         let (Some(definition), Some(contracts)) = (target.definition(), matches.contracts.named())
         else {
             continue;
@@ -198,7 +197,7 @@ pub(super) fn check_definitions(parts: &Parts, problems: &mut Problems<'_>) {
 /// Reads a rule's `transfers` key into its target.
 pub(super) fn add_transfers(
     value: &Value<'_, '_>,
-    (matches, target): &mut (RuleCriteria, RuleTarget),
+    (matches, target): &mut (Match, RuleTarget),
     problems: &mut Problems<'_>,
 ) -> Option<()> {
     let Some(signature) = &target.signature else {

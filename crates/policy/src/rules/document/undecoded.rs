@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::{Parts, Placed};
-use super::{Document, PolicyRule, Recipients, RuleCriteria, Scope, Wallet};
+use super::{Destinations, Document, Match, Rule, Scope, Wallet};
 use crate::base::credential::CredentialKey;
 use crate::base::id::WalletId;
 use crate::base::problem::Problems;
@@ -36,7 +36,7 @@ pub(super) fn check_undecoded(parts: &Parts, problems: &mut Problems<'_>) {
         }
 
         undecoded.insert(&wallet.id);
-        if parts.child_ranges.iter().any(|range| range.value.0 == wallet.id) {
+        if wallet.children.is_some() {
             let message = "an opaque wallet has no deposit addresses; add a wallet for each path";
             problems.add(*offset, &format!("{path}.children"), message);
         }
@@ -55,9 +55,9 @@ pub(super) fn check_undecoded(parts: &Parts, problems: &mut Problems<'_>) {
 }
 
 /// Returns a key of the rule that needs a decoded request.
-fn key_about_effects(rule: &PolicyRule) -> Option<&'static str> {
-    let RuleCriteria { to, assets, contracts, .. } = &rule.matches;
-    if *to != Recipients::Any || assets.is_some() || contracts.is_specified() {
+fn key_about_effects(rule: &Rule) -> Option<&'static str> {
+    let Match { to, assets, contracts, .. } = &rule.matches;
+    if *to != Destinations::Any || assets.is_some() || contracts.is_specified() {
         return Some("match");
     }
 
@@ -67,7 +67,7 @@ fn key_about_effects(rule: &PolicyRule) -> Option<&'static str> {
 
 impl Document {
     /// Returns a restriction that names an opaque wallet and needs a decoded request.
-    pub(crate) fn uncheckable_restriction(&self, wallet: &WalletId) -> Option<&PolicyRule> {
+    pub(crate) fn uncheckable_restriction(&self, wallet: &WalletId) -> Option<&Rule> {
         let mut rules = self.restrictions().denies().chain(self.restrictions().bounds());
         rules.find(|rule| {
             rule.matches.wallets.as_ref().is_some_and(|named| named.contains(wallet))

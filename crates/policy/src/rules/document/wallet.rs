@@ -4,11 +4,10 @@
 //! recording a problem, and read every key first, so that one pass reports all problems.
 
 use std::collections::BTreeSet;
-use std::ops::Deref;
 
 use super::chain_name::read_chain;
 use super::notation::{AmountContext, read_amount};
-use super::{Document, RuleCriteria};
+use super::{Document, Match, change_bound, children};
 use crate::base::amount::Amount;
 use crate::base::child_range::ChildRange;
 use crate::base::id::WalletId;
@@ -41,28 +40,13 @@ pub struct Wallet {
     pub max_replacement_fee: Option<Amount>,
     /// The interval of automatic share refreshes for its key. If absent, there are none.
     pub refresh_every: Option<Period>,
-}
-
-/// A wallet with every key of its `[[wallet]]` table, as the evaluator and the classifier read it.
-/// It dereferences to the keys of the released [`Wallet`], which cannot gain a field.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PolicyWallet {
-    pub(super) released: Wallet,
     /// The child keys that are the wallet's deposit addresses.
-    pub(crate) children: Option<ChildRange>,
+    pub children: Option<ChildRange>,
     /// The amount that each transaction counts for fees that none of its fields bounds. It applies
     /// where the chain's default is lower.
-    pub(crate) fee_allowance: Option<Amount>,
+    pub fee_allowance: Option<Amount>,
     /// The highest index of a change address that may gain coins.
-    pub(crate) max_change_index: Option<u32>,
-}
-
-impl Deref for PolicyWallet {
-    type Target = Wallet;
-
-    fn deref(&self) -> &Wallet {
-        &self.released
-    }
+    pub max_change_index: Option<u32>,
 }
 
 /// One entry of the allow-list.
@@ -84,10 +68,7 @@ pub struct AddressEntry {
 
 impl Document {
     /// Returns the wallets that a match covers.
-    pub(crate) fn wallets_matching(
-        &self,
-        matches: &RuleCriteria,
-    ) -> impl Iterator<Item = &PolicyWallet> {
+    pub(crate) fn wallets_matching(&self, matches: &Match) -> impl Iterator<Item = &Wallet> {
         let named = matches.wallets.iter().flatten();
         let all = matches.wallets.is_none().then(|| self.wallets.values());
         named.filter_map(|id| self.wallets.get(id)).chain(all.into_iter().flatten())
@@ -103,10 +84,7 @@ pub(super) fn read_wallet(
     let id = table.required("id", problems, |v, p| v.parsed(p, WalletId::parse));
     let key_id = table.required("key_id", problems, |v, p| v.parsed(p, parse_hex32));
     let path = table.optional("path", problems, |v, p| v.parsed(p, parse_path));
-    // These keys are read in passes of their own.
-    table.take("children");
-    table.take("fee_allowance");
-    table.take("max_change_index");
+    let children = table.optional("children", problems, children::read);
     let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let kinds = table.required("kinds", problems, |v, p| {
         let kinds = v.set(p, |item, p| item.parsed(p, Kind::parse))?;
@@ -126,6 +104,16 @@ pub(super) fn read_wallet(
         Some(Amount::ZERO)
     };
     let max_replacement_fee = table.optional("max_replacement_fee", problems, fee);
+    let fee_allowance = table.optional("fee_allowance", problems, |v, p| {
+        p.note_schema_2_syntax();
+        let chain = chain?;
+        if !chain.implementation().has_fee_allowance() {
+            return v.fault(format!("fee_allowance is not supported on {chain}; remove it"), p);
+        }
+        fee(v, p)
+    });
+    let max_change_index =
+        table.optional("max_change_index", problems, |v, p| change_bound::read(v, chain?, p));
     let refresh_every = table.optional("refresh_every", problems, |v, p| {
         let every = v.parsed(p, Period::parse)?;
         if every.as_ms() == 0 {
@@ -166,6 +154,9 @@ pub(super) fn read_wallet(
         max_fee,
         max_replacement_fee,
         refresh_every: refresh_every?,
+        children: children?,
+        fee_allowance: fee_allowance?,
+        max_change_index: max_change_index?,
     })
 }
 

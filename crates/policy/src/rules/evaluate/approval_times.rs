@@ -14,7 +14,7 @@ use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
 use crate::rules::decode::counting::Counting;
-use crate::rules::document::{Document, PolicyRule};
+use crate::rules::document::{Document, Rule};
 use crate::rules::installed::Installed;
 use crate::rules::statement::approval::{Approval, Decision};
 use crate::rules::statement::{Signature, SignedStatement, Statement};
@@ -47,7 +47,7 @@ pub(super) fn signed_time_key(approval: &Approval, signature: &Signature) -> [u8
         Signature::Ssh(pem) if sshsig::lacks_user_verification(pem) => {
             digest::hash(Tag::APPROVAL_TIME, &[key.as_slice()])
         }
-        Signature::Ed25519(_) | Signature::Ssh(_) => key,
+        Signature::Ed25519(_) | Signature::Passkey(_) | Signature::Ssh(_) => key,
     }
 }
 
@@ -60,7 +60,7 @@ pub fn has_approval_delay(document: &Document) -> bool {
 /// Returns every delay of a policy that runs from approval.
 pub fn approval_delays(document: &Document) -> impl Iterator<Item = Period> {
     let escalations = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
-    document.policy_rules().iter().chain(escalations).filter_map(PolicyRule::approval_delay)
+    document.rules().iter().chain(escalations).filter_map(Rule::approval_delay)
 }
 
 /// Returns the time keys of those statements that are valid approvals of a request now. Only these

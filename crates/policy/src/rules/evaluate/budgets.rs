@@ -18,7 +18,7 @@ use super::{Facts, limits};
 use crate::base::amount::Amount;
 use crate::base::time::Period;
 use crate::chains::conflict::ConflictKey;
-use crate::rules::document::PolicyRule;
+use crate::rules::document::Rule;
 use crate::rules::document::budget::Budget;
 use crate::rules::ledger::window_start;
 use crate::rules::limit_counter::budget::BudgetCharge;
@@ -158,13 +158,9 @@ fn unapproved_charges<'d: 'm, 'm>(
 }
 
 /// Returns whether an unmet `above` has all its approvals.
-fn lacks_only_time(
-    evaluation: &Evaluation<'_>,
-    candidate: &Candidate<'_>,
-    above: &PolicyRule,
-) -> bool {
+fn lacks_only_time(evaluation: &Evaluation<'_>, candidate: &Candidate<'_>, above: &Rule) -> bool {
     above.delay > Period::ZERO
-        && evaluation.meets(candidate, &PolicyRule { delay: Period::ZERO, ..above.clone() })
+        && evaluation.meets(candidate, &Rule { delay: Period::ZERO, ..above.clone() })
 }
 
 /// Returns the reason why a charge does not fit, if it does not.

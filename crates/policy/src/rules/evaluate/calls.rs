@@ -24,7 +24,7 @@ use crate::base::amount::Amount;
 use crate::chains::calls::{CallFrame, Decoding};
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Address, Asset, Kind, Selector};
-use crate::rules::document::{Effect, PolicyRule, RuleCriteria};
+use crate::rules::document::{Effect, Match, Rule};
 
 /// The effect of a rule on a transfer, if its other keys match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(super) struct Views {
 
 /// Matches one rule against the calls of one request.
 pub(super) struct CallMatcher<'d, 'r> {
-    rule: &'d PolicyRule,
+    rule: &'d Rule,
     request: &'r Request<'d>,
     /// Whether the rule names the request's typed data.
     names_message: bool,
@@ -60,7 +60,7 @@ pub(super) struct CallMatcher<'d, 'r> {
 }
 
 impl<'d, 'r> CallMatcher<'d, 'r> {
-    pub(super) fn new(rule: &'d PolicyRule, request: &'r Request<'d>) -> Self {
+    pub(super) fn new(rule: &'d Rule, request: &'r Request<'d>) -> Self {
         let matches = &rule.matches;
         let domains = rule.target.domains.as_ref();
         let typed = if matches.types.is_some() { request.remarks.typed.as_ref() } else { None };
@@ -77,7 +77,7 @@ impl<'d, 'r> CallMatcher<'d, 'r> {
 
     /// Returns the forms in which the rule sees the request's transfer at `index`.
     pub(super) fn views(&mut self, index: usize, transfer: &Transfer) -> Views {
-        let PolicyRule { matches, target, .. } = self.rule;
+        let Rule { matches, target, .. } = self.rule;
         if matches.types.is_some() {
             self.views_by_type(index, transfer)
         } else if !matches.contracts.is_specified() {
@@ -213,7 +213,7 @@ const fn is_defined(frame: &CallFrame) -> bool {
 }
 
 /// Returns whether a rule names this contract and, if it has selectors, this function.
-fn names(matches: &RuleCriteria, contract: Address, selector: Option<Selector>) -> bool {
+fn names(matches: &Match, contract: Address, selector: Option<Selector>) -> bool {
     let selectors = &matches.selectors;
     matches.contracts.names(&contract)
         && (!selectors.is_specified()

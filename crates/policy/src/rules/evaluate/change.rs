@@ -10,7 +10,7 @@ use super::request::Request;
 use super::rules::Matched;
 use crate::base::path::path_text;
 use crate::chains::transaction::change::{ALWAYS_WATCHED, AddressRole};
-use crate::rules::document::Recipients;
+use crate::rules::document::Destinations;
 
 /// Denies change that an attempt could not have, if only rules for payments to the main address
 /// allow the request. Such a rule matches every transaction that has only change, and must not let
@@ -22,7 +22,7 @@ pub(super) fn check_sweep(matched: &Matched<'_>, request: &Request<'_>) -> Optio
     })?;
 
     // On a chain with change, every transfer names the main address as its source.
-    let only_main = Recipients::Addresses([request.transaction.transfers.first()?.from].into());
+    let only_main = Destinations::Addresses([request.transaction.transfers.first()?.from].into());
     let mut allowing = matched.allow().iter().filter(|found| !found.transfers.is_empty());
     let rule = allowing.clone().next()?.rule;
     if allowing.any(|found| found.rule.matches.to != only_main) {

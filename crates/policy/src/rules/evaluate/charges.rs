@@ -13,7 +13,7 @@ use crate::base::moment::Moment;
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Asset, Kind};
 use crate::rules::deposit::sweep::is_payment;
-use crate::rules::document::Recipients;
+use crate::rules::document::Destinations;
 use crate::rules::document::budget::{Budget, BudgetSplit};
 use crate::rules::document::prices::{BudgetUnit, Denomination};
 use crate::rules::limit_counter::budget::{BudgetCharge, budget_counters};
@@ -183,7 +183,7 @@ impl Outflows<'_> {
 
     /// Returns whether a transfer is a plain payment to an exempt recipient past its cool-off. A
     /// contract that names the recipient need not pay it, and data may make it forward the funds.
-    fn is_exempt(&self, exempt: &Recipients, transfer: &Transfer) -> bool {
+    fn is_exempt(&self, exempt: &Destinations, transfer: &Transfer) -> bool {
         let Self { request, facts, reach, .. } = self;
         let Request { transaction, remarks, document, wallet, .. } = request;
         let is_direct =
@@ -197,18 +197,18 @@ impl Outflows<'_> {
 
         let now_ms = facts.now_ms;
         match exempt {
-            Recipients::Addresses(addresses) => reach.is_to_one(addresses, transfer),
-            Recipients::Allowlist => {
+            Destinations::Addresses(addresses) => reach.is_to_one(addresses, transfer),
+            Destinations::Allowlist => {
                 let reached_ms = facts.ledger.reached(now_ms);
                 let entries = document.addresses();
                 let usable_ms = reach.usable_after_ms(entries, wallet.chain, transfer, reached_ms);
                 usable_ms.is_some_and(|usable_ms| usable_ms <= reached_ms)
             }
-            Recipients::List(id) => document.address_lists().get(id).is_some_and(|list| {
+            Destinations::List(id) => document.address_lists().get(id).is_some_and(|list| {
                 let now = Moment { wall_ms: now_ms, witnessed_ms: facts.ledger.witnessed(now_ms) };
                 lists::fit(document, list, request, transfer, &now) == Fit::Yes
             }),
-            Recipients::Any => false,
+            Destinations::Any => false,
         }
     }
 }

@@ -25,8 +25,8 @@ use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
 use crate::rules::decode::counting::Counting;
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{Document, PolicyRule};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{Document, Rule};
 use crate::rules::limit_counter::LimitDemand;
 use crate::rules::statement::SignedStatement;
 
@@ -143,7 +143,7 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Returns whether a rule's approvals are complete and its delay has ended.
-    pub(super) fn meets(&self, candidate: &Candidate<'_>, rule: &PolicyRule) -> bool {
+    pub(super) fn meets(&self, candidate: &Candidate<'_>, rule: &Rule) -> bool {
         let Some(approved_ms) = self.quorums(candidate).approved_ms(rule) else {
             return false;
         };
@@ -174,7 +174,7 @@ impl<'a> Evaluation<'a> {
         &self,
         candidate: &Candidate<'_>,
         matched: &Matched<'_>,
-        rule: &PolicyRule,
+        rule: &Rule,
     ) -> bool {
         let raw = &candidate.signed.intent().raw_tx;
         let own_expiry = validity::check(candidate.request, raw, u64::MAX, &mut Vec::new());

@@ -48,11 +48,11 @@ pub fn list_destinations(
 
     let chain = request.wallet.chain;
     let mut destinations = BTreeSet::new();
-    for (rule, released) in document.policy_rules().iter().zip(document.rules()) {
-        if !applies(released) {
+    for rule in document.rules() {
+        if !applies(rule) {
             continue;
         }
-        let Some(list) = document.list_named_by(rule) else {
+        let Some(list) = document.list_of(rule) else {
             continue;
         };
 

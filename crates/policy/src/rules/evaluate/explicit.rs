@@ -9,9 +9,9 @@ use super::request::Request;
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Asset, Kind};
 use crate::rules::deposit::sweep::is_payment;
+use crate::rules::document::legacy::Semantics;
 use crate::rules::document::relayer::relayer_of;
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{Document, Person, PolicyRule, PolicyWallet, Recipients};
+use crate::rules::document::{Destinations, Document, Person, Rule, Wallet};
 use crate::rules::transfers::initiation::initiators;
 
 /// An operation that no wildcard allows.
@@ -47,15 +47,15 @@ impl ExplicitOperation {
     }
 
     /// Returns whether a rule has the key without which it cannot allow this operation.
-    pub(crate) fn is_explicit_in(self, rule: &PolicyRule) -> bool {
+    pub(crate) fn is_explicit_in(self, rule: &Rule) -> bool {
         match self {
             Self::PasskeyTransfer => rule.matches.initiators.is_some(),
             Self::UndecodedMessage => rule.matches.wallets.is_some(),
             Self::StakeMerge => match &rule.matches.to {
-                Recipients::Any => false,
-                Recipients::Addresses(_) => true,
+                Destinations::Any => false,
+                Destinations::Addresses(_) => true,
                 // Payees choose their own entries, so the list of a rule for payments does not count.
-                Recipients::List(_) | Recipients::Allowlist => rule
+                Destinations::List(_) | Destinations::Allowlist => rule
                     .matches
                     .kinds
                     .as_ref()
@@ -66,7 +66,7 @@ impl ExplicitOperation {
 
     /// Returns whether a rule could match this operation. Changes are classified by the result, so
     /// it must be the same in every build.
-    pub(crate) fn may_match(self, document: &Document, rule: &PolicyRule) -> bool {
+    pub(crate) fn may_match(self, document: &Document, rule: &Rule) -> bool {
         let matches = &rule.matches;
         let has_kind = |kind: &Kind| matches.kinds.as_ref().is_none_or(|all| all.contains(kind));
         let mut wallets = document.wallets_matching(matches);
@@ -77,7 +77,7 @@ impl ExplicitOperation {
                 let is_matched = |person: &Person| {
                     named.is_none_or(|all| all.contains(&person.id.clone().into()))
                 };
-                let pays = |wallet: &PolicyWallet| {
+                let pays = |wallet: &Wallet| {
                     relayer_of(document, wallet.id.as_str()).is_some()
                         && wallet.kinds.iter().any(|kind| is_payment(*kind) && has_kind(kind))
                 };
@@ -85,11 +85,11 @@ impl ExplicitOperation {
             }
             Self::UndecodedMessage => wallets.any(|wallet| !wallet.chain.decodes_effects()),
             Self::StakeMerge => {
-                let merges = |wallet: &PolicyWallet| {
+                let merges = |wallet: &Wallet| {
                     wallet.chain.implementation().has_stake_merges()
                         && wallet.kinds.contains(&Kind::OwnAccount)
                         && match &matches.to {
-                            Recipients::Addresses(all) => {
+                            Destinations::Addresses(all) => {
                                 all.iter().any(|address| address.is_on(wallet.chain))
                             }
                             _ => true,

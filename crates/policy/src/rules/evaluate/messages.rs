@@ -12,22 +12,18 @@ use crate::base::text::shown;
 use crate::chains::message::{Field, Typed};
 use crate::chains::transaction::Transfer;
 use crate::chains::types::Kind;
-use crate::rules::document::{Allowed, CallKey, Effect, PolicyRule, RuleCriteria};
+use crate::rules::document::{Allowed, CallKey, Effect, Match, Rule};
 
 /// Returns whether an allow rule that names a type of typed data, and these domains if any, matches
 /// this message. A message without a verifying contract or a chain id `needs_domain`: the rule must
 /// name it.
-pub(super) fn is_named(
-    matches: &RuleCriteria,
-    domains: Option<&BTreeSet<String>>,
-    typed: &Typed,
-) -> bool {
+pub(super) fn is_named(matches: &Match, domains: Option<&BTreeSet<String>>, typed: &Typed) -> bool {
     (domains.is_some() || !typed.needs_domain) && is_denied(matches, domains, typed)
 }
 
 /// Like [`is_named`] for a deny rule, which matches whether or not it names the domain.
 pub(super) fn is_denied(
-    matches: &RuleCriteria,
+    matches: &Match,
     domains: Option<&BTreeSet<String>>,
     typed: &Typed,
 ) -> bool {
@@ -70,7 +66,7 @@ pub(super) fn violated_field<'c>(
 
 /// Returns whether a rule without a type matches transfers of this kind. A message with an unknown
 /// effect is allowed only by a rule that names it explicitly.
-pub(super) fn covers_kind(rule: &PolicyRule, kind: Kind) -> bool {
+pub(super) fn covers_kind(rule: &Rule, kind: Kind) -> bool {
     rule.effect == Effect::Deny
         || match kind {
             Kind::Message => rule.matches.kinds.is_some(),
@@ -95,7 +91,7 @@ pub(super) fn no_rule(transfer: &Transfer, request: &Request<'_>) -> Option<Reas
 /// Ordinary rules also match the transfers of such data, so that their conditions apply.
 pub(super) fn missing_domain<'r>(
     request: &Request<'_>,
-    mut allowing: impl Iterator<Item = &'r PolicyRule>,
+    mut allowing: impl Iterator<Item = &'r Rule>,
 ) -> Option<Reason> {
     let typed = request.remarks.typed.as_ref().filter(|typed| typed.needs_domain)?;
     // A rule with a type matches such data only if it names the domain.

@@ -14,7 +14,7 @@ use super::rules::Matched;
 use super::votes::{VerifiedApproval, Votes};
 use crate::base::id::{GroupId, PrincipalId, RuleId};
 use crate::base::time::format_utc;
-use crate::rules::document::{Document, PolicyRule, Requirement};
+use crate::rules::document::{Document, Requirement, Rule};
 
 /// The approvals of one request, and what decides whether each counts.
 pub(super) struct Quorums<'a> {
@@ -28,7 +28,7 @@ pub(super) struct Quorums<'a> {
 
 /// A rule's delay from approval that has not ended.
 pub(super) struct ApprovalDelay<'r> {
-    rule: &'r PolicyRule,
+    rule: &'r Rule,
     /// Whether the rule's approvals are complete.
     pub(super) has_started: bool,
     /// Its end in Unix milliseconds, if any missing approvals arrived now.
@@ -86,7 +86,7 @@ impl Quorums<'_> {
     }
 
     /// Returns whether enough people may approve to meet every requirement of a rule.
-    pub(super) fn is_reachable(&self, rule: &PolicyRule) -> bool {
+    pub(super) fn is_reachable(&self, rule: &Rule) -> bool {
         let is_reachable = |requirement: &Requirement| {
             self.shortfall(requirement, &rule.id).is_none_or(|missing| missing.is_reachable())
         };
@@ -97,7 +97,7 @@ impl Quorums<'_> {
 
     /// Returns since when this party has held approvals that meet a rule, or `None` if some are
     /// missing.
-    pub(super) fn approved_ms(&self, rule: &PolicyRule) -> Option<u64> {
+    pub(super) fn approved_ms(&self, rule: &Rule) -> Option<u64> {
         let mut latest_ms = 0;
         for (first, alternative) in rule.requirements() {
             let options = [first].into_iter().chain(alternative);

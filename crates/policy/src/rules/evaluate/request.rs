@@ -17,21 +17,22 @@ use crate::chains::conflict;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::intent::SignedIntent;
 use crate::chains::payload::has_authorization;
-use crate::chains::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
+use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::{Remarks, Transaction, Transfer, Violation, WalletKeys};
 use crate::chains::types::{Address, Asset, Chain, Kind};
-use crate::rules::decode::context::wallet_context;
+use crate::rules::decode::context::decode_context;
 use crate::rules::decode::counting::Counting;
 use crate::rules::decode::request::decode_from;
 use crate::rules::deposit::{Sender, resolve_sender};
 use crate::rules::document::units::Units;
-use crate::rules::document::{Document, PolicyWallet};
+use crate::rules::document::{Document, Wallet};
 use crate::rules::ledger::Debit;
 use crate::rules::transfers::initiator::check_initiator;
 
 /// A request with valid names, signature and transaction.
 #[derive(Debug)]
 pub(super) struct Request<'d> {
-    pub(super) wallet: &'d PolicyWallet,
+    pub(super) wallet: &'d Wallet,
     /// The signing path: the wallet's, or that of the deposit address that sends.
     pub(super) path: Vec<u32>,
     /// The version of the decoders; version 1 only when a receipt of an older build is verified.
@@ -94,7 +95,7 @@ impl<'d> Request<'d> {
             }
         };
 
-        let wallet = sender.policy_wallet;
+        let wallet = sender.wallet;
         if intent.key_id != wallet.key_id {
             let message =
                 format!("the request names another key than that of wallet {}", wallet.id);
@@ -133,7 +134,7 @@ impl<'d> Request<'d> {
     /// Computes the debits and sweeps of a decoded transaction. The caller sets `is_by_passkey`.
     fn new(
         document: &'d Document,
-        wallet: &'d PolicyWallet,
+        wallet: &'d Wallet,
         path: Vec<u32>,
         version: SummaryVersion,
         initiator: PrincipalId,
@@ -314,11 +315,11 @@ fn decode(
 ) -> Result<(Transaction, Remarks), Reason> {
     let context = match version {
         SummaryVersion::V1 => DecodeContext::without_policy(version),
-        SummaryVersion::V2 => wallet_context(document, sender.policy_wallet),
+        SummaryVersion::V2 => decode_context(document, sender.wallet),
     };
     decode_from(sender, raw, keys, context, counting).map_err(|refusal| {
-        let code = match refusal.released() {
-            transaction::DecoderRefusal::Key => Code::KeyMismatch,
+        let code = match refusal {
+            DecodeError::Key => Code::KeyMismatch,
             _ => Code::Undecodable,
         };
         Reason::new(code, refusal.to_string())

@@ -21,8 +21,8 @@ use crate::base::time::{Period, format_utc};
 use crate::chains::calls::Decoding;
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Address, Chain, Kind};
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{AddressEntry, Document, Effect, PolicyRule, Recipients};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{AddressEntry, Destinations, Document, Effect, Rule};
 use crate::rules::reach::{Reach, Recipient, has_token_accounts, is_null};
 
 /// The most unmatched transfers that are reported individually.
@@ -47,7 +47,7 @@ pub(super) enum Fit {
 /// A rule and the transfers it matches, by their index.
 #[derive(Debug)]
 pub(super) struct RuleMatch<'d> {
-    pub(super) rule: &'d PolicyRule,
+    pub(super) rule: &'d Rule,
     pub(super) transfers: BTreeSet<usize>,
     /// The transfers that its conditions or its denial apply to, whether or not it matches them.
     governed: BTreeSet<usize>,
@@ -58,7 +58,7 @@ pub(super) struct RuleMatch<'d> {
 struct NearMiss<'d> {
     /// The index of the transfer.
     index: usize,
-    rule: &'d PolicyRule,
+    rule: &'d Rule,
     fit: Fit,
 }
 
@@ -72,7 +72,7 @@ pub(super) struct Matched<'d> {
     /// kind of the enclosing call or message.
     enclosed: BTreeSet<(usize, Kind)>,
     /// For calls by their index, a rule that names the function and the argument that it rejects.
-    violations: BTreeMap<usize, (&'d PolicyRule, &'d str)>,
+    violations: BTreeMap<usize, (&'d Rule, &'d str)>,
 }
 
 impl<'d> Matched<'d> {
@@ -102,7 +102,7 @@ impl<'d> Matched<'d> {
         };
 
         let mut matched = Self::default();
-        for rule in document.policy_rules().iter().chain(document.restrictions().denies()) {
+        for rule in document.rules().iter().chain(document.restrictions().denies()) {
             if in_set(rule.matches.wallets.as_ref(), &request.wallet.id)
                 && in_set(rule.matches.initiators.as_ref(), &request.initiator)
             {
@@ -117,15 +117,10 @@ impl<'d> Matched<'d> {
     /// The result has two sets of indices. `transfers` are those that the rule allows or denies, and
     /// `governed` are those to which its conditions apply. A view's `Fit` says whether the rule's
     /// criteria match it, and its `Authority` whether a match may decide or only adds conditions.
-    fn match_rule(
-        &mut self,
-        rule: &'d PolicyRule,
-        request: &Request<'d>,
-        context: &MatchContext<'_>,
-    ) {
+    fn match_rule(&mut self, rule: &'d Rule, request: &Request<'d>, context: &MatchContext<'_>) {
         // A contract may pay any address among its fields, so a deny rule also matches those.
         let denies_field = rule.effect == Effect::Deny
-            && matches!(&rule.matches.to, Recipients::Addresses(to) if !to.is_disjoint(&context.field_addresses));
+            && matches!(&rule.matches.to, Destinations::Addresses(to) if !to.is_disjoint(&context.field_addresses));
         let mut matcher = CallMatcher::new(rule, request);
         let mut transfers = BTreeSet::new();
         let mut governed = BTreeSet::new();
@@ -188,7 +183,7 @@ impl<'d> Matched<'d> {
 
     /// Applies a rule's conditions to the whole request if it covers the wallet. Call this after
     /// [`Self::check`], or the rule would allow the request.
-    pub(super) fn add(&mut self, rule: &'d PolicyRule, request: &Request<'_>) {
+    pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
         if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
             let transfers = (0..request.transaction.transfers.len()).collect();
             self.allow.push(RuleMatch { rule, transfers, governed: BTreeSet::new() });
@@ -201,7 +196,7 @@ impl<'d> Matched<'d> {
     }
 
     /// The allow rules that apply.
-    pub(super) fn allows(&self) -> impl Iterator<Item = &'d PolicyRule> {
+    pub(super) fn allows(&self) -> impl Iterator<Item = &'d Rule> {
         self.allow.iter().map(|found| found.rule)
     }
 
@@ -274,7 +269,7 @@ impl<'d> Matched<'d> {
 
         // Attached data needs a rule for any recipient. The allow-list restricts who receives the
         // value, but attached data may make a recipient forward it to anyone.
-        let anywhere = |found: &RuleMatch<'_>| found.rule.matches.to == Recipients::Any;
+        let anywhere = |found: &RuleMatch<'_>| found.rule.matches.to == Destinations::Any;
         if request.remarks.has_data && !self.allow.iter().any(anywhere) {
             let message = "the transaction writes data on the chain, which may instruct a recipient to forward the funds, and no rule allows that";
             let remedy = "a rule without `to`, or with to = \"any\", allows data";
@@ -314,7 +309,7 @@ impl<'d> Matched<'d> {
         let reason = Reason::new(Code::NoRule, message);
 
         let owner = if has_token_accounts(transfer.asset) { " or its owner" } else { "" };
-        let listed = near().find(|miss| miss.rule.matches.to == Recipients::Allowlist);
+        let listed = near().find(|miss| miss.rule.matches.to == Destinations::Allowlist);
         let listed = listed.map(|NearMiss { rule, .. }| {
             format!(
                 "rule {} would match if {}{owner} were on the allow-list for it",
@@ -408,7 +403,7 @@ struct MatchContext<'a> {
 impl MatchContext<'_> {
     /// Returns whether an allow rule can only add its conditions to a transfer. Some operations are
     /// allowed only by a rule that names them, so a wildcard rule adds just its conditions to those.
-    fn adds_only_conditions(&self, rule: &PolicyRule, transfer: &Transfer) -> bool {
+    fn adds_only_conditions(&self, rule: &Rule, transfer: &Transfer) -> bool {
         rule.effect == Effect::Allow
             && ExplicitOperation::of(self.request, transfer).is_some_and(|operation| {
                 operation.exists_in(self.semantics) && !operation.is_explicit_in(rule)
@@ -443,7 +438,7 @@ impl MatchContext<'_> {
     /// those parties.
     fn fit(
         &self,
-        rule: &PolicyRule,
+        rule: &Rule,
         transfer: &Transfer,
         is_internal: bool,
         reached: Option<&OnceCell<Vec<Recipient>>>,
@@ -460,12 +455,12 @@ impl MatchContext<'_> {
         }
 
         let direct = match &matches.to {
-            Recipients::Any => Fit::Yes,
+            Destinations::Any => Fit::Yes,
             // The wallet's own address need not be on its own list.
-            Recipients::List(_) | Recipients::Allowlist if is_internal => Fit::Yes,
-            Recipients::Addresses(addresses) if reach.is_to_one(addresses, transfer) => Fit::Yes,
-            Recipients::Addresses(_) | Recipients::List(_) => Fit::OtherDestination,
-            Recipients::Allowlist => {
+            Destinations::List(_) | Destinations::Allowlist if is_internal => Fit::Yes,
+            Destinations::Addresses(addresses) if reach.is_to_one(addresses, transfer) => Fit::Yes,
+            Destinations::Addresses(_) | Destinations::List(_) => Fit::OtherDestination,
+            Destinations::Allowlist => {
                 match reach.usable_after_ms(self.entries_for(transfer), chain, transfer, now_ms) {
                     None => Fit::OtherDestination,
                     Some(from_ms) if now_ms < from_ms => Fit::Cooling(from_ms),
@@ -479,7 +474,7 @@ impl MatchContext<'_> {
 
         let uncached = OnceCell::new();
         let reached = || reached.unwrap_or(&uncached).get_or_init(|| recipients(request, transfer));
-        let Some(list) = document.list_named_by(rule) else {
+        let Some(list) = document.list_of(rule) else {
             let fit = fit_indirectly(rule, document, chain, transfer, reached(), reach, now_ms);
             return (fit, false);
         };
@@ -494,7 +489,7 @@ impl MatchContext<'_> {
 /// Matches a transfer that fits a rule in all but its destination, using the other parties that it
 /// reaches.
 fn fit_indirectly(
-    rule: &PolicyRule,
+    rule: &Rule,
     document: &Document,
     chain: Chain,
     transfer: &Transfer,
@@ -519,15 +514,15 @@ fn fit_indirectly(
     };
 
     match (&rule.matches.to, rule.effect) {
-        (Recipients::Addresses(named), Effect::Deny)
+        (Destinations::Addresses(named), Effect::Deny)
             if reach.reaches(named, transfer.to, reached) =>
         {
             Fit::Yes
         }
-        (Recipients::Addresses(named), Effect::Allow) if has_owner && named.iter().any(owns) => {
+        (Destinations::Addresses(named), Effect::Allow) if has_owner && named.iter().any(owns) => {
             Fit::Indirect
         }
-        (Recipients::Allowlist, _)
+        (Destinations::Allowlist, _)
             if has_owner && document.addresses().iter().any(is_listed_owner) =>
         {
             Fit::Indirect

@@ -10,14 +10,8 @@ use crate::chains::payload::TransferIntent;
 use crate::chains::types::Asset;
 use crate::chains::wrapping_mint;
 use crate::rules::deposit::resolve_sender;
-use crate::rules::document::{Document, Gate, PolicyRule, Rule};
+use crate::rules::document::{Document, Gate, Rule};
 use crate::rules::transfers::terms::fee_cap;
-
-/// Returns whether a rule of this document has `acknowledgements = "strict"`.
-#[must_use]
-pub fn is_strict_rule(document: &Document, rule: &Rule) -> bool {
-    document.is_strict(&rule.id)
-}
 
 /// Returns whether a strict rule could match an attempt for a transfer.
 ///
@@ -38,7 +32,7 @@ pub fn may_be_strict(document: &Document, transfer: &SignedIntent) -> bool {
     };
 
     let with_costs = amount.saturating_add(fee_cap(wallet, &payment)).saturating_add(rent);
-    let may_match = |PolicyRule { matches, .. }: &PolicyRule| {
+    let may_match = |Rule { matches, .. }: &Rule| {
         let exceeds = |total| matches.amount_over.is_none_or(|over| total > over);
         let as_asset = matches.assets.as_ref().is_none_or(|all| all.contains(&asset))
             && exceeds(if asset == Asset::Native { with_costs } else { amount });
@@ -52,7 +46,7 @@ pub fn may_be_strict(document: &Document, transfer: &SignedIntent) -> bool {
             && (as_asset || as_coin || as_call)
     };
 
-    let rules = document.policy_rules().iter().chain(document.gate().map(Gate::rule));
+    let rules = document.rules().iter().chain(document.gate().map(Gate::rule));
     rules
         .chain(document.restrictions().bounds())
         .filter(|rule| document.is_strict(&rule.id))

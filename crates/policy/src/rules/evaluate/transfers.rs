@@ -16,7 +16,7 @@ use crate::base::id::RuleId;
 use crate::base::time::format_utc;
 use crate::chains::intent::{Intent, SignedIntent};
 use crate::chains::payload::RetryIntent;
-use crate::rules::document::PolicyRule;
+use crate::rules::document::Rule;
 use crate::rules::document::relayer::{Relayer, relayer_of};
 
 /// Returns whether a transfer or retry has met every condition. Any other request that waits has a
@@ -138,7 +138,7 @@ fn check_named<'a>(evaluation: &Evaluation<'a>, request: &Request<'a>) -> Result
 }
 
 /// Returns a relayer's `retry_approvals` as a rule with the relayer's name.
-fn retry_rule(relayer: &Relayer) -> Result<PolicyRule, Reason> {
+fn retry_rule(relayer: &Relayer) -> Result<Rule, Reason> {
     let id = match RuleId::parse(relayer.id.as_str()) {
         Ok(id) if !relayer.retry_approvals.is_empty() => id,
         _ => {
@@ -149,7 +149,7 @@ fn retry_rule(relayer: &Relayer) -> Result<PolicyRule, Reason> {
         }
     };
 
-    Ok(PolicyRule::requiring(id, relayer.retry_approvals.clone()))
+    Ok(Rule::requiring(id, relayer.retry_approvals.clone()))
 }
 
 /// Returns the relayer of the request's wallet.

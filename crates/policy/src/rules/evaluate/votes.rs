@@ -17,7 +17,7 @@ use crate::base::id::{GroupId, PrincipalId};
 use crate::base::record_id::PolicyHash;
 use crate::chains::intent::Intent;
 use crate::chains::transaction::{Transaction, WalletKeys};
-use crate::rules::document::{Document, PolicyRule, Voter};
+use crate::rules::document::{Document, Rule, Voter};
 use crate::rules::reading::TransactionSummary;
 use crate::rules::reading::summary::{Summary, accepts_v1, lines_v2};
 use crate::rules::statement::approval::{Approval, Decision, Mismatch};
@@ -264,7 +264,7 @@ fn vote(
 
 /// Returns whether a matching rule asks for the approvals of a group.
 fn is_asked(group: &GroupId, matched: &Matched<'_>) -> bool {
-    matched.allows().flat_map(PolicyRule::approver_groups).any(|asked| asked == group)
+    matched.allows().flat_map(Rule::approver_groups).any(|asked| asked == group)
 }
 
 /// Returns the reason why an approval counts in none of its signer's groups that a rule asks for.

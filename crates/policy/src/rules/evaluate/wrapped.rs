@@ -10,7 +10,7 @@ use super::request::Request;
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Asset, Kind};
 use crate::chains::wrapping_mint;
-use crate::rules::document::{PolicyRule, Recipients, RuleCriteria};
+use crate::rules::document::{Destinations, Match, Rule};
 use crate::rules::ledger::Debit;
 use crate::rules::reach::Reach;
 
@@ -25,7 +25,7 @@ pub(super) fn add_coin_debits(debits: &mut Vec<Debit>) {
 /// Returns whether a transfer moves wrapped coins, and a rule for the request's wallet and
 /// initiator could match it if they were paid unwrapped.
 pub(super) fn matches_as_coin(
-    rule: &PolicyRule,
+    rule: &Rule,
     request: &Request<'_>,
     transfer: &Transfer,
     reach: &Reach,
@@ -33,11 +33,11 @@ pub(super) fn matches_as_coin(
     let matches = &rule.matches;
     let to = transfer.to;
     let is_reached = |mint| match &matches.to {
-        Recipients::Addresses(named) => {
+        Destinations::Addresses(named) => {
             named.contains(&to) || named.iter().any(|owner| reach.owns(owner, to, mint))
         }
         // The owner of a token account is unknown, so it may be on any list.
-        Recipients::List(_) | Recipients::Allowlist | Recipients::Any => true,
+        Destinations::List(_) | Destinations::Allowlist | Destinations::Any => true,
     };
     wrapping_mint(transfer.asset).is_some_and(|mint| {
         covers_coins(matches)
@@ -47,7 +47,7 @@ pub(super) fn matches_as_coin(
 }
 
 /// Returns whether the kinds and assets of a match include plain payments of the native coin.
-pub(crate) fn covers_coins(matches: &RuleCriteria) -> bool {
+pub(crate) fn covers_coins(matches: &Match) -> bool {
     !matches.contracts.is_specified()
         && matches.kinds.as_ref().is_none_or(|set| set.contains(&Kind::Transfer))
         && matches.assets.as_ref().is_none_or(|set| set.contains(&Asset::Native))

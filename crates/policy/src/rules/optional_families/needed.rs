@@ -5,7 +5,7 @@ use crate::chains::types::{Address, Asset, Family, Kind};
 use crate::chains::{families, token_address};
 use crate::rules::document::budget::Budget;
 use crate::rules::document::restriction::{Measure, Restriction};
-use crate::rules::document::{Destinations, Document, Recipients, Rule};
+use crate::rules::document::{Destinations, Document, Rule};
 
 impl OptionalFamilies {
     /// Returns the optional families that a build needs in order to read a policy.
@@ -44,9 +44,9 @@ impl OptionalFamilies {
 fn families_in_rule(rule: &Rule) -> impl Iterator<Item = Family> {
     let destinations = match &rule.matches.to {
         Destinations::Addresses(addresses) => Some(addresses),
-        Destinations::Allowlist | Destinations::Any => None,
+        Destinations::Allowlist | Destinations::Any | Destinations::List(_) => None,
     };
-    let addresses = destinations.into_iter().chain(&rule.matches.contracts).flatten();
+    let addresses = destinations.into_iter().chain(rule.matches.contracts.named()).flatten();
     let limited = rule.limits.iter().filter_map(|limit| limit.asset.as_ref());
     let tokens = rule.matches.assets.iter().flatten().chain(limited).filter_map(family_of_asset);
     let kinds = rule.matches.kinds.iter().flatten().filter_map(family_of_kind);
@@ -55,8 +55,8 @@ fn families_in_rule(rule: &Rule) -> impl Iterator<Item = Family> {
 
 fn families_in_budget(budget: &Budget) -> impl Iterator<Item = Family> {
     let exempt = match &budget.except_to {
-        Some(Recipients::Addresses(addresses)) => Some(addresses),
-        Some(Recipients::Allowlist | Recipients::Any | Recipients::List(_)) | None => None,
+        Some(Destinations::Addresses(addresses)) => Some(addresses),
+        Some(Destinations::Allowlist | Destinations::Any | Destinations::List(_)) | None => None,
     };
     exempt.into_iter().flatten().map(Address::family)
 }

@@ -17,7 +17,6 @@ use crate::chains::message::is_message;
 use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{Transaction, WalletKeys};
 use crate::chains::types::Chain;
-use crate::rules::decode;
 use crate::rules::decode::context::decode_context;
 use crate::rules::decode::request::decode_request;
 use crate::rules::deposit::{Sender, SenderError, resolve_sender};
@@ -125,31 +124,6 @@ impl Summary {
     ) -> Result<Self, SummaryError> {
         let transaction = decode_intent(document, intent, keys)?;
         Ok(Self { lines: lines_v2(document, intent, keys, &transaction), transaction })
-    }
-
-    /// Renders version 2 as builds up to 0.1.5 did, which counted less. It is valid only in
-    /// receipts.
-    #[cfg(not(quorate_node_only))]
-    #[must_use]
-    pub fn superseded(document: &Document, intent: &Intent, keys: &dyn WalletKeys) -> Option<Self> {
-        use crate::rules::decode::counting::Counting;
-        use crate::rules::decode::request::decode_from;
-
-        let sender = resolve_sender(document, intent).ok()?;
-        let context = decode_context(document, sender.wallet);
-        let (transaction, _) =
-            decode_from(&sender, &intent.raw_tx, keys, context, Counting::Superseded).ok()?;
-        Some(Self { lines: lines_v2(document, intent, keys, &transaction), transaction })
-    }
-
-    /// Renders version 1 as the released functions do, even if version 2 refuses the request.
-    /// Check [`accepts_v1`] before using it for an approval.
-    #[must_use]
-    pub fn v1(document: &Document, intent: &Intent, keys: &dyn WalletKeys) -> Option<Self> {
-        let sender = resolve_sender(document, intent).ok()?;
-        let decoded = decode::decode(sender.wallet.chain, &intent.raw_tx, keys, &sender.path);
-        let transaction = decoded.ok()?;
-        Some(Self { lines: TransactionSummary::new(document, intent, &transaction), transaction })
     }
 }
 

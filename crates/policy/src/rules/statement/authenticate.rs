@@ -2,7 +2,7 @@
 //!
 //! A *statement* is a signed text, such as an approval. Its *assurance* is the kind of credential
 //! that signed it, which a group of the policy may restrict. An *assertion* is a passkey's WebAuthn
-//! signature. The released [`Signature`] has no variant for one, so it travels in `Signature::Ssh`.
+//! signature.
 
 use super::{Signature, SignatureError, SignedStatement, batch, signed_hash};
 use crate::base::assurance::Assurance;
@@ -29,8 +29,8 @@ impl SignedStatement {
     #[must_use]
     pub fn assertion(&self) -> Option<Assertion> {
         match &self.signature {
-            Signature::Ed25519(_) => None,
-            Signature::Ssh(line) => Assertion::from_line(line)
+            Signature::Ed25519(_) | Signature::Ssh(_) => None,
+            Signature::Passkey(line) => Assertion::from_line(line)
                 .or_else(|| batch::parse(line).map(|(_, assertion)| assertion)),
         }
     }
@@ -67,8 +67,7 @@ impl SignedStatement {
             (Signature::Ssh(pem), CredentialKey::Ssh(key)) => {
                 Ok(sshsig::authenticate(key, &self.body, pem)?)
             }
-            (Signature::Ed25519(_), CredentialKey::Ssh(_))
-            | (Signature::Ssh(_), CredentialKey::Ed25519(_)) => Err(SignatureError::WrongKind),
+            _ => Err(SignatureError::WrongKind),
         }
     }
 

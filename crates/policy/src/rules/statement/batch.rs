@@ -7,11 +7,7 @@
 //! webauthn-batch HASHES AUTHENTICATOR_DATA CLIENT_DATA SIGNATURE
 //! ```
 //!
-//! The challenge is the tagged hash of that list. A build without batches does not count such an
-//! approval.
-//!
-//! The signature line travels in `Signature::Ssh`, the released variant for signatures in text
-//! form.
+//! The challenge is the tagged hash of that list.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64URL;
@@ -35,7 +31,7 @@ pub fn batch_challenge(hashes: &[[u8; 32]]) -> [u8; 32] {
 /// Returns whether a statement's signature has the form of a batch approval.
 #[must_use]
 pub fn is_batched(signed: &SignedStatement) -> bool {
-    matches!(signed.signature(), Signature::Ssh(line) if line.starts_with(PREFIX))
+    matches!(signed.signature(), Signature::Passkey(line) if line.starts_with(PREFIX))
 }
 
 /// Returns the challenge that a statement's assertion must answer. Returns `None` for a batch that
@@ -44,7 +40,7 @@ pub fn is_batched(signed: &SignedStatement) -> bool {
 pub fn challenge_of(signed: &SignedStatement) -> Option<[u8; 32]> {
     let own = signed_hash(signed.body());
     match signed.signature() {
-        Signature::Ssh(line) if is_batched(signed) => {
+        Signature::Passkey(line) if is_batched(signed) => {
             let (hashes, _) = parse(line)?;
             (approves(signed) && hashes.contains(&own)).then(|| batch_challenge(&hashes))
         }

@@ -42,7 +42,7 @@ impl SignedStatement {
     /// # Errors
     /// [`StatementError`] if the text is not a valid statement.
     pub fn with_assertion(body: Vec<u8>, assertion: &Assertion) -> Result<Self, StatementError> {
-        Self::new(body, Signature::Ssh(assertion.to_line()))
+        Self::new(body, Signature::Passkey(assertion.to_line()))
     }
 }
 
@@ -60,7 +60,7 @@ pub fn sign_batch(
     let hashes: Vec<u8> = bodies.iter().flat_map(|body| signed_hash(body)).collect();
     let line = format!("{PREFIX}{} {}", BASE64URL.encode(hashes), assertion.to_words());
     let sign = |body| {
-        let signed = SignedStatement::new(body, Signature::Ssh(line.clone()))?;
+        let signed = SignedStatement::new(body, Signature::Passkey(line.clone()))?;
         approves(&signed).then_some(signed).ok_or(StatementError::BadValue { key: "decision" })
     };
     bodies.into_iter().map(sign).collect()

@@ -11,7 +11,7 @@ use crate::chains::types::{Asset, Kind};
 use crate::rules::document::budget::{Budget, BudgetSplit};
 use crate::rules::document::prices::BudgetUnit;
 use crate::rules::document::units::Units;
-use crate::rules::document::{Document, Effect, PolicyRule, Recipients, RuleCriteria};
+use crate::rules::document::{Destinations, Document, Effect, Match, Rule};
 
 /// The explanation of one entry of a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub fn explain_policy(document: &Document) -> Vec<ExplainedEntry> {
     };
 
     let mut explained = Vec::new();
-    for rule in document.policy_rules() {
+    for rule in document.rules() {
         let entry = find("rule", rule.id.as_str());
         explained.extend(entry.map(|entry| explain_rule(document, rule, entry)));
     }
@@ -89,7 +89,7 @@ impl ExplainedEntry {
     }
 }
 
-fn explain_rule(document: &Document, rule: &PolicyRule, entry: &Difference) -> ExplainedEntry {
+fn explain_rule(document: &Document, rule: &Rule, entry: &Difference) -> ExplainedEntry {
     let subject = match rule.effect {
         Effect::Allow => format!("{} may", initiators(entry)),
         Effect::Deny if rule.matches.initiators.is_none() => "nobody may".to_owned(),
@@ -119,13 +119,13 @@ fn explain_rule(document: &Document, rule: &PolicyRule, entry: &Difference) -> E
     ExplainedEntry::new(entry, text, details)
 }
 
-fn is_about_payments(rule: &PolicyRule) -> bool {
-    let RuleCriteria { contracts, types, kinds, .. } = &rule.matches;
+fn is_about_payments(rule: &Rule) -> bool {
+    let Match { contracts, types, kinds, .. } = &rule.matches;
     let is_for_texts = kinds.as_ref().is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
     !contracts.is_specified() && types.is_none() && !is_for_texts
 }
 
-fn assets(document: &Document, rule: &PolicyRule) -> String {
+fn assets(document: &Document, rule: &Rule) -> String {
     let units = Units::of_wallets(document, rule.matches.wallets.as_ref());
     let name = |asset: &Asset| match (units.unit(*asset), asset) {
         (Ok((symbol, _)), _) => symbol.to_owned(),
@@ -195,8 +195,7 @@ fn explain_budget(budget: &Budget, entry: &Difference) -> ExplainedEntry {
 
 /// Lists the members of each group that approves payments.
 fn approver_groups(document: &Document) -> Vec<ExplainedEntry> {
-    let groups: BTreeSet<_> =
-        document.approval_rules().flat_map(PolicyRule::approver_groups).collect();
+    let groups: BTreeSet<_> = document.approval_rules().flat_map(Rule::approver_groups).collect();
     let explained = groups.into_iter().map(|group| {
         let members = Vec::from_iter(document.members(group).iter().map(ToString::to_string));
         ExplainedEntry {
@@ -226,11 +225,11 @@ fn wallets(entry: &Difference) -> String {
     }
 }
 
-fn recipients(to: &Recipients, entry: &Difference, key: &str) -> String {
+fn recipients(to: &Destinations, entry: &Difference, key: &str) -> String {
     match to {
-        Recipients::Any => "any address".to_owned(),
-        Recipients::List(list) => format!("address list {list}"),
-        Recipients::Addresses(_) | Recipients::Allowlist => values(entry, key).join(", "),
+        Destinations::Any => "any address".to_owned(),
+        Destinations::List(list) => format!("address list {list}"),
+        Destinations::Addresses(_) | Destinations::Allowlist => values(entry, key).join(", "),
     }
 }
 

@@ -1,11 +1,11 @@
 //! Findings about address lists.
 
 use super::{Lint, named_recipients, wallets_of};
-use crate::rules::document::{Document, PolicyRule};
+use crate::rules::document::{Document, Rule};
 
 /// Explains why a rule's list can have no entry that the rule matches.
-pub(super) fn never_matches(document: &Document, rule: &PolicyRule) -> Option<String> {
-    let list = document.list_named_by(rule)?;
+pub(super) fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
+    let list = document.list_of(rule)?;
     let wallets = wallets_of(document, &rule.matches);
     let overlaps = wallets.iter().any(|wallet| list.chains.contains(&wallet.chain))
         && rule.matches.assets.as_ref().is_none_or(|assets| !assets.is_disjoint(&list.assets));

@@ -10,9 +10,7 @@ use crate::base::amount::Amount;
 use crate::chains::types::{Asset, Chain, Kind};
 use crate::rules::document::budget::Budget;
 use crate::rules::document::prices::BudgetUnit;
-use crate::rules::document::{
-    Document, Effect, PolicyRule, PolicyWallet, Requirement, RuleCriteria,
-};
+use crate::rules::document::{Document, Effect, Match, Requirement, Rule, Wallet};
 
 /// Returns the findings about a document's budgets.
 #[must_use]
@@ -49,7 +47,7 @@ pub fn lint_budgets(document: &Document) -> Vec<Advice> {
 
 /// Returns whether a budget bounds the total that a rule pays without approval, apart from exempt
 /// recipients. `each` alone does not, because a payment can be split.
-pub(super) fn bound_unapproved_total(document: &Document, rule: &PolicyRule) -> bool {
+pub(super) fn bound_unapproved_total(document: &Document, rule: &Rule) -> bool {
     document.budgets().iter().any(|budget| {
         (lets_nothing_fit(budget) || (budget.max.is_some() && !budget.is_hard_cap()))
             && !budget.ignores_other_assets
@@ -58,20 +56,20 @@ pub(super) fn bound_unapproved_total(document: &Document, rule: &PolicyRule) -> 
 }
 
 /// Returns whether a hard cap bounds the amount of every request that a rule matches.
-pub(super) fn has_hard_cap(document: &Document, rule: &PolicyRule) -> bool {
+pub(super) fn has_hard_cap(document: &Document, rule: &Rule) -> bool {
     bounding(document, rule).any(|budget| budget.is_hard_cap() && !budget.ignores_other_assets)
 }
 
 /// Returns the budgets that have an amount and cover all wallets, initiators and recipients of a
 /// rule.
-fn bounding<'d>(document: &'d Document, rule: &PolicyRule) -> impl Iterator<Item = &'d Budget> {
+fn bounding<'d>(document: &'d Document, rule: &Rule) -> impl Iterator<Item = &'d Budget> {
     document.budgets().iter().filter(move |budget| {
         budget.unit.is_some() && budget.except_to.is_none() && covers_all(document, budget, rule)
     })
 }
 
 /// Returns whether a budget covers all wallets and initiators of a rule.
-fn covers_all(document: &Document, budget: &Budget, rule: &PolicyRule) -> bool {
+fn covers_all(document: &Document, budget: &Budget, rule: &Rule) -> bool {
     let has_initiators = budget.initiators.as_ref().is_none_or(|covered| {
         rule.matches.initiators.as_ref().is_some_and(|allowed| allowed.is_subset(covered))
     });
@@ -92,7 +90,7 @@ fn intersection<T: Ord + Clone>(
 }
 
 /// Returns whether a budget covers some of the requests that a rule matches.
-pub(super) fn overlaps(budget: &Budget, rule: &PolicyRule) -> bool {
+pub(super) fn overlaps(budget: &Budget, rule: &Rule) -> bool {
     intersects(budget.wallets.as_ref(), rule.matches.wallets.as_ref())
         && intersects(budget.initiators.as_ref(), rule.matches.initiators.as_ref())
 }
@@ -101,21 +99,18 @@ fn lets_nothing_fit(budget: &Budget) -> bool {
     budget.each == Some(Amount::ZERO) || budget.max == Some(Amount::ZERO) || budget.count == Some(0)
 }
 
-fn rules_under<'d>(
-    document: &'d Document,
-    budget: &Budget,
-) -> impl Iterator<Item = &'d PolicyRule> {
-    let rules = document.policy_rules().iter();
+fn rules_under<'d>(document: &'d Document, budget: &Budget) -> impl Iterator<Item = &'d Rule> {
+    let rules = document.rules().iter();
     rules.filter(|rule| rule.effect == Effect::Allow && overlaps(budget, rule))
 }
 
-fn wallets_of<'d>(document: &'d Document, budget: &Budget) -> Vec<&'d PolicyWallet> {
-    let matches = RuleCriteria { wallets: budget.wallets.clone(), ..RuleCriteria::default() };
+fn wallets_of<'d>(document: &'d Document, budget: &Budget) -> Vec<&'d Wallet> {
+    let matches = Match { wallets: budget.wallets.clone(), ..Match::default() };
     document.wallets_matching(&matches).collect()
 }
 
 /// Warns if `above` can never be met, or can be met without anybody seeing the payment.
-fn check_approvers(document: &Document, budget: &Budget, above: &PolicyRule) -> Vec<Advice> {
+fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice> {
     // An approver who has no allow rule never initiates a payment.
     let mut initiators = Some(BTreeSet::new());
     for rule in rules_under(document, budget) {
@@ -142,7 +137,7 @@ fn check_approvers(document: &Document, budget: &Budget, above: &PolicyRule) -> 
 }
 
 /// Warns of the rules whose payments are never charged, or expire before `above` is met.
-fn check_rules(document: &Document, budget: &Budget, above: &PolicyRule) -> Vec<Advice> {
+fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice> {
     let mut found = Vec::new();
     for rule in rules_under(document, budget) {
         if always_meets(rule, above) {
@@ -165,7 +160,7 @@ fn check_rules(document: &Document, budget: &Budget, above: &PolicyRule) -> Vec<
 }
 
 /// Returns whether every way to meet a rule also meets `above`.
-fn always_meets(rule: &PolicyRule, above: &PolicyRule) -> bool {
+fn always_meets(rule: &Rule, above: &Rule) -> bool {
     let is_implied = |(first, alternative): (&Requirement, Option<&Requirement>)| {
         let suffices = |given: &Requirement| {
             let mut options = [first].into_iter().chain(alternative);
@@ -224,7 +219,7 @@ fn check_assets(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Opti
 }
 
 /// Warns of the assets that a budget ignores, and that a rule pays without approval or limit.
-fn check_ignored(document: &Document, budget: &Budget, rule: &PolicyRule) -> Option<Advice> {
+fn check_ignored(document: &Document, budget: &Budget, rule: &Rule) -> Option<Advice> {
     // Only the requests that both cover matter.
     let mut rule = rule.clone();
     rule.matches.wallets = intersection(budget.wallets.as_ref(), rule.matches.wallets.as_ref());
@@ -277,7 +272,7 @@ fn check_rent(document: &Document, budget: &Budget, unit: &BudgetUnit) -> Option
         let coin = document.denomination(chain, Asset::Native);
         coin.is_some_and(|coin| coin.rate(unit).is_some())
     };
-    let pays_rent = |wallet: &&PolicyWallet| {
+    let pays_rent = |wallet: &&Wallet| {
         wallet.chain.implementation().token_accounts().is_some()
             && wallet.kinds.contains(&Kind::SplTransfer)
             && !is_measured(wallet.chain)

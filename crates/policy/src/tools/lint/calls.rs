@@ -6,11 +6,11 @@ use super::Lint;
 use crate::chains::calls::definition::AssetSource;
 use crate::chains::types::{Address, Asset, Chain, Kind};
 use crate::chains::{family_of_address, token_at};
-use crate::rules::document::{Allowed, Document, PolicyRule};
+use crate::rules::document::{Allowed, Document, Rule};
 
 /// Warns about an allow rule whose limits do not count what its calls or messages move.
-pub(super) fn check(document: &Document, rule: &PolicyRule, report: &mut impl FnMut(Lint, String)) {
-    let PolicyRule { matches, target, .. } = rule;
+pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    let Rule { matches, target, .. } = rule;
     let mut uncounted = |message: &str| report(Lint::CallNotCounted, message.to_owned());
     if matches.types.is_some() {
         // Typed data of a named other kind is counted in full.
@@ -53,7 +53,7 @@ pub(super) fn check(document: &Document, rule: &PolicyRule, report: &mut impl Fn
 
 /// Returns the names of the built-in functions that a rule names by contract and selector, and
 /// `None` if it also names another.
-fn built_in_functions(document: &Document, rule: &PolicyRule) -> BTreeSet<Option<&'static str>> {
+fn built_in_functions(document: &Document, rule: &Rule) -> BTreeSet<Option<&'static str>> {
     let wallets = document.wallets_matching(&rule.matches);
     let chains: BTreeSet<Chain> = wallets.map(|wallet| wallet.chain).collect();
     let mut found = BTreeSet::new();
@@ -71,14 +71,14 @@ fn built_in_functions(document: &Document, rule: &PolicyRule) -> BTreeSet<Option
 
 /// Returns whether the calls that a rule names can have transfers of other kinds than
 /// `contract_call`.
-pub(super) fn has_decoded_calls(document: &Document, rule: &PolicyRule) -> bool {
+pub(super) fn has_decoded_calls(document: &Document, rule: &Rule) -> bool {
     !rule.target.transfers.is_empty()
         || !rule.matches.selectors.is_specified()
         || built_in_functions(document, rule).iter().any(Option::is_some)
 }
 
 /// Returns whether the function that a rule defines makes transfers of this kind.
-pub(super) fn defines_kind(rule: &PolicyRule, kind: Kind) -> bool {
+pub(super) fn defines_kind(rule: &Rule, kind: Kind) -> bool {
     rule.target.transfers.iter().any(|template| match template.asset {
         AssetSource::Constant(Asset::Native) => kind == Kind::Transfer,
         _ => kind.class() == Kind::Erc20Transfer,
@@ -86,7 +86,7 @@ pub(super) fn defines_kind(rule: &PolicyRule, kind: Kind) -> bool {
 }
 
 /// Returns the assets that a rule's function can move, if its definition and `fields` fix them.
-pub(super) fn defined_assets(rule: &PolicyRule) -> Option<BTreeSet<Asset>> {
+pub(super) fn defined_assets(rule: &Rule) -> Option<BTreeSet<Asset>> {
     let definition = rule.target.definition()?;
     // Coins can be attached to any call.
     let mut assets = BTreeSet::from([Asset::Native]);

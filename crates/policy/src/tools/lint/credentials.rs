@@ -84,8 +84,11 @@ fn single_credential(document: &Document) -> Option<Advice> {
     // People who have left stay in the document without groups and need no spare credential.
     let names =
         names(document, |person| person.credentials.len() == 1 && !person.groups.is_empty())?;
-    // A document that passes `--strict` with a build without passkeys must pass it with this one.
-    let level = if document.needs_passkey_support() { Level::Warning } else { Level::Note };
+    // `--strict` asks for spare credentials only in a policy with passkeys or options of groups.
+    let mut keys = document.people().values().flat_map(|person| person.credentials.values());
+    let has_passkey = keys.any(|key| matches!(key, CredentialKey::Passkey(_)));
+    let has_options = document.groups_with_options().next().is_some();
+    let level = if has_passkey || has_options { Level::Warning } else { Level::Note };
     Some(Advice::new(
         level,
         format!("only one credential is enrolled for {names}"),

@@ -3,8 +3,7 @@
 use super::{Advice, Level};
 use crate::base::id::GroupId;
 use crate::base::time::Period;
-use crate::rules::document::semantics::policy_needs_closing;
-use crate::rules::document::{Document, PolicyRule};
+use crate::rules::document::{Document, Rule};
 
 /// Returns a note for each weak default that a document has kept. None is a warning: each can be
 /// intended, and a warning fails `policy lint --strict`.
@@ -16,7 +15,7 @@ pub fn lint_defaults(document: &Document) -> Vec<Advice> {
     };
     let authority = document.authority();
 
-    if !policy_needs_closing(document) {
+    if document.schema() < 3 {
         note(
             "the schema is lower than 3, so some changes that allow more count as tightenings",
             &[
@@ -64,7 +63,7 @@ pub fn lint_defaults(document: &Document) -> Vec<Advice> {
 fn sole_group(document: &Document) -> Option<&GroupId> {
     let authority = document.authority();
     let group = &authority.loosen.quorum.first()?.group;
-    let approvers = document.approval_rules().flat_map(PolicyRule::approver_groups);
+    let approvers = document.approval_rules().flat_map(Rule::approver_groups);
     let governors = authority.loosen.quorum.iter().map(|requirement| &requirement.group);
     let is_sole = governors.chain(approvers).all(|other| other == group);
     (is_sole && authority.freeze.contains(group)).then_some(group)

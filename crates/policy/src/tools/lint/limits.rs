@@ -8,10 +8,10 @@ use crate::base::amount::Amount;
 use crate::base::quota_share::QuotaShare;
 use crate::chains::types::{Asset, Chain, Kind};
 use crate::governance::classify::rule_contains;
-use crate::rules::document::{Document, Effect, Limit, PolicyRule, Recipients, Scope};
+use crate::rules::document::{Destinations, Document, Effect, Limit, Rule, Scope};
 
 /// Warns about outflow that an allow rule does not limit.
-pub(super) fn check(document: &Document, rule: &PolicyRule, report: &mut impl FnMut(Lint, String)) {
+pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
     let limits = Vec::from_iter(rules_applying_with(document, rule).flat_map(|it| &it.limits));
     let only_texts = rule.matches.kinds.as_ref();
     let only_texts = only_texts.is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
@@ -36,14 +36,14 @@ pub(super) fn check(document: &Document, rule: &PolicyRule, report: &mut impl Fn
 /// Returns the allow rules that match whenever a rule does, including that rule.
 pub(super) fn rules_applying_with<'d>(
     document: &'d Document,
-    rule: &PolicyRule,
-) -> impl Iterator<Item = &'d PolicyRule> {
-    let allowing = document.policy_rules().iter().filter(|other| other.effect == Effect::Allow);
+    rule: &Rule,
+) -> impl Iterator<Item = &'d Rule> {
+    let allowing = document.rules().iter().filter(|other| other.effect == Effect::Allow);
     allowing.filter(move |other| other.id == rule.id || rule_contains(document, other, rule))
 }
 
 /// Warns about a per-transaction limit that a windowed limit makes unreachable.
-fn check_order(document: &Document, rule: &PolicyRule, report: &mut impl FnMut(Lint, String)) {
+fn check_order(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
     for tx in rule.limits.iter().filter(|limit| limit.scope == Scope::Tx) {
         let windows =
             rule.limits.iter().filter(|limit| limit.scope != Scope::Tx && limit.asset == tx.asset);
@@ -68,7 +68,7 @@ fn check_order(document: &Document, rule: &PolicyRule, report: &mut impl FnMut(L
 /// allows is unlimited (attack A87).
 fn check_assets(
     document: &Document,
-    rule: &PolicyRule,
+    rule: &Rule,
     limits: &[&Limit],
     report: &mut impl FnMut(Lint, String),
 ) {
@@ -88,7 +88,7 @@ fn check_assets(
 }
 
 /// Returns the assets that a rule can move, and whether it can also move any token.
-pub(super) fn moved_assets(document: &Document, rule: &PolicyRule) -> (BTreeSet<Asset>, bool) {
+pub(super) fn moved_assets(document: &Document, rule: &Rule) -> (BTreeSet<Asset>, bool) {
     let wallets = wallets_of(document, &rule.matches);
     let makes = |kind: Kind| {
         let wanted = rule.matches.kinds.as_ref();
@@ -110,8 +110,8 @@ pub(super) fn moved_assets(document: &Document, rule: &PolicyRule) -> (BTreeSet<
     let named = match (&rule.matches.assets, &rule.matches.to) {
         (Some(assets), _) => Some(assets.clone()),
         (None, _) if defined.is_some() => defined,
-        (None, Recipients::Allowlist) => Some(listed()),
-        (None, _) => document.list_named_by(rule).map(|list| list.assets.clone()),
+        (None, Destinations::Allowlist) => Some(listed()),
+        (None, _) => document.list_of(rule).map(|list| list.assets.clone()),
     };
 
     let tokens = [Kind::Erc20Approve, Kind::Erc20Transfer, Kind::SplTransfer];
@@ -130,7 +130,7 @@ pub fn lint_limit_chains(document: &Document) -> Vec<Advice> {
     let remedy = "for one total, write a [[budget]], which counts across chains";
     let mut found = Vec::new();
 
-    for rule in document.policy_rules() {
+    for rule in document.rules() {
         let wallets = document.wallets_matching(&rule.matches);
         let decoded = wallets.filter(|wallet| wallet.chain.decodes_effects());
         let chains: BTreeSet<Chain> = decoded.map(|wallet| wallet.chain).collect();
@@ -165,7 +165,7 @@ pub(super) fn describe(limit: &Limit) -> String {
 }
 
 /// Explains the effective size of each windowed limit that several nodes share.
-pub(super) fn shares(document: &Document, rule: &PolicyRule, nodes: Nodes) -> Vec<Warning> {
+pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warning> {
     let named = document.keepers().map(BTreeSet::len);
     let named = named.and_then(|count| u16::try_from(count).ok());
     let holders = named.unwrap_or(nodes.parties);

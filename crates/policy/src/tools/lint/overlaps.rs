@@ -12,13 +12,13 @@ use crate::governance::classify::rule_contains;
 use crate::rules::document::relayer::is_top_up_machine;
 use crate::rules::document::units::format::network_unit;
 use crate::rules::document::{
-    Document, Effect, Limit, PolicyRule, Recipients, Requirement, RuleCriteria, Scope,
+    Destinations, Document, Effect, Limit, Match, Requirement, Rule, Scope,
 };
 
 /// Returns the warnings about allow rules whose limits or approvals also bind another rule.
 #[must_use]
 pub fn lint_overlaps(document: &Document) -> Vec<Advice> {
-    let rules = document.policy_rules().iter();
+    let rules = document.rules().iter();
     let rules = Vec::from_iter(rules.filter(|rule| rule.effect == Effect::Allow));
 
     let mut found = Vec::new();
@@ -50,7 +50,7 @@ type Finding = (String, Vec<String>);
 /// Rules with different recipients repeat a wallet's limit on purpose, as do those for sweeps and
 /// gas, and those that differ only in their approvals. So does a policy that gives the initiators
 /// budgets.
-fn shared_counter(document: &Document, rule: &PolicyRule, other: &PolicyRule) -> Option<Finding> {
+fn shared_counter(document: &Document, rule: &Rule, other: &Rule) -> Option<Finding> {
     let repeats_limits = rule.limits == other.limits && rule.require != other.require;
     let is_for_peers = !repeats_limits
         && rule.matches.to == other.matches.to
@@ -92,7 +92,7 @@ fn shared_counter(document: &Document, rule: &PolicyRule, other: &PolicyRule) ->
 }
 
 /// Finds a limit that a lower one of `wide` keeps from being reached.
-fn unreachable_limit(document: &Document, rule: &PolicyRule, wide: &PolicyRule) -> Option<Finding> {
+fn unreachable_limit(document: &Document, rule: &Rule, wide: &Rule) -> Option<Finding> {
     let (limit, lower) = rule.limits.iter().find_map(|limit| {
         let lower = wide.limits.iter().find(|lower| is_lower(lower, limit))?;
         Some((limit, lower))
@@ -120,11 +120,7 @@ fn unreachable_limit(document: &Document, rule: &PolicyRule, wide: &PolicyRule) 
 }
 
 /// Finds the approvals of `wide` that a rule without any also needs.
-fn inherited_approvals(
-    document: &Document,
-    rule: &PolicyRule,
-    wide: &PolicyRule,
-) -> Option<Finding> {
+fn inherited_approvals(document: &Document, rule: &Rule, wide: &Rule) -> Option<Finding> {
     // A rule with a delay or an expiry is there to add that condition.
     let is_free = rule.require.is_empty() && rule.delay.as_ms() == 0 && rule.expires.is_none();
     if !is_free || wide.require.is_empty() {
@@ -133,8 +129,8 @@ fn inherited_approvals(
 
     let message =
         format!("it asks for no approval, but rule {} matches the same payments and does", wide.id);
-    let to_everyone = RuleCriteria { to: wide.matches.to.clone(), ..rule.matches.clone() };
-    let to_everyone = PolicyRule { matches: to_everyone, ..rule.clone() };
+    let to_everyone = Match { to: wide.matches.to.clone(), ..rule.matches.clone() };
+    let to_everyone = Rule { matches: to_everyone, ..rule.clone() };
 
     // A budget can replace the approvals only if it frees no more than this rule matches.
     let budget = if !rule_contains(document, &to_everyone, wide) {
@@ -157,13 +153,13 @@ fn inherited_approvals(
 }
 
 /// Returns whether a rule is for gas top-ups, or has the form of one for sweeps.
-fn may_be_for_deposits(document: &Document, rule: &PolicyRule) -> bool {
+fn may_be_for_deposits(document: &Document, rule: &Rule) -> bool {
     let mut initiators = rule.matches.initiators.iter().flatten();
     let mut wallets = document.wallets_matching(&rule.matches);
     let is_internal = match &rule.matches.to {
-        Recipients::Addresses(addresses) => addresses.len() == 1,
-        Recipients::Allowlist => true,
-        Recipients::Any | Recipients::List(_) => false,
+        Destinations::Addresses(addresses) => addresses.len() == 1,
+        Destinations::Allowlist => true,
+        Destinations::Any | Destinations::List(_) => false,
     };
     initiators.any(|id| is_top_up_machine(document, id.as_str()))
         || (is_internal && wallets.any(|wallet| wallet.children.is_some()))
@@ -180,7 +176,7 @@ fn is_lower(lower: &Limit, limit: &Limit) -> bool {
         && lower.max.zip(limit.max).is_some_and(|(lower, max)| lower < max)
 }
 
-fn chains_of(document: &Document, rule: &PolicyRule) -> BTreeSet<Chain> {
+fn chains_of(document: &Document, rule: &Rule) -> BTreeSet<Chain> {
     document.wallets_matching(&rule.matches).map(|wallet| wallet.chain).collect()
 }
 
@@ -195,9 +191,9 @@ fn suggest(change: &str, budget: Option<Vec<String>>) -> Vec<String> {
 /// Writes the budget under which `free` pays up to `limit`, and `approved` decides beyond it.
 fn allowance(
     document: &Document,
-    free: &PolicyRule,
+    free: &Rule,
     limit: &Limit,
-    approved: &PolicyRule,
+    approved: &Rule,
 ) -> Option<Vec<String>> {
     let mut keys = bound_keys(document, free, limit)?;
     keys.push(above_key(approved));
@@ -205,12 +201,12 @@ fn allowance(
 }
 
 /// Writes the budget under which only the recipients of `free` are paid without approval.
-fn exemption(document: &Document, free: &PolicyRule, approved: &PolicyRule) -> Option<Vec<String>> {
+fn exemption(document: &Document, free: &Rule, approved: &Rule) -> Option<Vec<String>> {
     let except_to = match &free.matches.to {
-        Recipients::Addresses(addresses) => quoted_list(addresses),
-        Recipients::Allowlist => "\"allowlist\"".to_owned(),
-        Recipients::List(list) => format!("{{ list = \"{list}\" }}"),
-        Recipients::Any => return None,
+        Destinations::Addresses(addresses) => quoted_list(addresses),
+        Destinations::Allowlist => "\"allowlist\"".to_owned(),
+        Destinations::List(list) => format!("{{ list = \"{list}\" }}"),
+        Destinations::Any => return None,
     };
     let nothing = written_amount(document, free, Asset::Native, Amount::ZERO)?;
     let keys = vec![format!("each = {nothing}"), above_key(approved)];
@@ -218,7 +214,7 @@ fn exemption(document: &Document, free: &PolicyRule, approved: &PolicyRule) -> O
 }
 
 /// Writes a budget for the wallets and initiators of a rule.
-fn budget_table(rule: &PolicyRule, except_to: Option<String>, keys: Vec<String>) -> Vec<String> {
+fn budget_table(rule: &Rule, except_to: Option<String>, keys: Vec<String>) -> Vec<String> {
     let initiators = match &rule.initiator_group {
         Some(group) => Some(format!("{{ group = \"{group}\" }}")),
         None => rule.matches.initiators.as_ref().map(quoted_list),
@@ -241,7 +237,7 @@ fn budget_table(rule: &PolicyRule, except_to: Option<String>, keys: Vec<String>)
 }
 
 /// Writes a limit as the keys of a budget, if a budget can express it.
-fn bound_keys(document: &Document, rule: &PolicyRule, limit: &Limit) -> Option<Vec<String>> {
+fn bound_keys(document: &Document, rule: &Rule, limit: &Limit) -> Option<Vec<String>> {
     let mut keys = Vec::new();
     match limit.scope {
         Scope::Destination => return None,
@@ -261,7 +257,7 @@ fn bound_keys(document: &Document, rule: &PolicyRule, limit: &Limit) -> Option<V
 }
 
 /// Writes a rule's approvals and delay as a budget's `above`.
-fn above_key(rule: &PolicyRule) -> String {
+fn above_key(rule: &Rule) -> String {
     let keys = |asked: &Requirement| format!("group = \"{}\", min = {}", asked.group, asked.min);
     let require = rule.requirements().map(|(first, alternative)| match alternative {
         Some(other) => format!("{{ {}, or = {{ {} }} }}", keys(first), keys(other)),
@@ -278,7 +274,7 @@ fn above_key(rule: &PolicyRule) -> String {
 /// Writes an amount as a TOML string, if its asset has the same unit on all of the rule's chains.
 fn written_amount(
     document: &Document,
-    rule: &PolicyRule,
+    rule: &Rule,
     asset: Asset,
     amount: Amount,
 ) -> Option<String> {

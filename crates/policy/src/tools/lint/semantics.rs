@@ -6,8 +6,8 @@ use super::{Advice, Level};
 use crate::base::time::Period;
 use crate::chains::types::{Asset, Kind};
 use crate::governance::classify::wrapped::wrapped_payers;
-use crate::rules::document::semantics::Semantics;
-use crate::rules::document::{Document, Effect, PolicyRule, Recipients};
+use crate::rules::document::legacy::Semantics;
+use crate::rules::document::{Destinations, Document, Effect, Rule};
 use crate::rules::evaluate::explicit::ExplicitOperation;
 use crate::rules::evaluate::wrapped::covers_coins;
 
@@ -22,7 +22,7 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
         details.extend((document.oldest_semantics() == Semantics::Legacy).then_some(SUBMISSION));
         Advice::new(Level::Note, message, &details)
     };
-    let allows = || document.policy_rules().iter().filter(|rule| rule.effect == Effect::Allow);
+    let allows = || document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
 
     let mut found = Vec::new();
     // These are the operations that older builds let a wildcard allow.
@@ -43,9 +43,7 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
 
     let payers: BTreeSet<_> =
         allows().flat_map(|rule| wrapped_payers(document, rule, Semantics::Current)).collect();
-    for rule in
-        document.policy_rules().iter().filter(|rule| restricts_wrapped_coins(document, rule))
-    {
+    for rule in document.rules().iter().filter(|rule| restricts_wrapped_coins(document, rule)) {
         if document.wallets_matching(&rule.matches).any(|wallet| payers.contains(&wallet.id)) {
             let message = match rule.effect {
                 Effect::Allow => "its conditions also apply to wrapped SOL",
@@ -60,12 +58,12 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
 
 /// Returns whether a rule on the coin restricts wrapped coins that it does not match as a token.
 /// Limits on the coin are left out, because they apply under either semantics.
-fn restricts_wrapped_coins(document: &Document, rule: &PolicyRule) -> bool {
+fn restricts_wrapped_coins(document: &Document, rule: &Rule) -> bool {
     let matches = &rule.matches;
     let matches_token = matches.assets.is_none()
         && matches.kinds.as_ref().is_none_or(|kinds| kinds.contains(&Kind::SplTransfer))
-        && matches.to != Recipients::Allowlist
-        && document.list_named_by(rule).is_none();
+        && matches.to != Destinations::Allowlist
+        && document.list_of(rule).is_none();
     let restricts = rule.effect == Effect::Deny
         || !rule.require.is_empty()
         || rule.delay > Period::ZERO

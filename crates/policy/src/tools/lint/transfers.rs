@@ -2,21 +2,21 @@
 
 use super::{Advice, Level, Nodes};
 use crate::rules::document::relayer::{Relayer, relayer_of, relayers};
-use crate::rules::document::{Document, Effect, PolicyRule};
+use crate::rules::document::{Document, Effect, Rule};
 use crate::rules::transfers::rounds::acknowledgement_quorum;
 
 /// Returns the findings about a document's relayers. With `nodes`, they include the number of
 /// acknowledgements that an attempt needs.
 #[must_use]
 pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> {
-    let is_served = |rule: &&PolicyRule| {
+    let is_served = |rule: &&Rule| {
         let mut wallets = document.wallets_matching(&rule.matches);
         wallets.any(|wallet| relayer_of(document, wallet.id.as_str()).is_some())
     };
-    let allows = document.policy_rules().iter().filter(|rule| rule.effect == Effect::Allow);
-    let (served, others): (Vec<&PolicyRule>, Vec<&PolicyRule>) = allows.partition(is_served);
+    let allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
+    let (served, others): (Vec<&Rule>, Vec<&Rule>) = allows.partition(is_served);
     let mut found = Vec::new();
-    let (strict, majority): (Vec<&PolicyRule>, Vec<&PolicyRule>) =
+    let (strict, majority): (Vec<&Rule>, Vec<&Rule>) =
         served.into_iter().partition(|rule| rule.is_strict);
     for (rules, is_strict) in [(majority, false), (strict, true)] {
         if !rules.is_empty() {
@@ -34,7 +34,7 @@ pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> 
 
 fn acknowledgements(
     document: &Document,
-    rules: &[&PolicyRule],
+    rules: &[&Rule],
     is_strict: bool,
     nodes: Option<Nodes>,
 ) -> Advice {

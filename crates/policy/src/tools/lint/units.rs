@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::wallets_of;
 use crate::base::amount::{Amount, decimal, grouped};
 use crate::chains::types::{Asset, Coin};
-use crate::rules::document::{Document, RuleCriteria, units};
+use crate::rules::document::{Document, Match, units};
 
 /// The units of one asset under one rule.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(super) enum Units {
 
 impl Units {
     /// Returns the units of an asset for the wallets that `matches` covers.
-    pub(super) fn of(document: &Document, matches: &RuleCriteria, asset: Option<Asset>) -> Self {
+    pub(super) fn of(document: &Document, matches: &Match, asset: Option<Asset>) -> Self {
         let units = units::Units::of_wallets(document, matches.wallets.as_ref());
         if let Some(asset) = asset
             && document.assets().iter().any(|entry| entry.asset == asset)

@@ -2,7 +2,7 @@
 
 use super::{Advice, Level};
 use crate::base::path::path_text;
-use crate::rules::document::{Document, PolicyWallet, Wallet};
+use crate::rules::document::{Document, Wallet};
 use crate::rules::installed::key_history::KeyHistory;
 use crate::rules::installed::networks::{PublicKeyLookup, main_network_of, network_conflicts};
 
@@ -28,18 +28,18 @@ pub fn lint_networks(
 /// Returns a warning for each Bitcoin wallet without `max_change_index`.
 #[must_use]
 pub fn lint_change_bounds(document: &Document) -> Vec<Advice> {
-    let is_unbounded = |wallet: &&PolicyWallet| {
+    let is_unbounded = |wallet: &&Wallet| {
         wallet.chain.implementation().info().owns_child_keys && wallet.max_change_index.is_none()
     };
     let details = [
         "an initiator can move its coins, outside all limits, to change addresses that the watcher and recovery do not cover",
         "upgrade every program that parses the policy, then set max_change_index above the highest change index in use",
     ];
-    let warning = |wallet: &PolicyWallet| {
+    let warning = |wallet: &Wallet| {
         let message = format!("wallet {} has no max_change_index", wallet.id);
         Advice::new(Level::Warning, message, &details)
     };
-    document.policy_wallets().values().filter(is_unbounded).map(warning).collect()
+    document.wallets().values().filter(is_unbounded).map(warning).collect()
 }
 
 /// Returns a warning for each wallet with deposit addresses on its change branch.

@@ -6,6 +6,9 @@ use quorate_policy::message::Refusal;
 use quorate_policy::transaction;
 use serde_json::{Value, json};
 
+use quorate_policy::ethereum;
+use quorate_policy::internal::{AccountError, DecodeError};
+
 use super::{TOKEN, read, refused, vectors};
 
 /// Kind, asset, recipient, amount.
@@ -196,7 +199,13 @@ fn a102_a_safe_batch_holds_only_plain_calls() {
     let whole = hex::decode(data.as_str().unwrap().trim_start_matches("0x")).unwrap();
     let refused = |bytes: &[u8]| {
         let hex = json!(format!("0x{}", hex::encode(bytes)));
-        batch(&|all| all["data"] = hex.clone()) == Err(Refusal::Batch.into())
+        matches!(
+            batch(&|all| all["data"] = hex.clone()),
+            Err(DecodeError::Message(Refusal::Batch)
+                | DecodeError::Ethereum(ethereum::Refusal::Account(
+                    AccountError::BatchEncoding(_) | AccountError::BatchEntry { .. }
+                )))
+        )
     };
     for end in 0..whole.len() {
         assert!(refused(&whole[..end]), "{end} bytes");

@@ -34,10 +34,10 @@ fn invalid_lists_and_references_are_refused() {
 }
 
 #[test]
-fn released_types_show_a_list_rule_as_matching_nothing() {
+fn a_rule_names_its_list() {
     let document = parse(&text(RULE));
-    assert_eq!(document.rules()[0].matches.to, Destinations::Addresses([].into()));
-    assert!(document.needs_administration_support());
+    let list = document.address_lists().keys().next().unwrap();
+    assert_eq!(document.rules()[0].matches.to, Destinations::List(list.clone()));
 }
 
 #[test]

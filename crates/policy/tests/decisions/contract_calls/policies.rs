@@ -3,7 +3,7 @@
 use quorate_policy::document::Document;
 use quorate_policy::document::compare::compare;
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::{check_tightening, policy_needs_decoding};
+use quorate_policy::internal::check_tightening;
 use quorate_policy::lint::{Lint, lint};
 use quorate_testkit::edit::EditText as _;
 
@@ -56,13 +56,13 @@ fn invalid_definitions_are_refused_with_their_reason() {
 }
 
 #[test]
-fn only_new_keys_need_a_newer_build() {
+fn only_keys_of_schema_2_select_its_classification() {
     let exit = "contract = '0x00000961Ef480Eb55e80D19ad83579A64c007002'";
     for matches in [exit, &code_hash("11"), "domain = 'Exchange', type = 'Order'"] {
-        assert!(policy_needs_decoding(&read(&allow("r", matches, ""))), "{matches}");
+        assert!(!read(&allow("r", matches, "")).predates_nested_calls(), "{matches}");
     }
-    assert!(policy_needs_decoding(&read(&guide())));
-    assert!(!policy_needs_decoding(&read(&allow("r", &by_selector(SAFE, EXEC), ""))));
+    assert!(!read(&guide()).predates_nested_calls());
+    assert!(read(&allow("r", &by_selector(SAFE, EXEC), "")).predates_nested_calls());
 }
 
 #[test]

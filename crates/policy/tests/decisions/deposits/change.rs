@@ -7,7 +7,7 @@ use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::summary::{Summaries, Summary};
-use quorate_policy::internal::{check_tightening, lint_change_bounds, spending_control_in};
+use quorate_policy::internal::{check_tightening, lint_change_bounds};
 use quorate_policy::transaction::{Memory, Remembering, Scheme, WalletKeys as _};
 use quorate_testkit::edit::EditText as _;
 
@@ -144,10 +144,6 @@ fn raising_or_removing_max_change_index_loosens() {
     }
 
     assert_eq!(documents.each_ref().map(|it| lint_change_bounds(it).len()), [0, 0, 1]);
-    assert_eq!(
-        documents.each_ref().map(|it| spending_control_in(it).is_some()),
-        [true, true, false]
-    );
 }
 
 #[test]

@@ -5,7 +5,6 @@ use quorate_policy::document::compare::compare;
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::Intent;
 use quorate_policy::internal::deposit::{ChildRange, WalletSelector};
-use quorate_policy::internal::policy_needs_decoding;
 use serde_json::Value;
 
 use crate::decisions::support::*;
@@ -111,5 +110,5 @@ fn new_children_loosen_the_policy_and_are_shown_to_signers() {
         assert!(text.contains("deposit addresses") && text.contains(new), "{text}");
         assert_eq!(difference.direction.as_str() == "loosens", expected == Change::Loosen);
     }
-    assert!(policy_needs_decoding(&with("m/1/*")) && !policy_needs_decoding(&with("")));
+    assert!(!with("m/1/*").predates_nested_calls() && with("").predates_nested_calls());
 }

@@ -3,7 +3,7 @@
 use quorate_policy::document::Document;
 use quorate_policy::document::compare::{cautions, compare};
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::transfers::{lint_transfers, policy_needs_transfers, prepare};
+use quorate_policy::internal::transfers::{lint_transfers, prepare};
 use quorate_policy::lint::Nodes;
 use quorate_testkit::edit::EditText as _;
 
@@ -46,20 +46,6 @@ fn invalid_relayers_and_observers_are_refused() {
     ] {
         let error = Document::parse(edited(from, to).as_bytes()).unwrap_err().to_string();
         assert!(error.contains(words), "{to}: {error}");
-    }
-}
-
-#[test]
-fn every_new_key_needs_the_new_frame_version() {
-    assert!(!policy_needs_transfers(&parse(&document(ANYWHERE))));
-    for text in [
-        text(ANYWHERE),
-        document(&service("observer", "svc:observer-1")),
-        document(&format!("{ANYWHERE}acknowledgements = 'majority'")),
-        document("").edit(PAYOUT, &format!("{PAYOUT}top_ups_only = false\n")),
-        format!("relayer = []\n{}", document("")),
-    ] {
-        assert!(policy_needs_transfers(&parse(&text)), "{text}");
     }
 }
 

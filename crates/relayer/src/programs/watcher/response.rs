@@ -117,7 +117,7 @@ impl Responder {
         };
 
         let delivered = deliver_freeze(client, &statement).await;
-        // The next step replaces a freeze that has ended, or that an older coordinator calls a replay.
+        // The next step replaces a freeze that has ended or expired.
         if let Ok(_) | Err(Error::Fix(Fix::Conflict { .. } | Fix::Malformed { .. })) = delivered {
             self.undelivered = None;
         }

@@ -17,7 +17,6 @@ use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
 use super::render::{Role, SummaryItem};
 use super::spend::{Source, Spend};
-use super::unsupported::Unsupported;
 use super::{BitcoinRefusal, MAX_DATA, coins, data};
 use crate::base::amount::Amount;
 use crate::base::digest::{self, Tag};
@@ -150,13 +149,13 @@ impl Outputs {
 
 fn check_anchor(output: usize, satoshi: u64, is_second: bool) -> Result<(), DecodeError> {
     let cause = if is_second {
-        Unsupported::SecondAnchor { output }
+        BitcoinRefusal::SecondAnchor { output }
     } else if satoshi > MAX_ANCHOR {
-        Unsupported::AnchorValue { output, satoshi }
+        BitcoinRefusal::AnchorValue { output, satoshi }
     } else {
         return Ok(());
     };
-    Err(DecodeError::new(BitcoinRefusal::NotAnAddress { output }, cause))
+    Err(cause.into())
 }
 
 fn terms(

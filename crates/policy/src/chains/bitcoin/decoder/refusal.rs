@@ -1,9 +1,11 @@
 //! Errors of the PSBT decoder.
 
+use super::anchor::MAX_ANCHOR;
 use super::{MAX_CHANGE_NUMBER, MAX_RATE, MAX_WEIGHT};
 
 /// The reason for refusing a PSBT. Inputs and outputs are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum BitcoinRefusal {
     /// The outputs are worth more than the inputs, or a sum overflows.
     #[error("the outputs are worth more than the inputs")]
@@ -112,6 +114,55 @@ pub enum BitcoinRefusal {
     Worthless {
         /// The index of the input.
         input: usize,
+    },
+    /// An anchor output holds too much.
+    #[error(
+        "output {output} is an anchor (P2A) of {satoshi} satoshi, which anybody can spend; lower it to at most {MAX_ANCHOR}"
+    )]
+    AnchorValue {
+        /// The index of the output.
+        output: usize,
+        /// Its value.
+        satoshi: u64,
+    },
+    /// There are two anchor outputs.
+    #[error("output {output} is a second anchor (P2A); remove it")]
+    SecondAnchor {
+        /// The index of the output.
+        output: usize,
+    },
+    /// No input needs a signature.
+    #[error("all inputs are anchors (P2A), so there is nothing to sign; add a coin of the wallet")]
+    OnlyAnchors,
+    /// The wallet cannot spend the script type of an input.
+    #[error(
+        "input {input} is {found}, which is not supported: this wallet spends only {supported}; remove the input from the transaction"
+    )]
+    InputType {
+        /// The index of the input.
+        input: usize,
+        /// Its script type.
+        found: &'static str,
+        /// The script type of the wallet.
+        supported: &'static str,
+    },
+    /// A third party has signed an input.
+    #[error(
+        "input {input} is already signed and is not the wallet's: payjoin and other transactions with third-party inputs are not supported; submit a PSBT that spends only the wallet's coins"
+    )]
+    Payjoin {
+        /// The index of the input.
+        input: usize,
+    },
+    /// The transaction would be relayed with fewer inputs.
+    #[error(
+        "the transaction is larger than what Bitcoin nodes relay, {MAX_WEIGHT} weight units; split it: {fit} of its {inputs} inputs fit with these outputs"
+    )]
+    TooManyInputs {
+        /// The number of inputs.
+        inputs: usize,
+        /// The number that fit.
+        fit: u64,
     },
 }
 

@@ -16,7 +16,7 @@ use super::BitcoinRefusal;
 use super::anchor::is_anchor;
 use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
-use super::unsupported::{Unsupported, check_unsigned, explain_input};
+use super::unsupported::{check_unsigned, explain_input};
 use crate::base::path::path_text;
 use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{Hash, Scheme, Task, Tweak};
@@ -104,8 +104,7 @@ pub(super) fn sources(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Source>,
     }
 
     if sources.iter().all(|source| source.spend().is_none()) {
-        let released = BitcoinRefusal::NotOurs { input: 0, path: path_text(&wallet.own.path) };
-        return Err(DecodeError::new(released, Unsupported::OnlyAnchors));
+        return Err(BitcoinRefusal::OnlyAnchors.into());
     }
     Ok(sources)
 }

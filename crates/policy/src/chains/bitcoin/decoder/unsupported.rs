@@ -1,44 +1,15 @@
 //! Names the PSBT features that the decoder does not support.
 //!
-//! The released error enums are exhaustive and cannot gain variants. A `DecodeError` therefore
-//! holds both the precise cause and the closest released variant. `claims` is the PSBT's unverified
-//! data about an input.
+//! `claims` is the PSBT's unverified data about an input.
 
 use bitcoin::hashes::Hash as _;
 use bitcoin::{Script, ScriptBuf, WPubkeyHash};
 
-use super::anchor::MAX_ANCHOR;
+use super::BitcoinRefusal;
 use super::owner::Wallet;
 use super::psbt::{self, Psbt};
-use super::{BitcoinRefusal, MAX_WEIGHT};
 use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::Scheme;
-
-/// The precise cause of a [`BitcoinRefusal`]. Inputs and outputs are counted from 0.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub(super) enum Unsupported {
-    #[error(
-        "output {output} is an anchor (P2A) of {satoshi} satoshi, which anybody can spend; lower it to at most {MAX_ANCHOR}"
-    )]
-    AnchorValue { output: usize, satoshi: u64 },
-    #[error("output {output} is a second anchor (P2A); remove it")]
-    SecondAnchor { output: usize },
-    #[error("all inputs are anchors (P2A), so there is nothing to sign; add a coin of the wallet")]
-    OnlyAnchors,
-    #[error(
-        "input {input} is {found}, which is not supported: this wallet spends only {supported}; remove the input from the transaction"
-    )]
-    InputType { input: usize, found: &'static str, supported: &'static str },
-    #[error(
-        "input {input} is already signed and is not the wallet's: payjoin and other transactions with third-party inputs are not supported; submit a PSBT that spends only the wallet's coins"
-    )]
-    Payjoin { input: usize },
-    #[error(
-        "the transaction is larger than what Bitcoin nodes relay, {MAX_WEIGHT} weight units; split it: {fit} of its {inputs} inputs fit with these outputs"
-    )]
-    TooManyInputs { inputs: usize, fit: u64 },
-}
 
 /// Refuses a PSBT in which an input has its final script.
 pub(super) fn check_unsigned(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<(), DecodeError> {
@@ -61,17 +32,15 @@ pub(super) fn check_unsigned(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<(), D
                 .is_some_and(|output| super::is_anchor(&output.script_pubkey))
     });
 
-    let released = BitcoinRefusal::Field(field);
-    Err(if is_own || is_complete {
-        released.into()
-    } else {
-        DecodeError::new(released, Unsupported::Payjoin { input })
-    })
+    if is_own || is_complete {
+        return Err(BitcoinRefusal::Field(field).into());
+    }
+    Err(BitcoinRefusal::Payjoin { input }.into())
 }
 
-/// Adds the script type to the refusal of an input, if the wallet cannot spend that type.
+/// Refuses an input for its script type instead, if the wallet cannot spend that type.
 pub(super) fn explain_input(
-    released: BitcoinRefusal,
+    refusal: BitcoinRefusal,
     input: usize,
     tx_in: &bitcoin::TxIn,
     claims: &psbt::Input,
@@ -80,14 +49,14 @@ pub(super) fn explain_input(
     let spent = claims.claimed_output(tx_in);
     let Some(found) = spent.and_then(|output| script_type(&output.script_pubkey, claims, wallet))
     else {
-        return released.into();
+        return refusal.into();
     };
 
     let supported = match wallet.scheme {
         Scheme::Bip340 => "single-key P2TR (Taproot) outputs",
         Scheme::Ecdsa | Scheme::Ed25519 => "P2WPKH (native SegWit) outputs",
     };
-    DecodeError::new(released, Unsupported::InputType { input, found, supported })
+    BitcoinRefusal::InputType { input, found, supported }.into()
 }
 
 /// Names a script type that the wallet cannot spend. It relies on key hints, because clients remove

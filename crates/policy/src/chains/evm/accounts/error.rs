@@ -1,13 +1,8 @@
 //! The reasons for refusing the calls of a Safe or a smart account.
 //!
-//! These are contract wallets that make calls for their owners. The released error enums are
-//! exhaustive and cannot gain variants. A `DecodeError` therefore holds both the precise cause and
-//! the closest released variant.
+//! These are contract wallets that make calls for their owners.
 
 use crate::chains::evm::abi::AbiError;
-use crate::chains::evm::decoder;
-use crate::chains::message;
-use crate::chains::refusal::DecodeError;
 
 /// Error of decoding a Safe batch, a user operation or the `execute` call of a smart account.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -105,20 +100,4 @@ pub enum AccountError {
         /// The account.
         account: String,
     },
-}
-
-impl From<AccountError> for DecodeError {
-    fn from(error: AccountError) -> Self {
-        match error {
-            AccountError::BatchEncoding(_) | AccountError::BatchEntry { .. } => {
-                Self::new(message::MessageRefusal::Batch, error)
-            }
-            AccountError::Encoding { function, .. }
-            | AccountError::Arguments { function, .. }
-            | AccountError::Bundle { function, .. } => {
-                Self::new(decoder::EvmRefusal::Arguments { function }, error)
-            }
-            _ => Self::new(message::MessageRefusal::Malformed, error),
-        }
-    }
 }

@@ -1,11 +1,6 @@
-//! Reasons for refusing a call that the released [`EvmRefusal`] has no variant for.
-//!
-//! The released error enums are exhaustive and cannot gain variants. A `DecodeError` therefore
-//! holds both the precise cause and the closest released variant.
+//! Reasons for refusing the call of a built-in function.
 
-use crate::chains::evm::EvmRefusal;
 use crate::chains::evm::abi::AbiError;
-use crate::chains::refusal::DecodeError;
 use crate::chains::types::Address;
 
 /// The reason for refusing a contract call.
@@ -70,23 +65,4 @@ pub enum CallError {
         /// The maximum number.
         max: usize,
     },
-}
-
-impl From<CallError> for DecodeError {
-    fn from(error: CallError) -> Self {
-        let released = match error {
-            CallError::Arguments { function, .. } | CallError::Suffix { function, .. } => {
-                EvmRefusal::Arguments { function }
-            }
-            CallError::Credentials => EvmRefusal::Arguments { function: "deposit" },
-            CallError::NftBatch { .. } => {
-                EvmRefusal::Arguments { function: "safeBatchTransferFrom" }
-            }
-            CallError::Length { .. } => EvmRefusal::Arguments { function: "a staking contract" },
-            CallError::TooDeep { .. } | CallError::TooMany { .. } => {
-                EvmRefusal::Arguments { function: "a batch" }
-            }
-        };
-        Self::new(released, error)
-    }
 }

@@ -10,7 +10,7 @@ use alloy_primitives::{Signature, U256};
 use bitcoin::secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use bitcoin::secp256k1::{Message, Secp256k1, VerifyOnly};
 
-use super::TransactionError;
+use super::EvmRefusal;
 use crate::chains::evm::calls::CallReader;
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
@@ -28,7 +28,7 @@ pub(super) fn read(
     let count = tx.authorization_list.len();
     let max = MAX_AUTHORIZATIONS;
     if !(1..=max).contains(&count) {
-        return Err(TransactionError::AuthorizationCount { count, max }.into());
+        return Err(EvmRefusal::AuthorizationCount { count, max }.into());
     }
 
     let own = own_accounts(wallet)?;
@@ -36,16 +36,16 @@ pub(super) fn read(
     for (index, authorization) in tx.authorization_list.iter().enumerate() {
         let is_for_all_chains = authorization.chain_id.is_zero();
         if !is_for_all_chains && authorization.chain_id != U256::from(tx.chain_id) {
-            return Err(TransactionError::AuthorizationChain { index }.into());
+            return Err(EvmRefusal::AuthorizationChain { index }.into());
         }
 
         let signature = authorization.signature().ok();
         let signer = signature
             .and_then(|signature| recover(&secp, authorization.signature_hash().0, &signature));
-        let signer = signer.ok_or(TransactionError::AuthorizationSignature { index })?;
+        let signer = signer.ok_or(EvmRefusal::AuthorizationSignature { index })?;
         let account = Address::Ethereum(signer);
         if own.contains(&account) {
-            return Err(TransactionError::OwnDelegation { index, account }.into());
+            return Err(EvmRefusal::OwnDelegation { index, account }.into());
         }
 
         let code = authorization.address.into_array();
@@ -72,7 +72,7 @@ fn own_accounts(wallet: &WalletRef<'_>) -> Result<BTreeSet<Address>, DecodeError
         // Refuse if the wallet has deposit addresses (`children`), because the signer could be one.
         // An address does not reveal its path, and a range can have billions of them.
         if policy.children.is_some() {
-            return Err(TransactionError::PossibleOwnDelegation.into());
+            return Err(EvmRefusal::PossibleOwnDelegation.into());
         }
         paths.extend(policy.queries.paths_of_key(policy.key_id));
     }

@@ -4,7 +4,6 @@
 //! messages set the latter with ComputeBudget instructions, and version 1 in its header. A `Draft`
 //! collects the transfers and summary lines of a message, one instruction at a time.
 
-use crate::chains::solana::error::MessageError;
 use crate::chains::solana::known::Program;
 use crate::chains::solana::program::{BudgetRequest, is_heap_size};
 use crate::chains::solana::wire::v1::Config;
@@ -55,7 +54,7 @@ impl Draft<'_> {
     }
 
     /// Returns the highest possible fee in lamports, regardless of who pays it.
-    pub(super) fn fee(&mut self) -> Result<u64, MessageError> {
+    pub(super) fn fee(&mut self) -> Result<u64, SolanaRefusal> {
         let priority = match &self.message.format {
             Format::Legacy | Format::V0 => self.budget.priority_fee(self.message),
             Format::V1(config) => Some(read_config(config, &mut self.effects.lines)?),
@@ -81,16 +80,16 @@ impl Budget {
 
 /// Adds the lines of a version 1 configuration and returns its priority fee, which is a total in
 /// lamports and does not depend on the compute units.
-fn read_config(config: &Config, lines: &mut Vec<String>) -> Result<u64, MessageError> {
+fn read_config(config: &Config, lines: &mut Vec<String>) -> Result<u64, SolanaRefusal> {
     const KNOWN_BITS: u32 = 0b1_1111;
     let [fee_low, fee_high, unit_limit, data_limit, heap_size] =
         [0, 1, 2, 3, 4].map(|bit| config.value(bit));
     // Refuse unknown bits, because a field that Solana defines later could raise the fee.
     if config.mask & !KNOWN_BITS != 0 || fee_low.is_some() != fee_high.is_some() {
-        return Err(MessageError::ConfigMask { mask: config.mask });
+        return Err(SolanaRefusal::ConfigMask { mask: config.mask });
     }
     if let Some(bytes) = heap_size.filter(|bytes| !is_heap_size(*bytes)) {
-        return Err(MessageError::HeapSize { bytes });
+        return Err(SolanaRefusal::HeapSize { bytes });
     }
 
     lines.push(render::unit_limit(unit_limit.unwrap_or(0)));

@@ -13,7 +13,6 @@
 //! *Rent* is the deposit that a Solana account must hold to exist.
 
 use super::{Draft, repeated};
-use crate::chains::solana::error::MessageError;
 use crate::chains::solana::known::Program;
 use crate::chains::solana::program::AccountType;
 use crate::chains::solana::{SolanaRefusal, render, rent};
@@ -91,11 +90,11 @@ impl Draft<'_> {
         destination: Address,
         lamports: u64,
         instruction: usize,
-    ) -> Result<(), MessageError> {
+    ) -> Result<(), SolanaRefusal> {
         // Refuse to split into the wallet's own address: all later deposits to it would belong to
         // the source's withdraw authority.
         if destination == self.wallet {
-            return Err(MessageError::WalletAsNewAccount { instruction });
+            return Err(SolanaRefusal::WalletAsNewAccount { instruction });
         }
         // Refuse a source that this message has created: while uninitialised, it authorises a split
         // with its own key instead of the wallet's.
@@ -112,7 +111,7 @@ impl Draft<'_> {
         source: Address,
         destination: Address,
         instruction: usize,
-    ) -> Result<(), MessageError> {
+    ) -> Result<(), SolanaRefusal> {
         // Refuse a destination that this message has created: its delegation counts only its
         // funding, and would miss the merged stake.
         self.check_existing(destination, instruction)?;
@@ -123,9 +122,9 @@ impl Draft<'_> {
     }
 
     /// Refuses an account that an earlier instruction of this message creates.
-    fn check_existing(&self, account: Address, instruction: usize) -> Result<(), MessageError> {
+    fn check_existing(&self, account: Address, instruction: usize) -> Result<(), SolanaRefusal> {
         if self.created.contains_key(&account) {
-            return Err(MessageError::NewStakeAccount { instruction, account });
+            return Err(SolanaRefusal::NewStakeAccount { instruction, account });
         }
         Ok(())
     }

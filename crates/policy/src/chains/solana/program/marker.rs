@@ -8,8 +8,8 @@
 use super::system::read_seed;
 use super::{Action, Context, address, number};
 use crate::base::codec::Reader;
+use crate::chains::solana::SolanaRefusal;
 use crate::chains::solana::attempt::{create_marker, reclaim_marker};
-use crate::chains::solana::error::MessageError;
 use crate::chains::solana::marker::{Marker, SEED_PREFIX};
 
 const CREATE_WITH_SEED: u32 = 3;
@@ -17,7 +17,7 @@ const ALLOCATE_WITH_SEED: u32 = 9;
 const TRANSFER_WITH_SEED: u32 = 11;
 
 /// Decodes a System instruction whose seed has the reserved prefix. Returns `None` for any other.
-pub(super) fn interpret(context: &Context<'_>) -> Result<Option<Action>, MessageError> {
+pub(super) fn interpret(context: &Context<'_>) -> Result<Option<Action>, SolanaRefusal> {
     let Some((code, seed)) = seed_of(context.data) else {
         return Ok(None);
     };
@@ -40,7 +40,7 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Option<Action>, Message
         let accounts = expected.accounts.iter().map(|account| &account.address);
         (expected.data == context.data && accounts.eq(&context.accounts)).then_some(action)
     });
-    action.map(Some).ok_or(MessageError::ReservedSeed { instruction: context.instruction })
+    action.map(Some).ok_or(SolanaRefusal::ReservedSeed { instruction: context.instruction })
 }
 
 /// Returns the discriminator and the seed in the data of a System instruction that has one.

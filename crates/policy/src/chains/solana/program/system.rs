@@ -36,11 +36,9 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, SolanaRefusal> 
         ADVANCE_NONCE => advance_nonce(context, rest),
         WITHDRAW_NONCE => withdraw_nonce(context, rest),
         INITIALIZE_NONCE => initialize_nonce(context, rest),
-        ASSIGN if context.read(rest, address) == Ok(Program::Stake.address()) => {
-            allocate(context, ASSIGN)
-        }
+        ASSIGN if context.read(rest, address) == Ok(Program::Stake.address()) => allocate(context),
         ALLOCATE if context.read(rest, number) == Ok(AccountType::Stake.space()) => {
-            allocate(context, ALLOCATE)
+            allocate(context)
         }
         ALLOCATE_WITH_SEED => allocate_with_seed(context, rest),
         code => Err(context.unknown(code)),
@@ -117,9 +115,9 @@ fn check_seed(
 }
 
 /// Decodes `Allocate` or `Assign` of a stake account with its own key.
-fn allocate(context: &Context<'_>, code: u32) -> Result<Action, SolanaRefusal> {
+fn allocate(context: &Context<'_>) -> Result<Action, SolanaRefusal> {
     let [account] = context.accounts("new stake account")?;
-    Ok(Action::AllocateStake { account, signs: true, name: context.name(), code })
+    Ok(Action::AllocateStake { account, signs: true, name: context.name() })
 }
 
 fn allocate_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, SolanaRefusal> {
@@ -134,7 +132,7 @@ fn allocate_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Sola
     context.check_authority(signer)?;
     check_seed(context, account, seed, AccountType::Stake)?;
     let name = context.name();
-    Ok(Action::AllocateStake { account, signs: false, name, code: ALLOCATE_WITH_SEED })
+    Ok(Action::AllocateStake { account, signs: false, name })
 }
 
 fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, SolanaRefusal> {

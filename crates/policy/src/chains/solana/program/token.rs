@@ -9,7 +9,6 @@
 use super::{AccountType, Action, Context, NewTokenAccount, Token, address, number};
 use crate::base::amount::Amount;
 use crate::chains::solana::derive::{TokenProgram, associated_token_account};
-use crate::chains::solana::error::MessageError;
 use crate::chains::solana::known::{NATIVE_MINTS, Program, RENT, SYSTEM};
 use crate::chains::solana::{SolanaRefusal, rent};
 use crate::chains::transaction::Transfer;
@@ -25,7 +24,7 @@ pub(super) const TRANSFER_CHECKED: u8 = 12;
 const CLOSE_ACCOUNT: u8 = 9;
 const UNWRAP_LAMPORTS: u8 = 45;
 
-pub(super) fn interpret(context: &Context<'_>) -> Result<Action, MessageError> {
+pub(super) fn interpret(context: &Context<'_>) -> Result<Action, SolanaRefusal> {
     const INITIALIZE_ACCOUNT: u8 = 1;
     const TRANSFER: u8 = 3;
     const INITIALIZE_ACCOUNT_2: u8 = 16;
@@ -89,18 +88,18 @@ fn sync(context: &Context<'_>, rest: &[u8]) -> Result<Action, SolanaRefusal> {
 
 /// Decodes `CloseAccount`, which may pay only the sender or the wallet's main address. Any token
 /// account could hold wrapped SOL, which goes along with the rent.
-fn close(context: &Context<'_>, rest: &[u8]) -> Result<Action, MessageError> {
+fn close(context: &Context<'_>, rest: &[u8]) -> Result<Action, SolanaRefusal> {
     context.read(rest, |_| Ok(()))?;
     let [account, to, authority] = context.accounts("token account, destination, authority")?;
     context.check_authority(authority)?;
     if to != *context.wallet && !(context.is_main_address)(&to) {
-        return Err(balance_to_third_party(context, CLOSE_ACCOUNT, account, to));
+        return Err(balance_to_third_party(context, account, to));
     }
     Ok(Action::Close { account, to })
 }
 
 /// Decodes `UnwrapLamports`, which takes an amount or the whole balance out of wrapped SOL.
-fn unwrap(context: &Context<'_>, rest: &[u8]) -> Result<Action, MessageError> {
+fn unwrap(context: &Context<'_>, rest: &[u8]) -> Result<Action, SolanaRefusal> {
     let lamports = match rest {
         [0] => None,
         [1, amount @ ..] => Some(context.read(amount, number)?),
@@ -114,21 +113,16 @@ fn unwrap(context: &Context<'_>, rest: &[u8]) -> Result<Action, MessageError> {
         Some(lamports) => {
             Ok(Action::Withdraw { account, purpose: AccountType::WrappedSol, to, lamports })
         }
-        None => Err(balance_to_third_party(context, UNWRAP_LAMPORTS, account, to)),
+        None => Err(balance_to_third_party(context, account, to)),
     }
 }
 
-fn balance_to_third_party(
-    context: &Context<'_>,
-    code: u8,
-    account: Address,
-    to: Address,
-) -> MessageError {
+fn balance_to_third_party(context: &Context<'_>, account: Address, to: Address) -> SolanaRefusal {
     let instruction = context.instruction;
     let name = context.name();
     let account = Box::new(account);
     let to = Box::new(to);
-    MessageError::BalanceToThirdParty { instruction, name, code: code.into(), account, to }
+    SolanaRefusal::BalanceToThirdParty { instruction, name, account, to }
 }
 
 /// Decodes `TransferCheckedWithFee`. The chain verifies the stated fee against the mint.

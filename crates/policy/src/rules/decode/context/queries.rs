@@ -8,7 +8,7 @@ use crate::base::id::{RuleId, WalletId};
 use crate::chains::calls::definition::FunctionDefinition;
 use crate::chains::context::queries::PolicyQueries;
 use crate::chains::types::{Address, Asset, Selector};
-use crate::rules::document::{Document, Effect, PolicyRule};
+use crate::rules::document::{Document, Effect, Rule};
 
 impl PolicyQueries for Document {
     fn paths_of_key(&self, key_id: &[u8; 32]) -> Vec<&[u32]> {
@@ -53,25 +53,19 @@ impl PolicyQueries for Document {
 }
 
 /// Returns the assets on whose amounts a rule depends.
-pub(crate) fn bounded_assets(rule: &PolicyRule) -> impl Iterator<Item = Asset> {
+pub(crate) fn bounded_assets(rule: &Rule) -> impl Iterator<Item = Asset> {
     let over = rule.matches.amount_over.and(rule.matches.assets.as_ref());
     let limited = rule.limits.iter().filter_map(|limit| limit.max.and(limit.asset));
     over.into_iter().flatten().copied().chain(limited)
 }
 
 /// Returns the rules that cover a wallet, without restrictions.
-pub(crate) fn own_rules<'d>(
-    policy: &'d Document,
-    id: &WalletId,
-) -> impl Iterator<Item = &'d PolicyRule> {
-    policy.policy_rules().iter().filter(|rule| covers(rule, id))
+pub(crate) fn own_rules<'d>(policy: &'d Document, id: &WalletId) -> impl Iterator<Item = &'d Rule> {
+    policy.rules().iter().filter(|rule| covers(rule, id))
 }
 
 /// Returns the restrictions that cover a wallet.
-fn restrictions_of<'d>(
-    policy: &'d Document,
-    id: &WalletId,
-) -> impl Iterator<Item = &'d PolicyRule> {
+fn restrictions_of<'d>(policy: &'d Document, id: &WalletId) -> impl Iterator<Item = &'d Rule> {
     policy
         .restrictions()
         .bounds()
@@ -79,16 +73,16 @@ fn restrictions_of<'d>(
         .filter(|rule| covers(rule, id))
 }
 
-fn covers(rule: &PolicyRule, wallet: &WalletId) -> bool {
+fn covers(rule: &Rule, wallet: &WalletId) -> bool {
     rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(wallet))
 }
 
 /// Returns whether a rule has a limit on an asset.
-fn limits(rule: &PolicyRule, asset: Asset) -> bool {
+fn limits(rule: &Rule, asset: Asset) -> bool {
     rule.limits.iter().any(|limit| limit.asset == Some(asset))
 }
 
 /// Returns whether a rule matches an asset by name.
-fn matches(rule: &PolicyRule, asset: Asset) -> bool {
+fn matches(rule: &Rule, asset: Asset) -> bool {
     rule.matches.assets.as_ref().is_some_and(|assets| assets.contains(&asset))
 }

@@ -21,7 +21,7 @@ use crate::rules::document::prices::{
 };
 use crate::rules::document::rule::{read_above, read_destinations};
 use crate::rules::document::units::format::network_unit_among;
-use crate::rules::document::{PolicyRule, Recipients};
+use crate::rules::document::{Destinations, Rule};
 
 /// The maximum number of budgets in a document.
 const MAX_BUDGETS: usize = 32;
@@ -39,7 +39,7 @@ struct BudgetCriteria {
     wallets: Option<BTreeSet<WalletId>>,
     initiators: Option<BTreeSet<PrincipalId>>,
     initiator_group: Option<GroupId>,
-    except_to: Option<Recipients>,
+    except_to: Option<Destinations>,
 }
 
 /// The parts of a document that budgets refer to.
@@ -87,7 +87,7 @@ fn chains_of(parts: &Parts, wallets: Option<&BTreeSet<WalletId>>) -> BTreeSet<Ch
 
 impl BudgetReader<'_> {
     fn read_list(&self, list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Vec<Budget>> {
-        problems.note_spending_control("budget");
+        problems.note_schema_3_key("budget");
         let items = list.items(problems)?;
         if let Some(beyond) = items.get(MAX_BUDGETS) {
             return beyond.fault(format!("at most {MAX_BUDGETS} budgets are allowed"), problems);
@@ -216,9 +216,9 @@ impl BudgetReader<'_> {
         &self,
         value: &Value<'_, '_>,
         problems: &mut Problems<'_>,
-    ) -> Option<Recipients> {
+    ) -> Option<Destinations> {
         let recipients = read_destinations(value, problems)?;
-        if recipients == Recipients::Any {
+        if recipients == Destinations::Any {
             let message =
                 "except_to = \"any\" would exempt every payment; name a list or addresses";
             return value.fault(message, problems);
@@ -243,7 +243,7 @@ impl BudgetReader<'_> {
         value: &Value<'_, '_>,
         id: Option<&RuleId>,
         problems: &mut Problems<'_>,
-    ) -> Option<PolicyRule> {
+    ) -> Option<Rule> {
         let above = read_above(value, id, problems)?;
         let known = named_groups(self.parts).into_iter().map(|group| group.as_str());
         let groups = above.approver_groups().map(|group| group.as_str());

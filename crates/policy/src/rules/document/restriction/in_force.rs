@@ -13,7 +13,7 @@ use super::{BlockList, Measure, Restriction};
 use crate::base::record_id::RecordId;
 use crate::chains::token_accounts;
 use crate::chains::types::Address;
-use crate::rules::document::{Document, PolicyRule, Rule};
+use crate::rules::document::{Document, Rule};
 
 /// The most mints for which the token accounts of block-listed owners are cached.
 const MAX_CACHED_MINTS: usize = 64;
@@ -25,9 +25,9 @@ type Owners = BTreeMap<Address, Address>;
 #[derive(Default)]
 pub(crate) struct InForce {
     all: Vec<Arc<Restriction>>,
-    denies: Vec<PolicyRule>,
+    denies: Vec<Rule>,
     /// The limits and delays, as rules that add conditions but allow nothing.
-    bounds: Vec<PolicyRule>,
+    bounds: Vec<Rule>,
     /// For each address the first restriction that lists it.
     listed: BTreeMap<Address, usize>,
     /// A token account does not reveal its owner, so the accounts of all listed owners are derived
@@ -48,8 +48,8 @@ impl InForce {
         let mut bounds = Vec::new();
         for restriction in &all {
             match &restriction.measure {
-                Measure::Deny(rule) => denies.push(PolicyRule::of_restriction(rule)),
-                Measure::Bound(rule) => bounds.push(PolicyRule::of_restriction(rule)),
+                Measure::Deny(rule) => denies.push(Rule::clone(rule)),
+                Measure::Bound(rule) => bounds.push(Rule::clone(rule)),
                 Measure::BlockList(_) => {}
             }
         }
@@ -68,11 +68,11 @@ impl InForce {
         self.all.iter().map(|restriction| restriction.record)
     }
 
-    pub(crate) fn denies(&self) -> impl Iterator<Item = &PolicyRule> {
+    pub(crate) fn denies(&self) -> impl Iterator<Item = &Rule> {
         self.denies.iter()
     }
 
-    pub(crate) fn bounds(&self) -> impl Iterator<Item = &PolicyRule> {
+    pub(crate) fn bounds(&self) -> impl Iterator<Item = &Rule> {
         self.bounds.iter()
     }
 
@@ -131,11 +131,7 @@ impl Document {
     /// [rules](Self::rules) allow their wallets, and allow nothing themselves. Only a document from
     /// a [`Book`](crate::records::Book) has restrictions.
     pub fn bounds(&self) -> impl Iterator<Item = &Rule> {
-        let all = self.restrictions.all.iter();
-        all.filter_map(|restriction| match &restriction.measure {
-            Measure::Bound(rule) => Some(&**rule),
-            Measure::BlockList(_) | Measure::Deny(_) => None,
-        })
+        self.restrictions.bounds.iter()
     }
 
     pub(crate) fn restrictions(&self) -> &InForce {

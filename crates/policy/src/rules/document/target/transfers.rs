@@ -18,7 +18,7 @@ use crate::chains::calls::definition::{
 use crate::chains::calls::signature::{AbiType, Signature};
 use crate::chains::token_address;
 use crate::chains::types::{Address, Asset, SpellingError};
-use crate::rules::document::{Allowed, RuleCriteria};
+use crate::rules::document::{Allowed, Match};
 
 /// The maximum number of entries in `transfers`.
 const MAX_TEMPLATES: usize = 16;
@@ -26,7 +26,7 @@ const MAX_TEMPLATES: usize = 16;
 pub(super) fn read_transfers(
     value: &Value<'_, '_>,
     signature: &Signature,
-    matches: &RuleCriteria,
+    matches: &Match,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<TransferTemplate>> {
     let templates = value.list(problems, |item, p| {
@@ -128,7 +128,7 @@ fn parse_amount(text: &str, signature: &Signature) -> Result<AmountSource, Strin
 fn check_template(
     template: &TransferTemplate,
     signature: &Signature,
-    matches: &RuleCriteria,
+    matches: &Match,
 ) -> Result<(), &'static str> {
     let (constant, recipient) = match &template.to {
         RecipientSource::Argument(path) => (None, signature.resolve(path)),

@@ -15,9 +15,9 @@ use crate::chains::intent::SignedIntent;
 use crate::chains::payload::{Attempt, TransferIntent};
 use crate::chains::transaction::Transaction;
 use crate::chains::types::Asset;
-use crate::rules::decode::context::wallet_context;
+use crate::rules::decode::context::decode_context;
 use crate::rules::deposit::sweep::holds;
-use crate::rules::document::semantics::Semantics;
+use crate::rules::document::legacy::Semantics;
 use crate::rules::document::units::format::unit;
 use crate::rules::evaluate::conditions::Evaluation;
 use crate::rules::evaluate::reason::{Code, Reason};
@@ -46,7 +46,7 @@ pub(super) fn check<'a>(
     }
 
     let Request { wallet, transaction, remarks, path, .. } = request;
-    let context = wallet_context(evaluation.document, wallet);
+    let context = decode_context(evaluation.document, wallet);
     let view = AttemptView {
         wallet: WalletRef { chain: wallet.chain, keys: evaluation.keys, path, context },
         raw: &attempt.transaction,

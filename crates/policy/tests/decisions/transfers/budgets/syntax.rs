@@ -1,7 +1,6 @@
 //! Mistakes in `[[budget]]` and `[prices]`, each refused with its line and what to write instead.
 
 use quorate_policy::document::Document;
-use quorate_policy::internal::spending_control_in;
 
 use super::*;
 
@@ -25,7 +24,6 @@ fn assert_refused(text: &str, place: &str, words: &str) {
 
 #[test]
 fn a_mistyped_value_is_refused_in_its_line() {
-    assert!(spending_control_in(&parse(&valid())).is_some());
     for (old, new, words) in [
         ("wallet = 'hot'", "wallet = 'hto'", "no wallet hto; define it, or write hot"),
         ("initiator = 'alice'", "initiator = 'alcie'", "or write alice"),

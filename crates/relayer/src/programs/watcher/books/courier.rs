@@ -22,8 +22,8 @@ use crate::{
     time::now_ms,
 };
 
-/// The longest pause after failures. An older coordinator, or one that keeps another watcher's
-/// books, refuses every call.
+/// The longest pause after failures. A coordinator that keeps another watcher's books refuses every
+/// call.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 /// The task that sends pages.

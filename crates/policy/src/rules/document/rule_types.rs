@@ -1,4 +1,4 @@
-//! A rule with every key of its `[[rule]]` table, as the evaluator and the classifier read it.
+//! A rule of the policy, and the criteria by which it selects transfers.
 //!
 //! A decoder splits a transaction into *transfers*, each a movement of one asset or one call. A
 //! rule's *criteria* select transfers. Its *conditions* (limits, approvals, delay and expiry) apply
@@ -16,28 +16,31 @@ use crate::chains::types::{Address, Asset, Kind, Selector};
 
 /// One rule. Every rule that matches a transfer applies; their order does not matter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PolicyRule {
-    pub(crate) id: RuleId,
-    pub(crate) effect: Effect,
-    pub(crate) matches: RuleCriteria,
+pub struct Rule {
+    /// The name.
+    pub id: RuleId,
+    /// Whether it allows or denies.
+    pub effect: Effect,
+    /// The transfers that it matches.
+    pub matches: Match,
     /// The group whose members `matches.initiators` are, if the document names one.
-    pub(crate) initiator_group: Option<GroupId>,
+    pub initiator_group: Option<GroupId>,
     /// The function, creation code or typed-data domain that the rule names.
     pub(crate) target: RuleTarget,
     /// The spending limits; empty for a deny rule.
-    pub(crate) limits: Vec<Limit>,
+    pub limits: Vec<Limit>,
     /// The required approvals; empty for a deny rule.
-    pub(crate) require: Vec<Requirement>,
+    pub require: Vec<Requirement>,
     /// The `or` of each requirement that has one, by that requirement's group.
     pub(crate) alternatives: BTreeMap<GroupId, Requirement>,
     /// The time that a node must wait after first seeing the request.
-    pub(crate) delay: Period,
+    pub delay: Period,
     pub(crate) delay_from: DelayStart,
     /// The time after first seeing the request from which a node no longer signs.
-    pub(crate) expires: Option<Period>,
+    pub expires: Option<Period>,
     /// Whether the rule has `acknowledgements = "strict"`, which raises the number of nodes that
     /// must record a relayer's transaction before it is signed.
-    pub(crate) is_strict: bool,
+    pub is_strict: bool,
 }
 
 /// The event from which a rule's delay runs: its `delay_from` key. The later variant is stricter.
@@ -67,13 +70,13 @@ impl DelayStart {
     }
 }
 
-impl PolicyRule {
+impl Rule {
     /// Returns an allow rule that matches everything and has no condition but these approvals.
     pub(crate) fn requiring(id: RuleId, require: Vec<Requirement>) -> Self {
         Self {
             id,
             effect: Effect::Allow,
-            matches: RuleCriteria::default(),
+            matches: Match::default(),
             initiator_group: None,
             target: RuleTarget::default(),
             limits: Vec::new(),
@@ -108,41 +111,45 @@ impl PolicyRule {
 
 /// The criteria by which a rule selects transfers. All must hold, and `None` sets no criterion.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RuleCriteria {
-    pub(crate) wallets: Option<BTreeSet<WalletId>>,
+pub struct Match {
+    /// The wallets.
+    pub wallets: Option<BTreeSet<WalletId>>,
     /// The kinds of transfer, including those that the kind `transfer` stands for.
-    pub(crate) kinds: Option<BTreeSet<Kind>>,
-    pub(crate) to: Recipients,
+    pub kinds: Option<BTreeSet<Kind>>,
+    /// The recipients.
+    pub to: Destinations,
     /// The people and machines. A group in the text is replaced by its members.
-    pub(crate) initiators: Option<BTreeSet<PrincipalId>>,
+    pub initiators: Option<BTreeSet<PrincipalId>>,
     /// The called contracts or, in a rule with `types`, the contracts that verify the message.
-    pub(crate) contracts: CallKey<Address>,
+    pub contracts: CallKey<Address>,
     /// The selectors of the called functions, also if the rule gives a function's signature.
-    pub(crate) selectors: CallKey<Selector>,
+    pub selectors: CallKey<Selector>,
     /// The primary types of typed data. A rule with types matches only such messages.
-    pub(crate) types: Option<BTreeSet<String>>,
+    pub types: Option<BTreeSet<String>>,
     /// The allowed values of a message's fields, or of a function's arguments, by path.
-    pub(crate) fields: BTreeMap<String, Allowed>,
-    pub(crate) assets: Option<BTreeSet<Asset>>,
+    pub fields: BTreeMap<String, Allowed>,
+    /// The assets.
+    pub assets: Option<BTreeSet<Asset>>,
     /// The amount that the request must exceed in the rule's only asset. The whole transaction is
     /// summed, so splitting a payment into many transfers changes nothing.
-    pub(crate) amount_over: Option<Amount>,
+    pub amount_over: Option<Amount>,
 }
 
 /// The recipients that a rule matches: its `to` key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Recipients {
+pub enum Destinations {
     /// These addresses, and their associated token accounts.
     Addresses(BTreeSet<Address>),
     /// The entries of this address list. Governance records add them; the document has none.
     List(ListId),
     /// The document's `[[address]]` entries for the asset, past their cool-off.
     Allowlist,
+    /// Every address.
     #[default]
     Any,
 }
 
-impl Recipients {
+impl Destinations {
     pub(crate) const fn list_id(&self) -> Option<&ListId> {
         match self {
             Self::List(id) => Some(id),
@@ -157,7 +164,7 @@ impl Recipients {
 
 /// A rule's criterion for the contract or the selector of a call or message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) enum CallKey<T> {
+pub enum CallKey<T> {
     /// The rule sets no criterion.
     #[default]
     Unspecified,
@@ -174,12 +181,15 @@ impl<T: Ord> CallKey<T> {
         values.map_or(Self::Unspecified, Self::OneOf)
     }
 
-    pub(crate) const fn is_specified(&self) -> bool {
+    /// Returns whether the rule sets a criterion.
+    #[must_use]
+    pub const fn is_specified(&self) -> bool {
         !matches!(self, Self::Unspecified)
     }
 
     /// Returns the values that the rule lists, if it lists any.
-    pub(crate) const fn named(&self) -> Option<&BTreeSet<T>> {
+    #[must_use]
+    pub const fn named(&self) -> Option<&BTreeSet<T>> {
         match self {
             Self::OneOf(values) => Some(values),
             Self::Unspecified | Self::MustBeAbsent => None,
@@ -192,7 +202,8 @@ impl<T: Ord> CallKey<T> {
     }
 
     /// Returns whether the rule lists this value.
-    pub(crate) fn names(&self, value: &T) -> bool {
+    #[must_use]
+    pub fn names(&self, value: &T) -> bool {
         self.named().is_some_and(|values| values.contains(value))
     }
 
