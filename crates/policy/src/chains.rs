@@ -8,22 +8,22 @@
 //! An *opaque* message is signed without being decoded.
 
 pub mod address;
-pub(crate) mod attempts;
+pub mod attempts;
 pub mod bitcoin;
-pub(crate) mod calls;
+pub mod calls;
 pub mod conflict;
-pub(crate) mod context;
+pub mod context;
 pub mod evm;
-pub(crate) mod extension;
-pub(crate) mod family;
-pub(crate) mod hooks;
+pub mod extension;
+pub mod family;
+pub mod hooks;
 pub mod intent;
 pub mod message;
 #[cfg(feature = "opaque")]
 mod opaque;
 #[cfg(not(quorate_node_only))]
-pub(crate) mod pasted;
-pub(crate) mod payload;
+pub mod pasted;
+pub mod payload;
 pub(crate) mod refusal;
 #[cfg(feature = "bitcoin")]
 mod secp256k1;

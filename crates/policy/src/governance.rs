@@ -12,7 +12,7 @@
 //! *Governors* are the people who may sign a version, and the *cluster file* is the founding
 //! configuration. A *clause* is a quorum with a delay, set in the policy's `[governance]` table.
 
-pub(crate) mod classify;
+pub mod classify;
 mod error;
 mod freeze;
 #[cfg(not(quorate_node_only))]
@@ -22,7 +22,7 @@ pub(crate) mod key_operation;
 #[cfg(not(quorate_node_only))]
 mod policies;
 mod quorum;
-pub(crate) mod records;
+pub mod records;
 
 pub use self::classify::{Classification, classify};
 pub use self::error::{FreezeError, GovernanceError};
@@ -31,8 +31,8 @@ pub use self::freeze::Phase;
 pub use self::freeze_state::FreezeState;
 pub use self::install::{MAX_SIGNATURES, SignedDocument, check_keepers};
 pub use self::key_operation::{
-    KeyOperation as Matter, KeyOperationError as OrderError, MAX_STATEMENTS, REFRESH_SLACK_MS,
-    STANDING_ATTEMPTS, ScheduledRefreshError as NotDue, authorise, refresh_every, standing_refresh,
+    KeyOperation, KeyOperationError, MAX_STATEMENTS, REFRESH_SLACK_MS, STANDING_ATTEMPTS,
+    ScheduledRefreshError, authorise, refresh_every, standing_refresh,
 };
 #[cfg(not(quorate_node_only))]
 pub use self::policies::{Policies, install};

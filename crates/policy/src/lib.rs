@@ -130,26 +130,41 @@
     )
 )]
 
-mod api;
 mod base;
+pub mod chain;
 mod chains;
 pub mod governance;
-#[doc(hidden)]
-pub mod internal;
 mod rules;
 #[cfg(not(quorate_node_only))]
 mod tools;
+pub mod transaction;
 
 #[cfg(not(quorate_node_only))]
-#[cfg(feature = "bitcoin")]
-pub use self::api::descriptor;
-pub use self::api::{
-    approval, bookings, chain, document, keepers, meter, part, reading, records, transaction,
+pub use self::base::initiator;
+pub use self::base::{
+    amount, child_range, cluster, codec, credential, digest, digits, ed25519, id, passkey,
+    quota_share, sshsig, text, time, wallet_selector,
 };
 #[cfg(not(quorate_node_only))]
-pub use self::base::initiator;
-pub use self::base::{amount, cluster, codec, credential, digest, id, passkey, sshsig, text, time};
-pub use self::chains::{address, bitcoin, conflict, evm as ethereum, intent, message, solana};
-pub use self::rules::{division, evaluate, gate, ledger, statement};
+pub use self::chains::pasted;
+pub use self::chains::{
+    address, attempts, bitcoin, calls, conflict, context, evm as ethereum, extension, family,
+    hooks, intent, message, payload, solana,
+};
+pub use self::governance::records;
+pub use self::rules::statement::approval;
+pub use self::rules::{
+    decode, deposit, division, document, evaluate, gate, installed, ledger, limit_counter,
+    optional_families, quota_holders, reading, reservations, statement, transfers,
+};
 #[cfg(not(quorate_node_only))]
-pub use self::tools::{lint, token, transaction_hash};
+#[cfg(feature = "ethereum")]
+pub use self::tools::spending;
+#[cfg(not(quorate_node_only))]
+#[cfg(feature = "passkey")]
+pub use self::tools::trial;
+#[cfg(not(quorate_node_only))]
+pub use self::tools::{
+    compare, draft, labels, lifetime, lint, prepare, recipients, report, rule_keys, tally, token,
+    transaction_hash,
+};

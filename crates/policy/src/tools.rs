@@ -3,18 +3,18 @@
 
 pub mod compare;
 pub mod draft;
-pub(crate) mod labels;
-pub(crate) mod lifetime;
+pub mod labels;
+pub mod lifetime;
 pub mod lint;
-pub(crate) mod prepare;
-pub(crate) mod recipients;
-pub(crate) mod report;
+pub mod prepare;
+pub mod recipients;
+pub mod report;
 mod round_key;
-pub(crate) mod rule_keys;
+pub mod rule_keys;
 #[cfg(feature = "ethereum")]
-pub(crate) mod spending;
-pub(crate) mod tally;
+pub mod spending;
+pub mod tally;
 pub mod token;
 pub mod transaction_hash;
 #[cfg(feature = "passkey")]
-pub(crate) mod trial;
+pub mod trial;

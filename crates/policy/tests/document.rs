@@ -43,7 +43,7 @@ fn the_example_of_the_manual_parses() {
 
 /// Returns the text of a problem as in a build without optional chain families.
 fn without_optional_families(problem: &Problem) -> String {
-    use quorate_policy::internal::{all_kinds, families};
+    use quorate_policy::chain::{all_kinds, families};
     let notations = families().filter_map(|family| family.syntax());
     let notations = notations.flat_map(|it| [it.chain, it.address, it.asset].map(str::to_owned));
     let notations = notations.filter(|it| !it.is_empty());

@@ -7,7 +7,7 @@ use quorate_policy::approval::{Approval, Decision, display_digest};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::statement::{Common, SignedStatement, Statement, signed_hash};
+use quorate_policy::statement::{SignedStatement, Statement, StatementHeader, signed_hash};
 use serde_json::Value;
 
 const NOW: u64 = 1_796_083_200_000;
@@ -68,7 +68,7 @@ fn approvals_have_the_documented_bytes() {
     let policy = PolicyHash::of(formats.text("policy_text").as_bytes());
     assert_eq!(policy.as_bytes(), &formats.hash("policy_hash"));
 
-    let common = Common {
+    let common = StatementHeader {
         cluster: "c-01".to_owned(),
         person: "alice".to_owned(),
         credential: "laptop".to_owned(),

@@ -17,8 +17,8 @@ use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::chain::{Address, Asset};
 use quorate_policy::intent::{Intent, MAX_NOTE};
 use quorate_policy::solana::build::{self, Instruction, TokenTransfer};
-use quorate_policy::solana::{MAX_MESSAGE, Refusal, Transaction, Version, assemble, decode};
-use quorate_policy::statement::{Common, Statement};
+use quorate_policy::solana::{MAX_MESSAGE, SolanaRefusal, Transaction, Version, assemble, decode};
+use quorate_policy::statement::{Statement, StatementHeader};
 use serde_json::{Value, json};
 
 fn corpus() -> Value {
@@ -61,7 +61,7 @@ fn reading(transaction: &Transaction) -> Value {
 }
 
 /// The variant's name.
-fn name(refusal: &Refusal) -> String {
+fn name(refusal: &SolanaRefusal) -> String {
     // The corpus does not say whether the decoder knows the name of what it does not support.
     let text = format!("{:?}", refusal.cause()).replacen("Unsupported", "Unknown", 1);
     text.split([' ', '(']).next().unwrap_or_default().to_owned()
@@ -276,7 +276,7 @@ fn approval_of(message: &[u8], rendering: &[String]) {
         expires_ms: 2,
         note: "z".repeat(MAX_NOTE),
     };
-    let common = Common {
+    let common = StatementHeader {
         cluster: longest.clone(),
         person: longest.clone(),
         credential: longest,
@@ -293,7 +293,7 @@ fn approval_of(message: &[u8], rendering: &[String]) {
 #[test]
 fn another_wallet_refuses() {
     let refusal = decode(&sample(Version::Legacy), &[5; 32]);
-    assert_eq!(refusal, Err(Refusal::WalletNotPayer { payer: Address::from_bytes([1; 32]) }));
+    assert_eq!(refusal, Err(SolanaRefusal::WalletNotPayer { payer: Address::from_bytes([1; 32]) }));
 }
 
 proptest! {

@@ -13,7 +13,7 @@ use quorate_policy::credential::CredentialKey;
 use quorate_policy::intent::Intent;
 use quorate_policy::sshsig::{MAX_PEM, NAMESPACE, SshSigError, verify};
 use quorate_policy::statement::{
-    Common, Freeze, Signature, SignatureError, SignedStatement, Statement, StatementError,
+    Freeze, Signature, SignatureError, SignedStatement, Statement, StatementError, StatementHeader,
 };
 use quorate_testkit::skip;
 use ssh_key::public::{Ed25519PublicKey, KeyData};
@@ -61,7 +61,7 @@ fn sign(folder: &Path, key: &str, options: &[&str], body: &[u8]) -> String {
 
 fn statement() -> Statement {
     Statement::Freeze(Freeze {
-        common: Common {
+        common: StatementHeader {
             cluster: "c-01".to_owned(),
             person: "alice".to_owned(),
             credential: "laptop".to_owned(),

@@ -12,10 +12,10 @@ use quorate_policy::credential::CredentialKey;
 use quorate_policy::intent::{Intent, IntentError, SignedIntent};
 use quorate_policy::solana::{Version, build, decode};
 use quorate_policy::statement::{
-    Cancel, Common, Export, Exportation, Freeze, KeyRef, LateBlockhash, MAX_BODY, MAX_LIFETIME_MS,
-    Plan, PolicyConsent, Reshare, Retire, Retirement, Signature, SignatureError, SignedStatement,
-    Statement, StatementError, StatementKind, TimingError, Unfreeze,
-    reshare::{ReshareKey, Seat},
+    Cancel, Export, Freeze, KeyExport, KeyRef, LateBlockhash, MAX_BODY, MAX_LIFETIME_MS, Plan,
+    PolicyConsent, Reshare, Retire, Retirement, Signature, SignatureError, SignedStatement,
+    Statement, StatementError, StatementHeader, StatementKind, TimingError, Unfreeze,
+    reshare::{CommitteeMember, ReshareKey},
 };
 use quorate_testkit::edit::EditText as _;
 
@@ -33,8 +33,8 @@ fn enrolled(key: &SigningKey) -> CredentialKey {
     CredentialKey::Ed25519(key.verifying_key().to_bytes())
 }
 
-fn common() -> Common {
-    Common {
+fn common() -> StatementHeader {
+    StatementHeader {
         cluster: "c-01".to_owned(),
         person: "alice".to_owned(),
         credential: "laptop".to_owned(),
@@ -83,8 +83,8 @@ pub(crate) fn key_ref() -> KeyRef {
     }
 }
 
-pub(crate) fn seat(index: u16, node: u16) -> Seat {
-    Seat { index, node, id: [u8::try_from(node).unwrap(); 32] }
+pub(crate) fn seat(index: u16, node: u16) -> CommitteeMember {
+    CommitteeMember { index, node, id: [u8::try_from(node).unwrap(); 32] }
 }
 
 fn plan() -> Plan {
@@ -127,7 +127,7 @@ fn one_of_each() -> Vec<Statement> {
         }),
         Statement::Export(Export {
             common: common(),
-            matter: Exportation {
+            matter: KeyExport {
                 request: [8; 32],
                 key: key_ref(),
                 recipient: [7; 32],

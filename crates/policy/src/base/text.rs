@@ -17,10 +17,10 @@
 //! The set of assigned characters depends on the Unicode version of the built-in tables. Builds
 //! with older tables reject newer characters, so no text has two interpretations.
 
-pub(crate) mod appearance;
-pub(crate) mod label;
+pub mod appearance;
+pub mod label;
 #[cfg(not(quorate_node_only))]
-pub(crate) mod skeleton;
+pub mod skeleton;
 pub(crate) mod suggestion;
 
 use core::fmt;

@@ -4,7 +4,7 @@
 //! [`Period`]. Only UTC and fixed offsets are supported, so that nothing that nodes must agree on
 //! depends on time zone data. Leap seconds are ignored.
 
-pub(crate) mod instant;
+pub mod instant;
 
 use core::fmt;
 

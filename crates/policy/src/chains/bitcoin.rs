@@ -30,12 +30,11 @@ pub(crate) mod address;
 mod decoder;
 #[cfg(feature = "bitcoin")]
 #[cfg(not(quorate_node_only))]
-pub(crate) mod descriptor;
+pub mod descriptor;
 pub(super) mod family;
 mod message;
 
-pub use self::decoder::BitcoinRefusal as Refusal;
-pub(crate) use self::decoder::BitcoinRefusal;
+pub use self::decoder::BitcoinRefusal;
 #[cfg(not(quorate_node_only))]
 #[cfg(feature = "bitcoin")]
 pub use self::decoder::slim;

@@ -6,7 +6,7 @@
 //! A *transfer* here is one effect that rules match and limits count.
 
 pub(crate) mod definition;
-pub(crate) mod signature;
+pub mod signature;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -22,18 +22,17 @@
 //! Layer-2 fees that are charged outside of gas come on top.
 
 #[cfg(feature = "ethereum")]
-pub(crate) mod abi;
+pub mod abi;
 #[cfg(feature = "ethereum")]
-pub(crate) mod accounts;
+pub mod accounts;
 pub(super) mod address;
 #[cfg(feature = "ethereum")]
-pub(crate) mod calls;
+pub mod calls;
 #[cfg_attr(not(feature = "ethereum"), path = "evm/absent.rs")]
-pub(crate) mod decoder;
+pub mod decoder;
 pub(super) mod family;
 pub(crate) mod message;
 mod networks;
 
-pub use self::decoder::EvmRefusal as Refusal;
-pub(crate) use self::decoder::EvmRefusal;
+pub use self::decoder::EvmRefusal;
 use self::decoder::{built_in_function, is_withdrawal_request_contract};

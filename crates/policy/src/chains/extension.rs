@@ -7,8 +7,8 @@
 //! A *family* is a group of chains with one transaction format, such as Tron's networks. The enums
 //! concerned include `Chain`, `Family` and `Address`.
 
-pub(crate) mod asset;
-pub(crate) mod kind;
+pub mod asset;
+pub mod kind;
 
 use core::cmp::Ordering;
 use core::fmt;

@@ -27,8 +27,7 @@ pub(crate) mod text;
 #[cfg(feature = "ethereum")]
 pub mod typed;
 
-pub use self::refusal::MessageRefusal as Refusal;
-pub(crate) use self::refusal::MessageRefusal;
+pub use self::refusal::MessageRefusal;
 use super::refusal::DecodeError;
 use super::transaction::{Caveats, Remarks, Task, Transaction, Transfer};
 use super::types::{Address, Asset, Family, Kind};

@@ -41,13 +41,13 @@
 //! *Rent* is the deposit that an account must hold to exist. A *marker* is an empty account that
 //! each of a relayer's transactions for one transfer creates, so that only one can succeed.
 
-pub(crate) mod attempt;
+pub mod attempt;
 pub mod build;
 mod derive;
 mod draft;
 pub(super) mod family;
 mod known;
-pub(crate) mod marker;
+pub mod marker;
 mod message;
 mod names;
 #[cfg(not(quorate_node_only))]
@@ -59,7 +59,7 @@ pub(crate) mod plain_text;
 mod program;
 mod refusal;
 mod render;
-pub(crate) mod signed;
+pub mod signed;
 mod wire;
 
 use std::collections::BTreeSet;
@@ -70,8 +70,7 @@ pub use self::names::InstructionName;
 #[cfg(not(quorate_node_only))]
 pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
-pub use self::refusal::SolanaRefusal as Refusal;
-pub(crate) use self::refusal::SolanaRefusal;
+pub use self::refusal::SolanaRefusal;
 use self::wire::{Message, VERSION_BIT, v1};
 use super::transaction::Transfer;
 use super::types::{Address, Asset};

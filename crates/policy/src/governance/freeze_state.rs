@@ -1,4 +1,4 @@
-//! The freeze state of a program that keeps no [`Book`](crate::records::Book).
+//! The freeze state of a program that keeps no [`Book`](crate::records::RecordSet).
 
 use std::collections::BTreeMap;
 

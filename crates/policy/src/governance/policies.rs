@@ -1,4 +1,4 @@
-//! The policy versions of a program that keeps no [`Book`](crate::records::Book).
+//! The policy versions of a program that keeps no [`Book`](crate::records::RecordSet).
 
 use super::error::GovernanceError;
 use super::install::{SignedDocument, Succession, check_veto, verify_successor};

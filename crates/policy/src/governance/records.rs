@@ -8,14 +8,14 @@
 //! ids.
 
 mod acceptance;
-pub(crate) mod addresses;
+pub mod addresses;
 pub(crate) mod attestation;
-pub(crate) mod book;
-pub(crate) mod certificate;
+pub mod book;
+pub mod certificate;
 mod chain;
 mod error;
 mod freezes;
-pub(crate) mod pages;
+pub mod pages;
 mod restrictions;
 
 pub use self::acceptance::Acceptance;
@@ -30,12 +30,13 @@ pub use self::restrictions::{
 use super::install::{MAX_SIGNATURES, SignedDocument};
 use super::key_operation::KeyOperation;
 use crate::base::digest::{self, Tag};
-use crate::base::record_id::RecordId;
+pub use crate::base::moment::Moment;
+pub use crate::base::record_id::RecordId;
 use crate::rules::document::address_book::record::RecordKind;
 use crate::rules::document::restriction::Restriction;
 use crate::rules::statement::{SignedStatement, Statement, StatementKind, signed_hash};
 
-/// A governance record. It is well-formed; a [`Book`](crate::records::Book) checks its signatures.
+/// A governance record. It is well-formed; a [`Book`](crate::records::RecordSet) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GovernanceRecord {
     /// A policy document, a [restriction](crate::document::restriction) of the policy, or an

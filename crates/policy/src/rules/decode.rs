@@ -3,10 +3,10 @@
 //! A *summary* is the text of a request that approvers sign. A *task* is one signature that a
 //! transaction needs.
 
-pub(crate) mod context;
+pub mod context;
 pub(crate) mod counting;
 mod payload;
-pub(crate) mod request;
+pub mod request;
 
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef, single_signature};

@@ -16,7 +16,7 @@
 pub(crate) mod planning;
 
 #[cfg(not(quorate_node_only))]
-pub use self::planning::{Division, Quorum, RemainingQuotas as Rooms, divide, passes};
+pub use self::planning::{Division, Quorum, RemainingQuotas, divide, passes};
 use crate::base::amount::Amount;
 use crate::base::quota_share::QuotaShare;
 

@@ -1,30 +1,46 @@
 //! The policy document: a TOML file, signed byte for byte, that defines who may move which funds.
 //!
-//! [`crate::document`] has the overview.
+//! # Semantics
+//! * Nothing is allowed unless a rule allows it. A matching `deny` rule always wins.
+//! * Every transfer of a transaction needs a matching `allow` rule. The limits, approvals, delays
+//!   and expiries of *all* matching rules apply together, so the strictest of each kind decides.
+//! * Limits count all outgoing funds, whichever rule allowed them, including the maximum fee.
+//! * Windows slide in 60 steps; the step that contains the window's start counts in full (see
+//!   [`crate::ledger`]).
+//! * Amounts are strings: an integer in base units, or a number and a symbol such as `"50 SOL"`.
+//!   Durations carry a unit. Timestamps are RFC 3339.
+//!
+//! # Strictness
+//! An unknown key, a duplicate name, an undefined reference or a public key with two holders
+//! invalidates the whole document. All problems are reported at once, each with its line and path.
+//!
+//! # Hash
+//! A document's hash covers its exact bytes; there is no second encoding. Each version contains the
+//! hash of its predecessor.
 
-pub(crate) mod address_book;
-pub(crate) mod address_list;
+pub mod address_book;
+pub mod address_list;
 pub(crate) mod amount_format;
 pub(crate) mod asset;
 mod authority;
-pub(crate) mod budget;
+pub mod budget;
 mod chain_name;
-pub(crate) mod change_bound;
+pub mod change_bound;
 mod check;
-pub(crate) mod children;
+pub mod children;
 mod defence;
 pub(super) mod gate_answer;
 mod group;
 #[cfg(feature = "passkey")]
 #[cfg(not(quorate_node_only))]
-pub(crate) mod incomplete;
+pub mod incomplete;
 mod ledger;
 pub(crate) mod legacy;
 pub(crate) mod notation;
 mod parse;
 mod people;
-pub(crate) mod prices;
-pub(crate) mod relayer;
+pub mod prices;
+pub mod relayer;
 pub mod restriction;
 mod retired;
 mod rule;
@@ -40,7 +56,7 @@ mod suspension;
 pub(crate) mod target;
 mod typed;
 pub(crate) mod undecoded;
-pub(crate) mod units;
+pub mod units;
 mod wallet;
 pub(crate) mod words;
 
@@ -67,10 +83,12 @@ use crate::base::id::{
     ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, WalletId,
 };
 use crate::base::passkey::Passkey;
-use crate::base::problem::{DocumentError, Problem};
-use crate::base::record_id::{PolicyHash, RecordId};
+pub use crate::base::problem::{DocumentError, MAX_PROBLEMS, Problem};
+pub use crate::base::record_id::PolicyHash;
+use crate::base::record_id::RecordId;
 use crate::base::time::Period;
-use crate::chains::context::entries::{AssetEntry, SmartAccounts};
+pub use crate::chains::context::entries::AssetEntry;
+use crate::chains::context::entries::SmartAccounts;
 use crate::rules::statement::MACHINE_CREDENTIAL;
 
 /// The maximum document size, in bytes.

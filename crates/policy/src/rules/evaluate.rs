@@ -29,8 +29,8 @@
 //! The *risk gate* is an external service that screens requests. A *conflict key* is something that
 //! only one transaction can use, such as a nonce or a coin.
 
-pub(crate) mod approval_times;
-pub(crate) mod attempt;
+pub mod approval_times;
+pub mod attempt;
 mod blocked;
 mod budgets;
 mod calls;
@@ -38,11 +38,11 @@ mod change;
 mod charges;
 mod conditions;
 #[cfg(not(quorate_node_only))]
-pub(crate) mod destinations;
+pub mod destinations;
 mod earlier;
-pub(crate) mod entry;
+pub mod entry;
 #[cfg(not(quorate_node_only))]
-pub(crate) mod explanation;
+pub mod explanation;
 pub(crate) mod explicit;
 mod gate;
 mod late;
@@ -57,8 +57,8 @@ pub(super) mod recipients;
 mod remedies;
 pub(crate) mod request;
 mod rules;
-pub(crate) mod strict;
-pub(crate) mod transfers;
+pub mod strict;
+pub mod transfers;
 mod validity;
 mod votes;
 pub(crate) mod wrapped;

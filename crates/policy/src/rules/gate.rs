@@ -11,8 +11,7 @@
 mod envelope;
 mod signed_answer;
 
-pub use self::signed_answer::SignedGateAnswer as Said;
-pub(crate) use self::signed_answer::SignedGateAnswer;
+pub use self::signed_answer::SignedGateAnswer;
 use crate::base::wallet_selector::wallet_id;
 use crate::chains::intent::Intent;
 use crate::chains::transaction::{Transaction, Transfer};

@@ -1,8 +1,8 @@
 //! A policy version that governance has accepted. Only such a version can approve a request.
 
-pub(crate) mod key_history;
-pub(crate) mod networks;
-pub(crate) mod senders;
+pub mod key_history;
+pub mod networks;
+pub mod senders;
 
 use core::fmt;
 use std::collections::BTreeSet;

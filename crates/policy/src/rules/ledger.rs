@@ -17,10 +17,9 @@ pub(crate) mod earlier_request;
 #[cfg(not(quorate_node_only))]
 mod in_memory;
 
-pub use self::earlier_request::EarlierRequest as Earlier;
-pub(crate) use self::earlier_request::EarlierRequest;
+pub use self::earlier_request::EarlierRequest;
 #[cfg(not(quorate_node_only))]
-pub use self::in_memory::{Ledger, LedgerEntry as Entry, View};
+pub use self::in_memory::{Ledger, LedgerEntry, View};
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
 use crate::base::time::Period;

@@ -4,8 +4,8 @@
 //! hours. Its *scope* selects the spending that counts: that of an asset, a wallet or a
 //! destination, or the payments that are charged to a budget.
 
-pub(crate) mod budget;
-mod standing;
+pub mod budget;
+pub mod standing;
 
 use core::fmt;
 

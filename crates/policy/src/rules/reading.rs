@@ -8,7 +8,7 @@
 mod headlines;
 pub mod legacy;
 pub(crate) mod signed;
-pub(crate) mod summary;
+pub mod summary;
 
 use self::headlines::{HeadlineRenderer, Style};
 pub use self::signed::NodeSummary;

@@ -19,29 +19,25 @@
 //! signs the tagged hash of these bytes, and a passkey takes that hash as its challenge; an SSH
 //! credential signs the bytes as a file, `ssh-keygen -Y sign -n quorate`.
 
-pub(crate) mod approval;
+pub mod approval;
 mod authenticate;
-pub(crate) mod batch;
+pub mod batch;
 pub(crate) mod committee;
-pub(crate) mod header;
+pub mod header;
 pub(crate) mod keys;
 pub(crate) mod order;
-pub(crate) mod pair_setups;
+pub mod pair_setups;
 pub mod reshare;
 #[cfg(not(quorate_node_only))]
-pub(crate) mod signing;
+pub mod signing;
 pub(crate) mod text;
 
 use self::approval::Approval;
 pub use self::authenticate::AuthenticationError;
-pub use self::header::StatementHeader as Common;
-pub(crate) use self::header::StatementHeader;
-pub(crate) use self::keys::KeyExport;
-pub use self::keys::{Export, KeyExport as Exportation, KeyRef, MAX_REASON, Retire, Retirement};
-pub(crate) use self::order::NamedUnfreeze;
+pub use self::header::StatementHeader;
+pub use self::keys::{Export, KeyExport, KeyRef, MAX_REASON, Retire, Retirement};
 pub use self::order::{
-    Cancel, Freeze, LateBlockhash, MAX_LIFTED, NamedUnfreeze as Lift, PolicyConsent, Suspend,
-    Unfreeze,
+    Cancel, Freeze, LateBlockhash, MAX_LIFTED, NamedUnfreeze, PolicyConsent, Suspend, Unfreeze,
 };
 pub use self::reshare::{Plan, Reshare};
 use self::text::{TextReader, TextWriter, is_note, is_value};

@@ -4,8 +4,8 @@
 //! A *round* is a group of the relayer's transactions for one transfer, of which the chain confirms
 //! at most one.
 
-pub(crate) mod closing;
-pub(crate) mod initiation;
-pub(crate) mod initiator;
-pub(crate) mod rounds;
-pub(crate) mod terms;
+pub mod closing;
+pub mod initiation;
+pub mod initiator;
+pub mod rounds;
+pub mod terms;

@@ -5,8 +5,8 @@
 //! least one difference that loosens; a tightening has none.
 
 mod cautions;
-pub(crate) mod explanation;
-pub(crate) mod first_governors;
+pub mod explanation;
+pub mod first_governors;
 mod words;
 
 use std::collections::BTreeSet;

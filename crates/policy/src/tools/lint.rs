@@ -1,17 +1,17 @@
 //! Warnings about a valid document that may not mean what its author intended.
 
 mod address_lists;
-pub(crate) mod budgets;
+pub mod budgets;
 mod calls;
 mod credentials;
-pub(crate) mod defaults;
-pub(crate) mod limits;
-pub(crate) mod overlaps;
-pub(crate) mod semantics;
+pub mod defaults;
+pub mod limits;
+pub mod overlaps;
+pub mod semantics;
 mod smart_accounts;
-pub(crate) mod transfers;
+pub mod transfers;
 mod units;
-pub(crate) mod wallets;
+pub mod wallets;
 
 use core::fmt;
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 //! the evaluator's dry run. The verdict is therefore the evaluator's own, and authorises nothing.
 //! The payments of one trial share a ledger and a clock.
 
-pub(crate) mod cases;
+pub mod cases;
 mod keys;
 mod ledger;
 

@@ -3,7 +3,8 @@
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 use alloy_primitives::{B256, I256, U256};
 use proptest::prelude::*;
-use quorate_policy::internal::{AbiError, Signature, SignatureError, decode_abi};
+use quorate_policy::calls::signature::{Signature, SignatureError};
+use quorate_policy::ethereum::abi::{AbiError, decode as decode_abi};
 
 fn word(number: usize) -> [u8; 32] {
     U256::from(number).to_be_bytes()

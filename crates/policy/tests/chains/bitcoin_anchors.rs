@@ -2,7 +2,7 @@
 
 use bitcoin::consensus::{deserialize, serialize};
 use bitcoin::{OutPoint, ScriptBuf, Transaction, TxOut};
-use quorate_policy::bitcoin::{Refusal, slim};
+use quorate_policy::bitcoin::{BitcoinRefusal, slim};
 use quorate_policy::reading::legacy::decode_v1;
 use quorate_policy::transaction::{self, Scheme, assemble, decode};
 
@@ -64,7 +64,10 @@ fn a_small_anchor_counts_as_fee() {
         case.outputs.push(anchor(240));
         assert!(refusal_text(&case, &case.maps(0).write()).contains("3 is a second anchor"));
         case.outputs = vec![anchor(240)];
-        assert_eq!(refusal_text(&case, &case.maps(0).write()), Refusal::NoTransfer.to_string());
+        assert_eq!(
+            refusal_text(&case, &case.maps(0).write()),
+            BitcoinRefusal::NoTransfer.to_string()
+        );
     }
 }
 
@@ -112,7 +115,7 @@ fn a101_a_coin_of_the_wallet_does_not_pass_as_an_anchor() {
     let case = fee_bump(Scheme::Ecdsa);
     assert!(matches!(
         decode(CHAIN, &disguise(&case), &case.keys, &case.base),
-        Err(transaction::Refusal::Bitcoin(Refusal::Previous { input: 0, .. }))
+        Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::Previous { input: 0, .. }))
     ));
     // A Taproot signature commits to the claim, so the network refuses it.
     let case = fee_bump(Scheme::Bip340);

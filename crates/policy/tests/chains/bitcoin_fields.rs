@@ -1,7 +1,7 @@
 //! PSBT fields and key origins that do not affect what is signed.
 
 use bitcoin::{ScriptBuf, Sequence};
-use quorate_policy::bitcoin::Refusal;
+use quorate_policy::bitcoin::BitcoinRefusal;
 use quorate_policy::reading::legacy::decode_v1;
 use quorate_policy::transaction::{self, Scheme, decode};
 
@@ -153,12 +153,12 @@ fn data_carries_no_coins_and_is_short_enough_to_be_read() {
         case.outputs.push(Output { script: ScriptBuf::new_op_return(data), satoshi, hint: None });
         decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base)
     };
-    let refused = |refusal| Err(transaction::Refusal::Bitcoin(refusal));
+    let refused = |refusal| Err(transaction::DecodeError::Bitcoin(refusal));
     assert_eq!(with(b"memo", 0).unwrap().transfers.len(), 1);
-    assert_eq!(with(b"memo", 1), refused(Refusal::NotAnAddress { output: 2 }));
+    assert_eq!(with(b"memo", 1), refused(BitcoinRefusal::NotAnAddress { output: 2 }));
     assert!(with(&[0xff; 2_900], 0).is_ok());
     let long = with(&[0xff; 3_000], 0);
-    assert!(matches!(long, Err(transaction::Refusal::Bitcoin(Refusal::Malformed(_)))));
+    assert!(matches!(long, Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::Malformed(_)))));
 }
 
 #[test]

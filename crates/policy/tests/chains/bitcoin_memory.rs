@@ -7,7 +7,7 @@ use bitcoin::consensus::serialize;
 use bitcoin::{Witness, policy::MAX_STANDARD_TX_WEIGHT};
 use quorate_policy::chain::{Chain, Network};
 use quorate_policy::transaction::{
-    Memory, Refusal, Remembering, Scheme, Transaction, WalletKeys, decode,
+    CachingKeys, DecodeError, Memory, Scheme, Transaction, WalletKeys, decode,
 };
 
 use crate::chains::keys::Local;
@@ -37,10 +37,10 @@ fn read(
     (keys, name): (&Local, u8),
     (chain, path): (Chain, &[u32]),
     raw: &[u8],
-) -> (Result<Transaction, Refusal>, usize) {
+) -> (Result<Transaction, DecodeError>, usize) {
     let derived = Cell::new(0);
     let counted = Counted { keys, derived: &derived };
-    let remembering = Remembering::new(counted, vec![name; 32], memory);
+    let remembering = CachingKeys::new(counted, vec![name; 32], memory);
     let read = decode(chain, raw, &remembering, path);
     (read, derived.get())
 }

@@ -2,7 +2,7 @@
 
 use bitcoin::ScriptBuf;
 use bitcoin::consensus::serialize;
-use quorate_policy::bitcoin::{MAX_ENDS, MAX_RATE, MAX_WEIGHT, Refusal};
+use quorate_policy::bitcoin::{BitcoinRefusal, MAX_ENDS, MAX_RATE, MAX_WEIGHT};
 use quorate_policy::transaction::{self, Scheme, decode};
 
 use crate::chains::keys::Local;
@@ -10,15 +10,15 @@ use crate::chains::psbt::{CHAIN, Case, Maps, Output, compact, script, unknown_pa
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
-fn refusal(case: &Case, raw: &[u8]) -> Refusal {
+fn refusal(case: &Case, raw: &[u8]) -> BitcoinRefusal {
     match decode(CHAIN, raw, &case.keys, &case.base) {
-        Err(transaction::Refusal::Bitcoin(refusal)) => refusal,
+        Err(transaction::DecodeError::Bitcoin(refusal)) => refusal,
         other => panic!("{other:?} is no refusal"),
     }
 }
 
 /// Checks the result of a change to the maps, in both versions and schemes.
-fn everywhere(change: impl Fn(&mut Maps, u32), expected: impl Fn(u32) -> Refusal) {
+fn everywhere(change: impl Fn(&mut Maps, u32), expected: impl Fn(u32) -> BitcoinRefusal) {
     for scheme in SCHEMES {
         for version in [0, 2] {
             let case = Case::new(scheme);
@@ -36,7 +36,7 @@ fn a101_a_segwit_input_without_its_previous_transaction_is_refused() {
     for version in [0, 2] {
         assert!(matches!(
             refusal(&case, &case.maps(version).write()),
-            Refusal::Previous { input: 0, .. }
+            BitcoinRefusal::Previous { input: 0, .. }
         ));
     }
 }
@@ -50,13 +50,13 @@ fn a101_a_lie_about_the_amount_is_refused() {
         let mut output = case.previous(1).output[1].clone();
         output.value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][0].1 = serialize(&output);
-        assert!(matches!(refusal(&case, &maps.write()), Refusal::Previous { input: 1, .. }));
+        assert!(matches!(refusal(&case, &maps.write()), BitcoinRefusal::Previous { input: 1, .. }));
         // The previous transaction is a different one.
         let mut maps = case.maps(0);
         let mut previous = case.previous(1);
         previous.output[1].value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][1].1 = serialize(&previous);
-        assert!(matches!(refusal(&case, &maps.write()), Refusal::Previous { input: 1, .. }));
+        assert!(matches!(refusal(&case, &maps.write()), BitcoinRefusal::Previous { input: 1, .. }));
     }
 }
 
@@ -71,7 +71,7 @@ fn a101_only_all_of_the_transaction_is_signed() {
             if fine {
                 assert!(decode(CHAIN, &raw, &case.keys, &case.base).is_ok());
             } else {
-                let expected = Refusal::Sighash { input: 0, got: kind };
+                let expected = BitcoinRefusal::Sighash { input: 0, got: kind };
                 assert_eq!(refusal(&case, &raw), expected);
             }
         }
@@ -87,13 +87,13 @@ fn a101_an_input_of_somebody_else_is_refused() {
         let other = decode(CHAIN, &raw, &case.keys, &[4]);
         assert!(matches!(
             other,
-            Err(transaction::Refusal::Bitcoin(Refusal::NotOurs { input: 0, .. }))
+            Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::NotOurs { input: 0, .. }))
         ));
         let keys = Local::new(scheme, 8);
         let other = decode(CHAIN, &raw, &keys, &case.base);
         assert!(matches!(
             other,
-            Err(transaction::Refusal::Bitcoin(Refusal::NotOurs { input: 0, .. }))
+            Err(transaction::DecodeError::Bitcoin(BitcoinRefusal::NotOurs { input: 0, .. }))
         ));
     }
 }
@@ -103,7 +103,10 @@ fn a101_foreign_change_is_refused() {
     for scheme in SCHEMES {
         let mut case = Case::new(scheme);
         case.outputs[1].script = unknown_party(2);
-        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::ForeignChange { output: 1 });
+        assert_eq!(
+            refusal(&case, &case.maps(0).write()),
+            BitcoinRefusal::ForeignChange { output: 1 }
+        );
     }
 }
 
@@ -113,7 +116,10 @@ fn a101_a_key_of_the_other_type_of_output_is_no_change() {
         let mut case = Case::new(scheme);
         // The same key under the other type of output: another purpose signs for it.
         case.outputs[1].script = script(&Local::new(other, 7), &[3, 1, 4]);
-        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::ForeignChange { output: 1 });
+        assert_eq!(
+            refusal(&case, &case.maps(0).write()),
+            BitcoinRefusal::ForeignChange { output: 1 }
+        );
     }
 }
 
@@ -124,14 +130,14 @@ fn a_path_outside_of_the_wallet_is_refused() {
             let mut case = Case::new(scheme);
             case.inputs[1].path.clone_from(&path);
             let found = refusal(&case, &case.maps(0).write());
-            assert!(matches!(found, Refusal::Path { .. }), "{path:?}: {found}");
+            assert!(matches!(found, BitcoinRefusal::Path { .. }), "{path:?}: {found}");
         }
         let case = Case::new(scheme);
         let mut maps = case.maps(0);
         let field = maps.inputs[1].last_mut().unwrap();
         let at = field.1.len() - 1;
         field.1[at] = 0x80;
-        assert!(matches!(refusal(&case, &maps.write()), Refusal::Path { .. }));
+        assert!(matches!(refusal(&case, &maps.write()), BitcoinRefusal::Path { .. }));
     }
 }
 
@@ -140,10 +146,10 @@ fn final_scripts_are_refused_as_a_transaction_that_is_signed_already() {
     for kind in [0x07, 0x08] {
         everywhere(
             |maps, _| maps.inputs[0].push((vec![kind], vec![1, 2, 3])),
-            |_| Refusal::Field(kind),
+            |_| BitcoinRefusal::Field(kind),
         );
     }
-    let said = Refusal::Field(8).to_string();
+    let said = BitcoinRefusal::Field(8).to_string();
     assert!(said.contains("signed already"), "{said}");
 }
 
@@ -152,7 +158,7 @@ fn a_key_with_more_than_its_type_is_refused_where_the_field_counts() {
     for kind in [0x00, 0x01, 0x03] {
         everywhere(
             |maps, _| maps.inputs[0].push((vec![kind, 9], vec![1, 0, 0, 0])),
-            |_| Refusal::Malformed("unexpected key data in a field"),
+            |_| BitcoinRefusal::Malformed("unexpected key data in a field"),
         );
     }
 }
@@ -163,15 +169,15 @@ fn fields_of_the_other_version_are_refused() {
     for (kind, value) in [(0x0e, vec![0; 32]), (0x0f, vec![0; 4]), (0x10, vec![0; 4])] {
         let mut maps = case.maps(0);
         maps.inputs[0].push((vec![kind], value));
-        assert_eq!(refusal(&case, &maps.write()), Refusal::Field(kind));
+        assert_eq!(refusal(&case, &maps.write()), BitcoinRefusal::Field(kind));
     }
     let mut maps = case.maps(2);
     maps.global.push((vec![0], serialize(&case.unsigned())));
-    assert_eq!(refusal(&case, &maps.write()), Refusal::Field(0));
+    assert_eq!(refusal(&case, &maps.write()), BitcoinRefusal::Field(0));
     for version in [1_u32, 3] {
         let mut maps = case.maps(2);
         maps.global.last_mut().unwrap().1 = version.to_le_bytes().to_vec();
-        assert_eq!(refusal(&case, &maps.write()), Refusal::Version(version));
+        assert_eq!(refusal(&case, &maps.write()), BitcoinRefusal::Version(version));
     }
 }
 
@@ -182,7 +188,7 @@ fn a_field_twice_is_refused() {
             let field = maps.inputs[0][0].clone();
             maps.inputs[0].push(field);
         },
-        |_| Refusal::Malformed("a duplicate field"),
+        |_| BitcoinRefusal::Malformed("a duplicate field"),
     );
 }
 
@@ -197,7 +203,7 @@ fn a100_trailing_and_missing_bytes_are_refused() {
                 assert!(cut.is_err(), "the first {end} bytes");
             }
             let long = [raw.as_slice(), &[0]].concat();
-            assert_eq!(refusal(&case, &long), Refusal::Malformed("trailing bytes"));
+            assert_eq!(refusal(&case, &long), BitcoinRefusal::Malformed("trailing bytes"));
         }
     }
 }
@@ -210,7 +216,7 @@ fn a100_a_length_in_a_longer_form_is_refused() {
     assert_eq!(raw[5], 1);
     let mut long = raw;
     long.splice(5..6, [0xfd, 1, 0]);
-    assert_eq!(refusal(&case, &long), Refusal::Malformed("a length"));
+    assert_eq!(refusal(&case, &long), BitcoinRefusal::Malformed("a length"));
 }
 
 #[test]
@@ -222,7 +228,7 @@ fn the_same_output_twice_is_refused() {
         let mut maps = case.maps(0);
         maps.global[0].1 = serialize(&unsigned);
         maps.inputs[1] = maps.inputs[0].clone();
-        assert_eq!(refusal(&case, &maps.write()), Refusal::DoubleSpend { input: 1 });
+        assert_eq!(refusal(&case, &maps.write()), BitcoinRefusal::DoubleSpend { input: 1 });
     }
 }
 
@@ -236,12 +242,15 @@ fn a101_outputs_that_no_address_names_are_refused() {
     for script in unknown {
         let mut case = Case::new(Scheme::Bip340);
         case.outputs[0].script = script;
-        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::NotAnAddress { output: 0 });
+        assert_eq!(
+            refusal(&case, &case.maps(0).write()),
+            BitcoinRefusal::NotAnAddress { output: 0 }
+        );
     }
 
     let mut case = Case::new(Scheme::Bip340);
     case.outputs[0].script = ScriptBuf::from_bytes(vec![0x51, 2, 0x4e, 0x73]);
-    let anchor = Refusal::AnchorValue { output: 0, satoshi: 70_000 };
+    let anchor = BitcoinRefusal::AnchorValue { output: 0, satoshi: 70_000 };
     assert_eq!(refusal(&case, &case.maps(0).write()), anchor);
 }
 
@@ -253,7 +262,7 @@ fn a97_a_message_does_not_pass_as_a_transaction() {
         case.inputs[1].satoshi = 0;
         for version in [0, 2] {
             let refused = refusal(&case, &case.maps(version).write());
-            assert_eq!(refused, Refusal::Worthless { input: 1 });
+            assert_eq!(refused, BitcoinRefusal::Worthless { input: 1 });
         }
     }
 }
@@ -263,9 +272,9 @@ fn amounts_that_do_not_add_up_are_refused() {
     for scheme in SCHEMES {
         let mut case = Case::new(scheme);
         case.outputs[0].satoshi = 72_001;
-        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::Amounts);
+        assert_eq!(refusal(&case, &case.maps(0).write()), BitcoinRefusal::Amounts);
         case.outputs[0].satoshi = u64::MAX;
-        assert_eq!(refusal(&case, &case.maps(2).write()), Refusal::Amounts);
+        assert_eq!(refusal(&case, &case.maps(2).write()), BitcoinRefusal::Amounts);
     }
 }
 
@@ -276,7 +285,7 @@ fn a_transaction_that_pays_nobody_at_all_is_refused() {
         case.outputs.truncate(1);
         case.outputs[0].script = ScriptBuf::new_op_return([1, 2, 3]);
         case.outputs[0].satoshi = 0;
-        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::NoTransfer);
+        assert_eq!(refusal(&case, &case.maps(0).write()), BitcoinRefusal::NoTransfer);
     }
 }
 
@@ -285,7 +294,10 @@ fn other_versions_of_transactions_are_refused() {
     for version in [-1, 0, 4] {
         let mut case = Case::new(Scheme::Bip340);
         case.version = version;
-        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::TransactionVersion(version));
+        assert_eq!(
+            refusal(&case, &case.maps(0).write()),
+            BitcoinRefusal::TransactionVersion(version)
+        );
     }
 }
 
@@ -296,7 +308,7 @@ fn more_than_nodes_relay_is_refused() {
     let most = MAX_WEIGHT as usize / 124;
     let payment = || Output { script: unknown_party(1), satoshi: 1, hint: None };
     case.outputs.extend((0..most).map(|_| payment()));
-    let too_many = Refusal::TooMany { max: MAX_ENDS };
+    let too_many = BitcoinRefusal::TooMany { max: MAX_ENDS };
     for version in [0, 2] {
         assert_eq!(refusal(&case, &case.maps(version).write()), too_many);
     }
@@ -320,7 +332,10 @@ fn a_transaction_that_is_signed_already_is_refused() {
     unsigned.input[0].script_sig = ScriptBuf::from_bytes(vec![1, 2]);
     let mut maps = case.maps(0);
     maps.global[0].1 = serialize(&unsigned);
-    assert_eq!(refusal(&case, &maps.write()), Refusal::Malformed("the unsigned transaction"));
+    assert_eq!(
+        refusal(&case, &maps.write()),
+        BitcoinRefusal::Malformed("the unsigned transaction")
+    );
 }
 
 #[test]
@@ -329,7 +344,7 @@ fn a101_an_excessive_fee_rate_is_refused() {
         let mut case = Case::new(scheme);
         case.inputs[0].satoshi = 100_000_000;
         let found = refusal(&case, &case.maps(0).write());
-        let Refusal::FeeRate { fee, vbytes } = found else {
+        let BitcoinRefusal::FeeRate { fee, vbytes } = found else {
             panic!("{found}");
         };
         assert_eq!(fee, 100_000_000 + 40_000 - 98_000);
@@ -341,7 +356,7 @@ fn a101_an_excessive_fee_rate_is_refused() {
         case.inputs[0].satoshi = most;
         assert!(decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).is_ok());
         case.inputs[0].satoshi = most + 1;
-        assert!(matches!(refusal(&case, &case.maps(0).write()), Refusal::FeeRate { .. }));
+        assert!(matches!(refusal(&case, &case.maps(0).write()), BitcoinRefusal::FeeRate { .. }));
     }
 }
 
@@ -367,7 +382,7 @@ fn change_goes_back_where_wallets_look_for_it() {
                 assert_eq!(decoded.transfers.len(), 1, "{path:?}");
             } else {
                 let found = refusal(&case, &raw);
-                assert!(matches!(found, Refusal::FarChange { output: 1, .. }), "{path:?}");
+                assert!(matches!(found, BitcoinRefusal::FarChange { output: 1, .. }), "{path:?}");
             }
         }
     }

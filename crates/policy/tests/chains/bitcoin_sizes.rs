@@ -3,8 +3,8 @@
 use bitcoin::consensus::serialize;
 use bitcoin::{OutPoint, TxIn, Witness, policy::MAX_STANDARD_TX_WEIGHT};
 use quorate_policy::bitcoin::slim;
+use quorate_policy::chain::implementation;
 use quorate_policy::intent::MAX_RAW_TX;
-use quorate_policy::internal::implementation;
 use quorate_policy::statement::MAX_BODY;
 use quorate_policy::transaction::{Scheme, Transaction, decode};
 

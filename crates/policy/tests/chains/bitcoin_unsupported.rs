@@ -5,7 +5,9 @@ use bitcoin::opcodes::all::OP_CHECKMULTISIG;
 use bitcoin::script::Builder;
 use bitcoin::{OutPoint, PublicKey, ScriptBuf, Witness};
 use quorate_policy::bitcoin::slim;
-use quorate_policy::internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload};
+use quorate_policy::context::{DecodeContext, SummaryVersion};
+use quorate_policy::decode::request::decode_payload;
+use quorate_policy::family::WalletRef;
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
 
 use crate::chains::keys::Local;

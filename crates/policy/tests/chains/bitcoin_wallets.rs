@@ -11,9 +11,9 @@ use bitcoin::{Psbt, TapSighashType, TxOut, base58};
 use miniscript::psbt::PsbtExt as _;
 use miniscript::{DefiniteDescriptorKey, Descriptor, DescriptorPublicKey};
 use quorate_policy::amount::Amount;
+use quorate_policy::bitcoin::descriptor::of;
 use quorate_policy::bitcoin::slim;
 use quorate_policy::chain::Network;
-use quorate_policy::descriptor;
 use quorate_policy::transaction::{Scheme, Transaction, WalletKeys, assemble, decode};
 use serde::Deserialize;
 
@@ -168,7 +168,7 @@ fn descriptors_give_the_addresses_of_the_standards() {
     ] {
         let account: Xpub = account.parse().unwrap();
         let key = (account.public_key.serialize(), account.chain_code.to_bytes());
-        let told = descriptor::of(Network::Mainnet, scheme, (&key.0, &key.1), &[]).unwrap();
+        let told = of(Network::Mainnet, scheme, (&key.0, &key.1), &[]).unwrap();
         let found = [(&told.receive, 0), (&told.receive, 1), (&told.change, 0)]
             .map(|(text, index)| at(text, index).address(bitcoin::Network::Bitcoin).unwrap());
         assert_eq!(found.map(|address| address.to_string()), addresses);
@@ -185,7 +185,7 @@ fn a_watch_only_wallets_psbt_is_signed() {
         let root = Xpub::from_priv(&Secp256k1::new(), &root);
         let key = (root.public_key.serialize(), root.chain_code.to_bytes());
         for base in [&[][..], &[1], &[0, 5]] {
-            let told = descriptor::of(Network::Regtest, scheme, (&key.0, &key.1), base);
+            let told = of(Network::Regtest, scheme, (&key.0, &key.1), base);
             let told = told.unwrap();
             for (from, back) in [
                 (at(&told.own, 0), at(&told.own, 0)),

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_policy::internal::families;
+use quorate_policy::chain::families;
 
 /// The files that may name a family, each with its reason.
 const EXCEPTIONS: [(&str, &str); 10] = [

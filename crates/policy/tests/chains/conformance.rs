@@ -11,13 +11,15 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use quorate_policy::address::{self, AddressError};
 use quorate_policy::amount::Amount;
-use quorate_policy::chain::{Address, Asset, Chain, Kind};
-use quorate_policy::internal::{
-    ChainFamily, all_kinds, families, family_of_address, implementation, kind_class,
-    token_accounts, token_address, token_at,
+use quorate_policy::chain::{
+    Address, Asset, Chain, Kind, all_kinds, families, family_of_address, implementation,
+    kind_class, token_accounts, token_address, token_at,
 };
+use quorate_policy::family::ChainFamily;
 use quorate_policy::message;
-use quorate_policy::transaction::{AssembleError, Refusal, Scheme, WalletKeys, assemble, decode};
+use quorate_policy::transaction::{
+    AssembleError, DecodeError, Scheme, WalletKeys, assemble, decode,
+};
 use quorate_policy::transaction_hash::transaction_hash;
 use quorate_testkit::size::{self, quick_or_full};
 
@@ -164,7 +166,7 @@ fn keys_of_other_schemes_are_refused() {
             }
             let key = signer.public_key_at(&[]).unwrap();
             assert_eq!(address::at(sample.chain, scheme, &key), Err(AddressError::Scheme));
-            assert_eq!(decode(sample.chain, &sample.raw, &signer, &[]), Err(Refusal::Key));
+            assert_eq!(decode(sample.chain, &sample.raw, &signer, &[]), Err(DecodeError::Key));
         }
     }
 }

@@ -7,8 +7,8 @@ use k256::ecdsa::{RecoveryId, Signature, SigningKey, VerifyingKey};
 use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain, Kind};
-use quorate_policy::ethereum::Refusal;
-use quorate_policy::internal::CallError;
+use quorate_policy::ethereum::EvmRefusal;
+use quorate_policy::ethereum::calls::CallError;
 use quorate_policy::transaction::{
     self, AssembleError, Hash, RootKey, Scheme, Transaction, Tweak, assemble, decode,
 };
@@ -47,10 +47,10 @@ fn sign(decoded: &Transaction) -> Vec<u8> {
     [signature.to_bytes().as_slice(), &[id.to_byte()]].concat()
 }
 
-fn read(chain: u64, raw: &[u8]) -> Result<Transaction, Refusal> {
+fn read(chain: u64, raw: &[u8]) -> Result<Transaction, EvmRefusal> {
     match decode(Chain::Ethereum(chain), raw, &keys(), &[]) {
         Ok(decoded) => Ok(decoded),
-        Err(transaction::Refusal::Ethereum(refusal)) => Err(refusal),
+        Err(transaction::DecodeError::Ethereum(refusal)) => Err(refusal),
         Err(other) => panic!("{other}"),
     }
 }
@@ -336,23 +336,23 @@ fn a102_arguments_are_those_of_the_abi_to_the_last_bit() {
             let mut dirty = data.clone();
             dirty[at] = 1;
             let found = read(1, &Draft::call(dirty).write());
-            assert!(matches!(found, Err(Refusal::Arguments { .. })), "byte {at}");
+            assert!(matches!(found, Err(EvmRefusal::Arguments { .. })), "byte {at}");
         }
         for len in 4..data.len() {
             let found = read(1, &Draft::call(data[..len].to_vec()).write());
-            assert!(matches!(found, Err(Refusal::Arguments { .. })), "{len} bytes");
+            assert!(matches!(found, Err(EvmRefusal::Arguments { .. })), "{len} bytes");
         }
         let long = [data.as_slice(), &[0]].concat();
         let found = read(1, &Draft::call(long).write());
-        assert!(matches!(found, Err(Refusal::Call(CallError::Suffix { len: 1, .. }))));
+        assert!(matches!(found, Err(EvmRefusal::Call(CallError::Suffix { len: 1, .. }))));
         let coins = Draft { value: U256::from(1), ..Draft::call(data) };
         let found = read(1, &coins.write());
-        assert!(matches!(found, Err(Refusal::ValueWithToken { .. })));
+        assert!(matches!(found, Err(EvmRefusal::ValueWithToken { .. })));
     }
     for len in 1..4 {
         assert_eq!(
             read(1, &Draft::call(vec![0xa9; len]).write()),
-            Err(Refusal::DataTooShort { len })
+            Err(EvmRefusal::DataTooShort { len })
         );
     }
 }
@@ -381,12 +381,12 @@ fn a102_calls_that_wrap_others_are_unknown() {
 #[test]
 fn a102_types_that_are_not_signed() {
     for (kind, refusal) in [
-        (3, Refusal::UnsupportedType { number: 3, name: "EIP-4844 transactions with blobs" }),
+        (3, EvmRefusal::UnsupportedType { number: 3, name: "EIP-4844 transactions with blobs" }),
         // An EIP-7702 transaction needs a list of authorisations.
-        (4, Refusal::Malformed),
+        (4, EvmRefusal::Malformed),
         // What EIP-7702 hashes for an authorisation starts with 5.
-        (5, Refusal::Authorization),
-        (0, Refusal::Type { number: 0, why: "the type is not supported" }),
+        (5, EvmRefusal::Authorization),
+        (0, EvmRefusal::Type { number: 0, why: "the type is not supported" }),
     ] {
         let mut raw = Draft::new(2).write();
         raw[0] = kind;
@@ -394,7 +394,7 @@ fn a102_types_that_are_not_signed() {
     }
     for kind in 0..3 {
         let creation = Draft { to: Vec::new(), ..Draft::new(kind) };
-        assert_eq!(read(1, &creation.write()), Err(Refusal::Creation));
+        assert_eq!(read(1, &creation.write()), Err(EvmRefusal::Creation));
     }
 }
 
@@ -403,20 +403,20 @@ fn a102_the_chain_id_is_there_and_the_wallets() {
     for kind in 0..3 {
         let raw = Draft::new(kind).write();
         assert!(read(1, &raw).is_ok());
-        assert_eq!(read(2, &raw), Err(Refusal::ChainId { expected: 2, got: 1 }));
+        assert_eq!(read(2, &raw), Err(EvmRefusal::ChainId { expected: 2, got: 1 }));
     }
     // Before EIP-155: six fields, good on every chain. And with chain id zero.
     let draft = Draft::new(0);
     let items = draft.items();
-    assert_eq!(read(1, &list(&items[..6])), Err(Refusal::NoChainId));
+    assert_eq!(read(1, &list(&items[..6])), Err(EvmRefusal::NoChainId));
     let zero = Draft { chain: 0, ..draft };
-    assert_eq!(read(1, &zero.write()), Err(Refusal::NoChainId));
+    assert_eq!(read(1, &zero.write()), Err(EvmRefusal::NoChainId));
 }
 
 #[test]
 fn a_tip_above_the_whole_price_is_refused() {
     let draft = Draft { tip: 31, ..Draft::new(2) };
-    assert_eq!(read(1, &draft.write()), Err(Refusal::Priority));
+    assert_eq!(read(1, &draft.write()), Err(EvmRefusal::Priority));
 }
 
 #[test]
@@ -492,7 +492,7 @@ fn keys_of_other_schemes_are_refused() {
     for scheme in [Scheme::Bip340, Scheme::Ed25519] {
         let keys = RootKey { scheme, ..keys() };
         let found = decode(Chain::Ethereum(1), &Draft::new(2).write(), &keys, &[]);
-        assert_eq!(found, Err(transaction::Refusal::Key));
+        assert_eq!(found, Err(transaction::DecodeError::Key));
     }
 }
 
@@ -630,7 +630,7 @@ fn a_replacement_must_raise_both_prices_by_a_tenth() {
         (0, (1_000, 0), (1_099, 0), true),
     ] {
         let raw = |(price, tip)| Draft { tip, price, ..Draft::new(kind) }.write();
-        let found = quorate_policy::internal::families()
+        let found = quorate_policy::chain::families()
             .any(|it| it.is_underpriced_replacement(&raw(old), &raw(new)));
         assert_eq!(found, is_underpriced, "{old:?} to {new:?}");
     }

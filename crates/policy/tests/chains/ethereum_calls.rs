@@ -4,10 +4,12 @@ use alloy_consensus::SignableTransaction as _;
 use alloy_primitives::{TxKind, U256, hex};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain, Kind};
-use quorate_policy::ethereum::Refusal;
-use quorate_policy::internal::{
-    CallError, DecodeContext, DecodeError, SummaryVersion, WalletRef, decode_payload,
-};
+use quorate_policy::context::{DecodeContext, SummaryVersion};
+use quorate_policy::decode::request::decode_payload;
+use quorate_policy::ethereum::EvmRefusal;
+use quorate_policy::ethereum::calls::CallError;
+use quorate_policy::family::WalletRef;
+use quorate_policy::transaction::DecodeError;
 use quorate_policy::transaction::{self, Transaction};
 
 use crate::chains::ethereum_payloads::*;
@@ -98,7 +100,10 @@ fn nft_transfers_count_items_and_show_ids() {
         for bad in [dirty, data[..data.len() - 1].to_vec(), [&data[..], &[0; 32]].concat()] {
             let error = read(1, COLLECTION, 0, &bad).unwrap_err();
             assert!(
-                matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::Arguments { .. }))),
+                matches!(
+                    error,
+                    DecodeError::Ethereum(EvmRefusal::Call(CallError::Arguments { .. }))
+                ),
                 "{error}"
             );
         }
@@ -106,7 +111,7 @@ fn nft_transfers_count_items_and_show_ids() {
     for (ids, amounts) in [(&[1, 2][..], &[3][..]), (&[], &[])] {
         let error = read(1, COLLECTION, 0, &erc1155_batch(TO, ids, amounts, &[])).unwrap_err();
         assert!(
-            matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::NftBatch { .. }))),
+            matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::NftBatch { .. }))),
             "{error}"
         );
     }
@@ -146,7 +151,7 @@ fn a_deposit_goes_to_its_withdrawal_address() {
     padded[address - 1] = 1;
     for data in [deposit(3, TO), padded] {
         let error = read(1, DEPOSITS, ETHER, &data).unwrap_err();
-        assert_eq!(error, Refusal::Call(CallError::Credentials).into());
+        assert_eq!(error, EvmRefusal::Call(CallError::Credentials).into());
     }
 }
 
@@ -165,7 +170,7 @@ fn validator_requests_show_the_validator_and_count_the_fee() {
         assert_shows(&decoded, words);
         let error = read(1, contract, 2, &data[1..]).unwrap_err();
         assert!(
-            matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::Length { .. }))),
+            matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::Length { .. }))),
             "{error}"
         );
     }
@@ -261,7 +266,7 @@ fn a_large_batch_is_summarised_and_commits_to_every_transfer() {
 
     assert!(batch(&[1; 4096], &[1; 4096]).is_ok());
     let error = batch(&[1; 4097], &[1; 4097]).unwrap_err();
-    assert_eq!(error, Refusal::Call(CallError::TooMany { max: 4096 }).into());
+    assert_eq!(error, EvmRefusal::Call(CallError::TooMany { max: 4096 }).into());
 }
 
 #[test]
@@ -284,7 +289,7 @@ fn depth_and_size_are_bounded() {
     assert_eq!(movements(&read(1, to, 0, &data).unwrap()), [innermost]);
     let error = read(1, [8; 20], 0, &through_safe(to, 0, &data)).unwrap_err();
     assert!(
-        matches!(error, DecodeError::Ethereum(Refusal::Call(CallError::TooDeep { max: 8, .. }))),
+        matches!(error, DecodeError::Ethereum(EvmRefusal::Call(CallError::TooDeep { max: 8, .. }))),
         "{error}"
     );
 
@@ -343,18 +348,18 @@ fn only_valid_authorisations_of_other_accounts_are_accepted() {
     for chain in [0, 1] {
         assert_eq!(cause(delegating(chain, TO, &signer(9))), None);
         let own = delegating(chain, TO, &signer(SECRET));
-        assert_eq!(cause(own), Some(Refusal::OwnDelegation { index, account }));
+        assert_eq!(cause(own), Some(EvmRefusal::OwnDelegation { index, account }));
     }
     let other_chain = delegating(2, TO, &signer(9));
-    assert_eq!(cause(other_chain), Some(Refusal::AuthorizationChain { index }));
+    assert_eq!(cause(other_chain), Some(EvmRefusal::AuthorizationChain { index }));
     for signature in [vec![0; 65], [&[1; 32][..], &[0xf0; 32], &[0]].concat(), vec![2; 65]] {
         let invalid = delegating(1, TO, &|_| signature.clone());
-        assert_eq!(cause(invalid), Some(Refusal::AuthorizationSignature { index }));
+        assert_eq!(cause(invalid), Some(EvmRefusal::AuthorizationSignature { index }));
     }
     for count in [0, 1025] {
         let mut tx = delegating(1, TO, &signer(9));
         tx.authorization_list = vec![tx.authorization_list[0].clone(); count];
-        assert_eq!(cause(tx), Some(Refusal::AuthorizationCount { count, max: 1024 }));
+        assert_eq!(cause(tx), Some(EvmRefusal::AuthorizationCount { count, max: 1024 }));
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use alloy_primitives::keccak256;
 use k256::ecdsa::SigningKey;
 use quorate_policy::chain::{Chain, Family, Network};
-use quorate_policy::message::{self, Refusal, typed};
+use quorate_policy::message::{self, MessageRefusal, typed};
 use quorate_policy::transaction::{
     self, AssembleError, Hash, RootKey, Scheme, Transaction, assemble, decode,
 };
@@ -35,7 +35,7 @@ fn keys() -> RootKey {
     }
 }
 
-fn read(chain: u64, raw: &[u8]) -> Result<Transaction, transaction::Refusal> {
+fn read(chain: u64, raw: &[u8]) -> Result<Transaction, transaction::DecodeError> {
     decode(Chain::Ethereum(chain), raw, &keys(), &[])
 }
 
@@ -191,7 +191,7 @@ fn solanas_messages_have_the_bytes_of_its_own_tools() {
             let mut other = raw.clone();
             other[at] = to;
             let refused = decode(Chain::SolanaDevnet, &other, &keys, &[]);
-            assert_eq!(refused, Err(Refusal::Malformed.into()), "byte {at}");
+            assert_eq!(refused, Err(MessageRefusal::Malformed.into()), "byte {at}");
         }
     }
 }
@@ -212,29 +212,30 @@ fn a104_an_approver_is_shown_the_whole_text() {
     let long = "a".repeat(12_000);
     assert!(read(1, &message::from_text(Family::Ethereum, &long)).is_ok());
     let longer = message::from_text(Family::Ethereum, &"a".repeat(14_000));
-    let Err(transaction::Refusal::Message(Refusal::TooLong { .. })) = read(1, &longer) else {
+    let Err(transaction::DecodeError::Message(MessageRefusal::TooLong { .. })) = read(1, &longer)
+    else {
         panic!("more than an approval has room for");
     };
 }
 
 #[test]
 fn a97_a_digest_is_no_message() {
-    let message = |refusal: Refusal| Err(transaction::Refusal::Message(refusal));
+    let message = |refusal: MessageRefusal| Err(transaction::DecodeError::Message(refusal));
     // The domain's hash and the message's, as libraries hand them to a signer.
     let hashed = [&[0x19, 1][..], &[7; 64]].concat();
-    assert_eq!(read(1, &hashed), message(Refusal::Digest));
+    assert_eq!(read(1, &hashed), message(MessageRefusal::Digest));
     // A Safe takes the signature of the text that is its transaction's hash.
     let prefixed = |bytes: &[u8]| {
         let head = format!("\x19Ethereum Signed Message:\n{}", bytes.len());
         [head.as_bytes(), bytes].concat()
     };
-    assert_eq!(read(1, &prefixed(&[0xd6; 32])), message(Refusal::NotText));
+    assert_eq!(read(1, &prefixed(&[0xd6; 32])), message(MessageRefusal::NotText));
     let readable = b"-<hash of 32 printable letters>-";
-    assert_eq!(read(1, &prefixed(readable)), message(Refusal::MaybeDigest));
+    assert_eq!(read(1, &prefixed(readable)), message(MessageRefusal::MaybeDigest));
     assert!(read(1, &prefixed(b"3b5d5c3712955042212316173ccf37be")).is_ok());
     let mixed = read(1, &prefixed(b"3b5D5c3712955042212316173ccf37be"));
-    assert_eq!(mixed, message(Refusal::MaybeDigest));
-    assert_eq!(read(1, &prefixed(b"a\0b")), message(Refusal::NotText));
+    assert_eq!(mixed, message(MessageRefusal::MaybeDigest));
+    assert_eq!(read(1, &prefixed(b"a\0b")), message(MessageRefusal::NotText));
     // Another length than the text has.
     for raw in [
         &b"\x19Ethereum Signed Message:\n3ab"[..],
@@ -242,7 +243,7 @@ fn a97_a_digest_is_no_message() {
         b"\x19Ethereum Signed Message:\n",
         b"\x19Ethereum",
     ] {
-        assert_eq!(read(1, raw), message(Refusal::Malformed));
+        assert_eq!(read(1, raw), message(MessageRefusal::Malformed));
     }
 }
 

@@ -1,14 +1,14 @@
 //! Opaque wallets: what they sign, and the policy's rules that keep them apart from decoded ones.
 
-use quorate_policy::chain::Chain;
+use quorate_policy::chain::{Chain, opaque_payload};
+use quorate_policy::compare::describe;
 use quorate_policy::document::Document;
-use quorate_policy::document::compare::describe;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{Change, GovernanceError, Installed, classify};
 use quorate_policy::intent::Intent;
-use quorate_policy::internal::summary::Summaries;
-use quorate_policy::internal::{OptionalFamilies, opaque_payload};
 use quorate_policy::lint::{Lint, lint};
+use quorate_policy::optional_families::OptionalFamilies;
+use quorate_policy::reading::summary::Summaries;
 use quorate_policy::transaction::{AssembleError, Scheme, assemble, decode};
 use quorate_testkit::edit::EditText as _;
 

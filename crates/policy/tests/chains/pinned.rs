@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use quorate_policy::chain::{Address, Asset, Chain, Family};
 use quorate_policy::reading::legacy::decode_v1;
-use quorate_policy::transaction::{Hash, RootKey, Scheme, WalletKeys, assemble, decode};
+use quorate_policy::transaction::{Hash, RootKey, Scheme, WalletKeys, assemble};
 use quorate_policy::transaction_hash::transaction_hash;
 use quorate_policy::{address, message};
 use serde_json::Value;

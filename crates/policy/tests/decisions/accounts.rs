@@ -7,17 +7,19 @@ use alloy_dyn_abi::{DynSolType, TypedData};
 use alloy_primitives::{TxKind, U256, keccak256};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::Kind;
+use quorate_policy::compare::compare;
+use quorate_policy::context::SummaryVersion;
+use quorate_policy::decode::request::decode_request;
 use quorate_policy::document::Document;
-use quorate_policy::document::compare::compare;
-use quorate_policy::ethereum::Refusal;
+use quorate_policy::ethereum::EvmRefusal;
+use quorate_policy::ethereum::accounts::AccountError;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::Change;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::summary::Summary;
-use quorate_policy::internal::{AccountError, DecodeError, SummaryVersion, decode_request};
 use quorate_policy::lint::lint;
 use quorate_policy::message::typed::find;
-use quorate_policy::transaction::Transaction;
+use quorate_policy::reading::summary::Summary;
+use quorate_policy::transaction::{DecodeError, Transaction};
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 
@@ -190,7 +192,10 @@ fn both_forms_of_a_safe_transaction_are_refused_alike() {
     for data in [call.clone() + "00", call[..call.len() - 2].to_owned(), dirty] {
         let error = refusal("", &transaction(SAFE, 0, &data));
         assert!(
-            matches!(error, DecodeError::Ethereum(Refusal::Account(AccountError::Encoding { .. }))),
+            matches!(
+                error,
+                DecodeError::Ethereum(EvmRefusal::Account(AccountError::Encoding { .. }))
+            ),
             "{error}"
         );
     }
@@ -446,7 +451,10 @@ fn self_calls_delegate_calls_and_unknown_modes_are_refused_by_name() {
     assert!(error.contains("function 0x4f1ef286 of the smart account"), "{error}");
     let error = refusal(&smart_account(ACCOUNT, FACTORY), &operation_with("nonce", "1"));
     assert!(
-        matches!(error, DecodeError::Ethereum(Refusal::Account(AccountError::EntryPoint { .. }))),
+        matches!(
+            error,
+            DecodeError::Ethereum(EvmRefusal::Account(AccountError::EntryPoint { .. }))
+        ),
         "{error}"
     );
 }
@@ -470,7 +478,7 @@ fn gas_is_the_fee_unless_a_paymaster_pays() {
         (operation_with("paymasterAndData", UNKNOWN_PARTY), AccountError::Paymaster),
         (operation_with("preVerificationGas", &U256::MAX.to_string()), AccountError::GasOverflow),
     ] {
-        assert_eq!(refusal(&named(), &intent), Refusal::Account(expected).into());
+        assert_eq!(refusal(&named(), &intent), EvmRefusal::Account(expected).into());
     }
 }
 
@@ -510,7 +518,7 @@ fn init_code_needs_a_rule_for_its_function() {
         (&format!("{FACTORY}01"), AccountError::InitCode),
     ] {
         let error = refusal(&named(), &operation_with("initCode", init_code));
-        assert_eq!(error, Refusal::Account(expected).into());
+        assert_eq!(error, EvmRefusal::Account(expected).into());
     }
 }
 
@@ -532,7 +540,10 @@ fn a_bundle_cannot_carry_an_operation_of_a_named_account() {
     for intent in bundles(ACCOUNT) {
         let error = refusal(&named(), &intent);
         assert!(
-            matches!(error, DecodeError::Ethereum(Refusal::Account(AccountError::Bundle { .. }))),
+            matches!(
+                error,
+                DecodeError::Ethereum(EvmRefusal::Account(AccountError::Bundle { .. }))
+            ),
             "{error}"
         );
     }

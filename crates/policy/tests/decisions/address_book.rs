@@ -10,12 +10,12 @@ mod stops;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::document::PolicyHash;
+use quorate_policy::document::address_book::entry::{AddressListEntry, Recipient};
+use quorate_policy::document::address_book::record::{Header, Removal};
+use quorate_policy::document::address_list::ListId;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::internal::address_book::{
-    AddressBookError, AddressListEntry, AddressRecord, EntryQuery, EntryState, Header, ListId,
-    Recipient, Removal,
-};
-use quorate_policy::records::{Acceptance, Book, Moment, Origin, Record, RecordId};
+use quorate_policy::records::addresses::{AddressBookError, AddressRecord, EntryQuery, EntryState};
+use quorate_policy::records::{Acceptance, GovernanceRecord, Moment, Origin, RecordId, RecordSet};
 use quorate_policy::statement::Statement;
 use quorate_testkit::edit::EditText as _;
 
@@ -70,14 +70,14 @@ pub(crate) fn signed(record: &AddressRecord, names: &[&str], now_ms: u64) -> Sig
     SignedDocument { document: record.render(), signatures: names.iter().map(consent).collect() }
 }
 
-fn addition(book: &Book, entries: Vec<AddressListEntry>, now_ms: u64) -> AddressRecord {
+fn addition(book: &RecordSet, entries: Vec<AddressListEntry>, now_ms: u64) -> AddressRecord {
     AddressRecord::Addition(
         book.draft_additions(&vendors(), entries, &at(now_ms)).unwrap().remove(0),
     )
 }
 
 fn removal(
-    book: &Book,
+    book: &RecordSet,
     entries: &[AddressListEntry],
     additions: &[RecordId],
     now_ms: u64,
@@ -90,25 +90,25 @@ fn removal(
 }
 
 fn offer(
-    book: &Book,
+    book: &RecordSet,
     record: &AddressRecord,
     names: &[&str],
     now_ms: u64,
-) -> Result<Book, AddressBookError> {
+) -> Result<RecordSet, AddressBookError> {
     book.with_address_record(&signed(record, names, now_ms), Origin::Coordinator, at(now_ms))
 }
 
-fn add(book: &Book, entries: Vec<AddressListEntry>, now_ms: u64) -> Book {
+fn add(book: &RecordSet, entries: Vec<AddressListEntry>, now_ms: u64) -> RecordSet {
     offer(book, &addition(book, entries, now_ms), ADDERS, now_ms).unwrap()
 }
 
-fn remove(book: &Book, entry: &AddressListEntry, now_ms: u64) -> Book {
+fn remove(book: &RecordSet, entry: &AddressListEntry, now_ms: u64) -> RecordSet {
     let record = removal(book, core::slice::from_ref(entry), &[], now_ms);
     offer(book, &record, &["erin"], now_ms).unwrap()
 }
 
 /// The states of all entries, newest addition first.
-fn states(book: &Book, now: Moment) -> Vec<EntryState> {
+fn states(book: &RecordSet, now: Moment) -> Vec<EntryState> {
     let page = book.address_entries(&EntryQuery { limit: usize::MAX, ..Default::default() }, &now);
     page.entries.iter().map(|listed| listed.state).collect()
 }
@@ -116,28 +116,29 @@ fn states(book: &Book, now: Moment) -> Vec<EntryState> {
 /// Returns the text of the version after `text`, with one replacement.
 fn edited(text: &str, (old, new): (&str, &str)) -> String {
     assert!(text.contains(old), "{old}");
-    let next = quorate_policy::document::draft::successor(text.as_bytes()).unwrap();
+    let next = quorate_policy::draft::successor(text.as_bytes()).unwrap();
     next.edit_first(old, new)
 }
 
-fn with_version(book: &Book, text: &str, now_ms: u64) -> Book {
-    book.with(Record::Policy(signed_document(text, LOOSEN, now_ms)), at(now_ms)).unwrap()
+fn with_version(book: &RecordSet, text: &str, now_ms: u64) -> RecordSet {
+    book.with(GovernanceRecord::Policy(signed_document(text, LOOSEN, now_ms)), at(now_ms)).unwrap()
 }
 
 /// Restores a book from its encoded decisions.
-fn restarted(book: &Book) -> Book {
+fn restarted(book: &RecordSet) -> RecordSet {
     let rows = book.replication_order().into_iter().map(|id| {
         let (record, acceptance) = book.accepted(&id).unwrap();
         (record.clone(), acceptance.at(), Acceptance::decode(&acceptance.encode()).unwrap())
     });
-    Book::restore(cluster(), rows)
+    RecordSet::restore(cluster(), rows)
 }
 
 #[test]
 fn an_addition_needs_the_lists_quorum_of_unsuspended_people() {
     let open = book(&text(RULE));
     let record = addition(&open, vec![entry(place(1))], NOW);
-    let refusal = |book: &Book, names| offer(book, &record, names, NOW).unwrap_err().to_string();
+    let refusal =
+        |book: &RecordSet, names| offer(book, &record, names, NOW).unwrap_err().to_string();
     assert_eq!(refusal(&open, &["alice"]), "the record needs 1 more of bob, carol");
     assert_eq!(refusal(&open, &["alice", "alice"]), "the record needs 1 more of bob, carol");
     assert!(refusal(&open, &["alice", "erin"]).contains("erin (not in a group that may sign"));
@@ -150,7 +151,7 @@ fn an_addition_needs_the_lists_quorum_of_unsuspended_people() {
     assert!(matches!(late, Err(AddressBookError::Signatures { .. })));
     let other = signed(&addition(&open, vec![entry(place(2))], NOW), ADDERS, NOW);
     let swapped = SignedDocument { document: record.render(), ..other };
-    assert!(open.with(Record::Policy(swapped), at(NOW)).is_err());
+    assert!(open.with(GovernanceRecord::Policy(swapped), at(NOW)).is_err());
     assert!(offer(&open, &record, ADDERS, NOW).is_ok());
 }
 
@@ -201,7 +202,7 @@ fn a_removal_needs_exactly_one_person_and_may_have_expired() {
     let by_erin = signed(&record, &["erin"], NOW);
     let despite = suspended.with_address_record(&by_erin, Origin::HostDespiteSuspension, at(NOW));
     assert!(despite.is_err());
-    let late = listed.with(Record::Policy(by_erin), at(DUE)).unwrap();
+    let late = listed.with(GovernanceRecord::Policy(by_erin), at(DUE)).unwrap();
     assert_eq!(states(&late, at(DUE)), [EntryState::Removed]);
 
     let own_group = book(&text(&format!("remove = \"risk\"\n{RULE}")));
@@ -220,7 +221,8 @@ fn additions_and_removals_commute() {
     let restoring = addition(&offer(&open, &both, &["erin"], NOW).unwrap(), vec![one], NOW);
     assert!(restoring.describe()[1].starts_with(&format!("override removal {}", both.id())));
     let records = [(&first, ADDERS), (&second, ADDERS), (&both, &["erin"]), (&restoring, ADDERS)];
-    let records = records.map(|(record, names)| Record::Policy(signed(record, names, NOW)));
+    let records =
+        records.map(|(record, names)| GovernanceRecord::Policy(signed(record, names, NOW)));
     for permutation in 0..24 {
         let (mut left, mut book, mut rest) = (records.to_vec(), open.clone(), permutation);
         for count in (1..=4).rev() {
@@ -326,7 +328,7 @@ fn quotas_bound_each_signer_but_never_a_removal_of_listed_entries() {
     assert_eq!(remove(&full, &numbered(0), NOW).waiting_additions(&at(NOW)).len(), 255);
     // No quota refuses what a threshold of nodes attest.
     for (record, names) in [(&more, ADDERS), (&unmatched, &["erin"])] {
-        let shown = Record::Policy(signed(record, names, NOW));
+        let shown = GovernanceRecord::Policy(signed(record, names, NOW));
         assert!(pages::attested(&full, shown, NOW, NOW).follows(&record.id()));
     }
 }

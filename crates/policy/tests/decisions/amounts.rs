@@ -4,14 +4,16 @@ use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Asset, Chain};
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::document::compare::compare;
+use quorate_policy::compare::compare;
 use quorate_policy::document::restriction::Restriction;
+use quorate_policy::document::units::Units;
+use quorate_policy::document::units::written::{UnitError, WrittenAmount};
 use quorate_policy::document::{Allowed, Document};
 use quorate_policy::governance::Change;
-use quorate_policy::internal::{
-    InstantError, UnitError, Units, WrittenAmount, check_label, label_skeleton, parse_instant,
-};
-use quorate_policy::reading::Lines;
+use quorate_policy::reading::TransactionSummary;
+use quorate_policy::text::label::check_label;
+use quorate_policy::text::skeleton::label_skeleton;
+use quorate_policy::time::instant::{InstantError, parse_instant};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::readings::decoded;
@@ -241,7 +243,8 @@ fn labels_may_be_in_any_script() {
         // Signed summaries are ASCII, and show the address first.
         let intent = intent_of(message(&[(place(1), 1)], &[], 3), "svc:payout");
         let transaction = decoded(&intent, &root(wallet_key()));
-        let headline = Lines::new(&document, &intent, &transaction).headlines()[0].clone();
+        let headline =
+            TransactionSummary::new(&document, &intent, &transaction).headlines()[0].clone();
         let to = place(1);
         assert!(headline.is_ascii() && headline.contains(&format!("to {to}, labelled")));
     }

@@ -6,7 +6,7 @@ use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::document::restriction::{MAX_ADDRESSES, Restriction};
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::records::{Book, RestrictionError};
+use quorate_policy::records::{RecordSet, RestrictionError};
 use quorate_policy::solana::build::Instruction;
 use quorate_policy::solana::{TokenProgram, associated_token_account};
 use quorate_policy::transaction::Scheme;
@@ -73,7 +73,7 @@ fn wrapped(owner: Address) -> [Address; 2] {
 }
 
 /// Builds one policy for each way to block an address: block list, restriction and deny rule.
-fn blocking_policies(text: &str, address: Address) -> [Book; 3] {
+fn blocking_policies(text: &str, address: Address) -> [RecordSet; 3] {
     let text = text.to_owned() + &guardian(SIEM);
     let matches = format!("{{ to = ['{address}'] }}");
     [
@@ -148,7 +148,7 @@ fn addresses_inside_typed_data_are_checked() {
         "[[rule]]\nid = 'mail'\neffect = 'allow'\nmatch = {{ contract = '{contract}', type = 'Mail' }}\n"
     );
     let text = messages::text_with(messages::KINDS, &rule);
-    let decide = |book: &Book, to: Address| {
+    let decide = |book: &RecordSet, to: Address| {
         let mail = messages::typed("mail", |data| {
             data["domain"]["verifyingContract"] = json!(contract.to_string());
             data["message"]["to"]["wallet"] = json!(to.to_string());

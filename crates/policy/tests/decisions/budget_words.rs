@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_policy::document::compare::{Difference, cautions, compare};
-use quorate_policy::internal::{
-    escalation_rules, explain_policy, lifetime_with_delay, lint_budgets, lint_overlaps,
-};
+use quorate_policy::compare::explanation::explain_policy;
+use quorate_policy::compare::{Difference, cautions, compare};
+use quorate_policy::lifetime::lifetime_with_delay;
+use quorate_policy::lint::budgets::lint_budgets;
+use quorate_policy::lint::overlaps::lint_overlaps;
 use quorate_policy::lint::{Advice, Level, Lint, lint};
+use quorate_policy::rule_keys::escalation_rules;
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::support::{document, parse, place};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::chain::Address;
+use quorate_policy::compare::{Difference, KEYS, PARTS, cautions, compare, describe};
 use quorate_policy::credential::CredentialKey;
-use quorate_policy::document::compare::{Difference, KEYS, PARTS, cautions, compare, describe};
-use quorate_policy::document::draft::{DraftError, successor, with_credential};
 use quorate_policy::document::{Document, PolicyHash};
+use quorate_policy::draft::{DraftError, successor, with_credential};
 use quorate_policy::governance::Change;
 use quorate_policy::passkey::SoftwareAuthenticator;
 use quorate_testkit::edit::EditText as _;

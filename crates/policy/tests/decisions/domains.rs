@@ -2,10 +2,10 @@
 
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::Kind;
+use quorate_policy::context::SummaryVersion;
 use quorate_policy::evaluate::Code;
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::SummaryVersion;
 use quorate_policy::message::from_text;
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
@@ -205,7 +205,7 @@ fn a_safe_pays_in_the_coin_of_its_chain() {
     let intent = typed("safe", |data| data["domain"]["chainId"] = json!(56));
     for (version, coin) in [(SummaryVersion::V1, "(1 ETH)"), (SummaryVersion::V2, "(1 BNB)")] {
         let keys = keys();
-        let decoded = quorate_policy::internal::decode_request(
+        let decoded = quorate_policy::decode::request::decode_request(
             &document,
             wallet,
             intent.intent(),

@@ -3,12 +3,14 @@
 use alloy_consensus::{SignableTransaction as _, TxEip1559, TxEip7702};
 use alloy_primitives::{TxKind, U256, keccak256};
 use quorate_policy::chain::{Address, Asset};
+use quorate_policy::context::SummaryVersion;
+use quorate_policy::decode::request::decode_request;
 use quorate_policy::evaluate::{Code, Verdict};
+use quorate_policy::governance::classify::check_tightening;
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::summary::Summary;
-use quorate_policy::internal::{SummaryVersion, check_tightening, decode_request};
-use quorate_policy::records::Book;
+use quorate_policy::reading::summary::Summary;
+use quorate_policy::records::RecordSet;
 use quorate_policy::transaction::{Scheme, WalletKeys};
 use quorate_testkit::edit::EditText as _;
 
@@ -31,7 +33,7 @@ fn wallet_on(id: &str, chain: u64, kinds: &str) -> String {
 }
 
 /// A policy with the wallet `w`, these further lines, and a block list.
-fn policy_with(chain: u64, kinds: &str, rest: &str) -> Book {
+fn policy_with(chain: u64, kinds: &str, rest: &str) -> RecordSet {
     let parts = [GOVERNANCE, &people(), &wallet_on("w", chain, kinds), rest, &guardian(SIEM)];
     restrict(&book(&document_of(1, None, &parts)), &list(&[Address::Ethereum(BLOCKED)]))
 }
@@ -54,13 +56,13 @@ fn request(policy: &Installed, raw: Vec<u8>) -> SignedIntent {
     submit(Intent { wallet, chain, key_id: [0x22; 32], ..intent_of(raw, "svc:payout") })
 }
 
-fn decide_for(keys: &dyn WalletKeys, book: &Book, raw: Vec<u8>) -> Verdict {
+fn decide_for(keys: &dyn WalletKeys, book: &RecordSet, raw: Vec<u8>) -> Verdict {
     Case::new(policy(book)).decide_with(keys, &request(policy(book), raw), &[])
 }
 
 /// Asserts that a payload is approved, or denied with this code first.
 #[track_caller]
-fn check(book: &Book, raw: Vec<u8>, expected: Option<Code>) -> String {
+fn check(book: &RecordSet, raw: Vec<u8>, expected: Option<Code>) -> String {
     let verdict = decide_for(&keys(), book, raw);
     let said = sentences(&verdict).join("\n");
     assert_eq!((!is_approved(&verdict)).then(|| denied(&verdict)[0]), expected, "{said}");
@@ -190,7 +192,7 @@ fn deny(matches: &str) -> String {
     format!("[[rule]]\nid = 'no'\neffect = 'deny'\nmatch = {{ {matches} }}\n")
 }
 
-fn is_refused_tightening(old: &Book, new: &Book) -> bool {
+fn is_refused_tightening(old: &RecordSet, new: &RecordSet) -> bool {
     let [old, new] = [old, new].map(|it| policy(it).document());
     assert_eq!(classify(old, new).change, Change::Tighten);
     check_tightening(old, new).is_err()
@@ -263,7 +265,7 @@ fn removing_a_limited_rule_cannot_turn_an_amount_into_an_item() {
 fn a_restriction_counts_an_nft_id_without_changing_the_summary() {
     let asset = Asset::Erc20(COLLECTION);
     let transfer = |id| call(1, COLLECTION, 0, &erc721(DESK, id));
-    let summary = |book: &Book| {
+    let summary = |book: &RecordSet| {
         let signed = request(policy(book), transfer(1000));
         let summary = Summary::v2(policy(book).document(), signed.intent(), &keys()).unwrap();
         (summary.transaction, summary.lines)

@@ -4,7 +4,7 @@ use ed25519_dalek::Signer as _;
 use quorate_policy::chain::{Address, Chain};
 use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
-use quorate_policy::gate::{Answer, Said, question};
+use quorate_policy::gate::{Answer, SignedGateAnswer, question};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::statement::{SignedStatement, Statement};
@@ -38,7 +38,7 @@ fn signature(answer: &str, question: &str) -> [u8; 64] {
     key("risk-1", "key").sign(text.as_bytes()).to_bytes()
 }
 
-fn envelope(policy: &Installed, intent: &SignedIntent, said: &Said) -> SignedStatement {
+fn envelope(policy: &Installed, intent: &SignedIntent, said: &SignedGateAnswer) -> SignedStatement {
     let gate = policy.document().gate().unwrap();
     let sent = said.statement(gate, intent.intent()).unwrap().encode();
     SignedStatement::decode(&sent).unwrap()
@@ -46,7 +46,7 @@ fn envelope(policy: &Installed, intent: &SignedIntent, said: &Said) -> SignedSta
 
 fn signed_answer(policy: &Installed, intent: &SignedIntent, answer: Answer) -> SignedStatement {
     let signature = signature(answer.as_str(), &question_for(intent));
-    envelope(policy, intent, &Said::new(answer, " score 9\u{e9}\n", signature))
+    envelope(policy, intent, &SignedGateAnswer::new(answer, " score 9\u{e9}\n", signature))
 }
 
 /// Returns the verdict after the gate's timeout.
@@ -119,7 +119,8 @@ fn a_missing_or_forged_answer_counts_as_the_configured_default() {
     ];
     for silence in ["go", "ask", "refuse"] {
         let policy = installed(&gated(silence));
-        let forged = forged.map(|it| envelope(&policy, &intent, &Said::new(Answer::Go, "", it)));
+        let forged =
+            forged.map(|it| envelope(&policy, &intent, &SignedGateAnswer::new(Answer::Go, "", it)));
         for statements in [&forged[..], &[]] {
             let early = Case::new(&policy).decide(&intent, statements);
             assert_eq!(needs(&early), [Code::Delay]);

@@ -6,7 +6,7 @@ use alloy_primitives::keccak256;
 use bitcoin::ScriptBuf;
 use quorate_policy::chain::{Address, Asset, Kind};
 use quorate_policy::intent::Intent;
-use quorate_policy::reading::Lines;
+use quorate_policy::reading::TransactionSummary;
 use quorate_policy::solana::build::{self, Account, Instruction, TokenTransfer};
 use quorate_policy::transaction::{Scheme, decode};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ const DATA: &str = "with data that a recipient may act on";
 
 fn on_ethereum(intent: &Intent) -> Vec<String> {
     let document = parse(&ethereum(&token("USDC", 6)));
-    Lines::new(&document, intent, &decoded(intent, &keys())).headlines().to_vec()
+    TransactionSummary::new(&document, intent, &decoded(intent, &keys())).headlines().to_vec()
 }
 
 /// Typed data of the vectors, with one field replaced.
@@ -194,7 +194,7 @@ fn new_stake_has_its_amount() {
     let signed = pay(place(1), SOL);
     let mut transaction = decoded(signed.intent(), &root(wallet_key()));
     transaction.transfers[0].kind = Kind::Stake;
-    let lines = Lines::new(&parse(&document("")), signed.intent(), &transaction);
+    let lines = TransactionSummary::new(&parse(&document("")), signed.intent(), &transaction);
     assert_eq!(
         lines.headlines(),
         [format!("1 SOL of stake delegated to {}, {UNLISTED}", place(1))]

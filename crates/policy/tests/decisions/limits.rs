@@ -4,7 +4,7 @@ use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::ledger::{Debit, Entry, bucket_ms, window_start};
+use quorate_policy::ledger::{Debit, LedgerEntry, bucket_ms, window_start};
 use quorate_policy::solana::Version;
 use quorate_policy::solana::build::{self, Instruction, TokenTransfer};
 use quorate_policy::time::Period;
@@ -307,13 +307,15 @@ fn totals_near_the_256_bit_maximum_do_not_wrap() {
         amount,
     };
     let nearly = Amount::MAX.checked_sub(Amount::from_u64(SOL + FEE)).unwrap();
-    case.ledger
-        .record([1; 32], Entry { at_ms: NOW, raw_digest: [1; 32], debits: vec![debit(nearly)] });
+    case.ledger.record(
+        [1; 32],
+        LedgerEntry { at_ms: NOW, raw_digest: [1; 32], debits: vec![debit(nearly)] },
+    );
     assert!(is_approved(&case.decide(&pay(place(1), SOL), &[])));
     assert_eq!(denied(&case.decide(&pay(place(1), SOL + 1), &[])), [Code::Limit]);
     case.ledger.record(
         [2; 32],
-        Entry { at_ms: NOW, raw_digest: [2; 32], debits: vec![debit(Amount::MAX)] },
+        LedgerEntry { at_ms: NOW, raw_digest: [2; 32], debits: vec![debit(Amount::MAX)] },
     );
     assert_eq!(denied(&case.decide(&pay(place(1), 1), &[])), [Code::Limit]);
 }

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use quorate_policy::document::PolicyHash;
-use quorate_policy::internal::address_book::AttestationSet;
-use quorate_policy::records::{Book, MAX_ENTRIES, Record, RecordId, Role, Testimony};
+use quorate_policy::records::pages::AttestationSet;
+use quorate_policy::records::{
+    GovernanceAttestation, GovernanceRecord, MAX_ENTRIES, RecordId, RecordSet, Role,
+};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::restrictions::at;
@@ -15,58 +17,69 @@ use crate::decisions::support::*;
 const VERSIONS: u64 = 1_027;
 const LATER: u64 = NOW + HOUR;
 
-fn action(statement: quorate_policy::statement::SignedStatement) -> Record {
-    Record::order(vec![statement]).unwrap()
+fn action(statement: quorate_policy::statement::SignedStatement) -> GovernanceRecord {
+    GovernanceRecord::order(vec![statement]).unwrap()
 }
 
 /// The versions in order, and a book that also has 9,000 unfreezes. Those are copies of one accepted
 /// record, and nothing checks their signatures.
-static SOURCE: LazyLock<(Vec<Record>, Book)> = LazyLock::new(|| {
+static SOURCE: LazyLock<(Vec<GovernanceRecord>, RecordSet)> = LazyLock::new(|| {
     let governance = GOVERNANCE.edit(", { group = \"board\", min = 1 }", "");
     let governance = governance.edit(", \"siem\"", "").edit("4h", "0s");
     let people = ["erin", "frank"].map(|name| person(name, "\"security\"", &["laptop"])).concat();
-    let (mut book, mut versions, mut parent) = (Book::new(cluster()), Vec::new(), None);
+    let (mut book, mut versions, mut parent) = (RecordSet::new(cluster()), Vec::new(), None);
     for number in 1..=VERSIONS {
         let text = document_of(number, parent.as_ref(), &[&governance, &people]);
         let signers = if number == 1 { &["erin", "frank"][..] } else { &["erin"] };
-        let version = Record::Policy(signed_document(&text, signers, NOW));
+        let version = GovernanceRecord::Policy(signed_document(&text, signers, NOW));
         book = book.with(version.clone(), at(NOW)).unwrap();
         parent = Some(PolicyHash::of(text.as_bytes()));
         versions.push(version);
     }
-    let lift = Record::order(["erin", "frank"].map(|it| unfreeze(it, NOW + 2_000)).into()).unwrap();
+    let lift =
+        GovernanceRecord::order(["erin", "frank"].map(|it| unfreeze(it, NOW + 2_000)).into())
+            .unwrap();
     let lifted = book.with(action(freeze("erin", "laptop", NOW)), at(NOW)).unwrap();
     let lifted = lifted.with(lift.clone(), at(NOW + 2_000)).unwrap();
-    let row = |record: Record, like: &Record| {
+    let row = |record: GovernanceRecord, like: &GovernanceRecord| {
         let acceptance = lifted.accepted(&like.id()).unwrap().1.clone();
         (record, acceptance.at(), Some(acceptance))
     };
     let filler = (0..9_000).map(|n| row(action(unfreeze("erin", NOW + n * 1_000)), &lift));
     let rows = versions.iter().map(|it| row(it.clone(), it)).chain(filler);
-    let book = Book::restore(cluster(), rows);
+    let book = RecordSet::restore(cluster(), rows);
     (versions, book)
 });
 
 /// Returns the source without these records.
-fn without(missing: &[Record]) -> Book {
-    let (missing, book) = (BTreeSet::from_iter(missing.iter().map(Record::id)), &SOURCE.1);
+fn without(missing: &[GovernanceRecord]) -> RecordSet {
+    let (missing, book) =
+        (BTreeSet::from_iter(missing.iter().map(GovernanceRecord::id)), &SOURCE.1);
     let ids = book.replication_order().into_iter().filter(|id| !missing.contains(id));
     let rows = ids.map(|id| book.accepted(&id).unwrap());
-    Book::restore(cluster(), rows.map(|(record, it)| (record.clone(), it.at(), Some(it.clone()))))
+    RecordSet::restore(
+        cluster(),
+        rows.map(|(record, it)| (record.clone(), it.at(), Some(it.clone()))),
+    )
 }
 
 /// Returns a node's attestations as they arrive over the wire.
-fn attested_by(node: u16, book: &Book) -> Vec<Testimony> {
+fn attested_by(node: u16, book: &RecordSet) -> Vec<GovernanceAttestation> {
     let all = book.attestations(&at(LATER)).into_iter();
-    let all = all.map(|entries| Testimony { node, said_ms: LATER, entries, signature: [0; 64] });
-    all.map(|it| Testimony::decode(&it.encode()).unwrap()).collect()
+    let all = all.map(|entries| GovernanceAttestation {
+        node,
+        said_ms: LATER,
+        entries,
+        signature: [0; 64],
+    });
+    all.map(|it| GovernanceAttestation::decode(&it.encode()).unwrap()).collect()
 }
 
-fn by_two_nodes(book: &Book) -> Vec<Testimony> {
+fn by_two_nodes(book: &RecordSet) -> Vec<GovernanceAttestation> {
     [attested_by(1, book), attested_by(2, book)].concat()
 }
 
-fn version_of(book: &Book) -> u64 {
+fn version_of(book: &RecordSet) -> u64 {
     book.in_force(&at(LATER)).unwrap().document().version()
 }
 
@@ -84,7 +97,7 @@ fn a_long_history_is_requested_in_pages_after_a_new_freeze() {
         let answer = source.history_answer(node, &query.into_iter().collect(), &at(LATER));
         rounds.push((answer.freezes.len(), answer.pages.len(), answer.records.len()));
         let all = [source.attestation(&at(LATER))].into_iter().chain(answer.pages);
-        held.extend(all.map(|entries| Testimony {
+        held.extend(all.map(|entries| GovernanceAttestation {
             node,
             said_ms: LATER,
             entries,
@@ -103,8 +116,8 @@ fn a_long_history_is_requested_in_pages_after_a_new_freeze() {
     assert_eq!((answer.freezes, answer.pages.len()), (vec![stop.id()], 0));
 
     // A node that has lost its store no longer counts as having the records of its old pages.
-    let empty = attested_by(1, &Book::new(cluster())).into_iter();
-    held.merge(&empty.map(|it| Testimony { said_ms: LATER + 1, ..it }).collect());
+    let empty = attested_by(1, &RecordSet::new(cluster())).into_iter();
+    held.merge(&empty.map(|it| GovernanceAttestation { said_ms: LATER + 1, ..it }).collect());
     assert_eq!(held.iter().filter(|it| it.node == 1).count(), 1);
 }
 
@@ -130,16 +143,19 @@ fn a_page_does_not_say_that_the_versions_before_it_were_skipped() {
 fn no_page_attests_a_pending_or_vetoed_version() {
     let (versions, source) = &*SOURCE;
     let last = &versions[1_026].version().unwrap().document;
-    let next = quorate_policy::document::draft::successor(last).unwrap();
-    let looser =
-        Record::Policy(signed_document(&(next.clone() + &wallet()), &["erin", "frank"], LATER));
+    let next = quorate_policy::draft::successor(last).unwrap();
+    let looser = GovernanceRecord::Policy(signed_document(
+        &(next.clone() + &wallet()),
+        &["erin", "frank"],
+        LATER,
+    ));
     let pending = source.with(looser.clone(), at(LATER)).unwrap();
-    let learns = |from: &Book, role| {
+    let learns = |from: &RecordSet, role| {
         let result = source.replicate([looser.clone()], &by_two_nodes(from), role, at(LATER));
         result.book.follows(&looser.id())
     };
     assert!(!learns(&pending, Role::Node) && learns(&pending, Role::Coordinator));
-    let veto = Record::Policy(signed_document(&next, &["erin"], LATER));
+    let veto = GovernanceRecord::Policy(signed_document(&next, &["erin"], LATER));
     let vetoed = pending.with(veto, at(LATER)).unwrap();
     assert!(!learns(&vetoed, Role::Node) && !learns(&vetoed, Role::Coordinator));
 }

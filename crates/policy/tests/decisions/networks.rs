@@ -1,12 +1,14 @@
 //! A key serves a main network or its test networks, never both.
 
 use quorate_policy::chain::Chain;
+use quorate_policy::compare::describe;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::document::compare::describe;
 use quorate_policy::governance::{Policies, SignedDocument};
-use quorate_policy::internal::networks::{KeyHistory, check_networks, lint_networks};
-use quorate_policy::internal::{lint_change_branches, lint_limit_chains};
-use quorate_policy::records::{Book, Record, Role, Testimony};
+use quorate_policy::installed::key_history::KeyHistory;
+use quorate_policy::installed::networks::check_networks;
+use quorate_policy::lint::limits::lint_limit_chains;
+use quorate_policy::lint::wallets::{lint_change_branches, lint_networks};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, RecordSet, Role};
 
 use crate::decisions::restrictions::at;
 use crate::decisions::support::*;
@@ -134,18 +136,18 @@ fn an_accepted_history_loads_replicates_and_signs() {
     assert!(!accepts(&[&main], &test));
 
     let history = history(&[&main, &test]);
-    let record = |signed: &SignedDocument| Record::Policy(signed.clone());
+    let record = |signed: &SignedDocument| GovernanceRecord::Policy(signed.clone());
     let rows = history.iter().map(|(signed, at_ms)| (record(signed), at(*at_ms), None));
-    let restarted = Book::restore(cluster(), rows);
+    let restarted = RecordSet::restore(cluster(), rows);
 
-    let attestations = [1, 2].map(|node| Testimony {
+    let attestations = [1, 2].map(|node| GovernanceAttestation {
         node,
         said_ms: NOW,
         entries: restarted.attestation(&at(NOW)),
         signature: [0; 64],
     });
     let records = history.iter().map(|(signed, _)| record(signed));
-    let empty = Book::restore(cluster(), Vec::new());
+    let empty = RecordSet::restore(cluster(), Vec::new());
     let joined = empty.replicate(records, &attestations, Role::Node, at(NOW)).book;
 
     for book in [restarted, joined] {

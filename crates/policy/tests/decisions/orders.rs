@@ -2,13 +2,13 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
-    Matter, NotDue, OrderError, STANDING_ATTEMPTS, authorise, classify, refresh_every,
-    standing_refresh,
+    KeyOperation, KeyOperationError, STANDING_ATTEMPTS, ScheduledRefreshError, authorise, classify,
+    refresh_every, standing_refresh,
 };
-use quorate_policy::internal::PairSetups;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::reshare::{LAST_ATTEMPT, ReshareKey};
 use quorate_policy::statement::{
-    Exportation, Plan, Retirement, SignedStatement, Statement, StatementError,
+    KeyExport, Plan, Retirement, SignedStatement, Statement, StatementError,
 };
 use quorate_testkit::edit::EditText as _;
 
@@ -41,8 +41,8 @@ fn reshare() -> Plan {
     }
 }
 
-fn export() -> Matter {
-    Matter::Export(Exportation {
+fn export() -> KeyOperation {
+    KeyOperation::Export(KeyExport {
         request: [8; 32],
         key: key_ref(),
         recipient: [7; 32],
@@ -50,20 +50,20 @@ fn export() -> Matter {
     })
 }
 
-pub(crate) fn retire() -> Matter {
-    Matter::Retire(Retirement {
+pub(crate) fn retire() -> KeyOperation {
+    KeyOperation::Retire(Retirement {
         request: [8; 32],
         key: key_ref(),
         reason: "the product has ended".into(),
     })
 }
 
-pub(crate) fn signed(matter: &Matter, names: &[&str]) -> Vec<SignedStatement> {
+pub(crate) fn signed(matter: &KeyOperation, names: &[&str]) -> Vec<SignedStatement> {
     let sign = |name: &&str| sign(&matter.clone().statement(common(name, "laptop", NOW)));
     names.iter().map(sign).collect()
 }
 
-fn text(matter: &Matter) -> String {
+fn text(matter: &KeyOperation) -> String {
     let statement = matter.clone().statement(common("erin", "laptop", NOW));
     String::from_utf8(statement.render()).unwrap()
 }
@@ -75,7 +75,7 @@ fn governed(more: &str) -> String {
 
 #[test]
 fn a_reshare_statement_has_fields_and_a_description() {
-    let text = text(&Matter::Reshare(reshare()));
+    let text = text(&KeyOperation::Reshare(reshare()));
     let expected = [
         "quorate/reshare/v1\ncluster: ",
         &format!("request: {}\n", "08".repeat(32)),
@@ -108,9 +108,9 @@ fn a_reshare_statement_has_fields_and_a_description() {
 #[test]
 fn a_renewal_that_lifts_no_ban_has_one_text() {
     let plan = Plan { request: PairSetups::renewed_request([8; 32]), ..reshare() };
-    let matter = Matter::Reshare(plan);
+    let matter = KeyOperation::Reshare(plan);
     let good = text(&matter);
-    assert_eq!(Matter::of(&Statement::parse(good.as_bytes()).unwrap()), Some(matter));
+    assert_eq!(KeyOperation::of(&Statement::parse(good.as_bytes()).unwrap()), Some(matter));
 
     for (from, to) in [
         ("pair_setups: renewed", "pair_setups: fresh"),
@@ -129,7 +129,7 @@ fn a_renewal_that_lifts_no_ban_has_one_text() {
 
 #[test]
 fn a91_a_description_that_contradicts_the_fields_is_refused() {
-    let good = text(&Matter::Reshare(reshare()));
+    let good = text(&KeyOperation::Reshare(reshare()));
     assert!(Statement::parse(good.as_bytes()).is_ok());
     for (from, to) in [
         ("line: node 2 can no longer take part\n", ""),
@@ -177,33 +177,33 @@ fn an_export_statement_describes_its_consequences() {
         Statement::parse(other.as_bytes()).is_err(),
         "the description also names the recipient"
     );
-    assert_eq!((retire().word(), Matter::Reshare(refresh()).word()), ("retire", "refresh"));
+    assert_eq!((retire().word(), KeyOperation::Reshare(refresh()).word()), ("retire", "refresh"));
 }
 
 #[test]
 fn each_key_operation_needs_its_quorum_of_matching_statements() {
     let document = parse(&governed(""));
-    let quorum_of = |matter: &Matter, names: &[&str]| {
+    let quorum_of = |matter: &KeyOperation, names: &[&str]| {
         authorise(Some(&document), &cluster(), &signed(matter, names), NOW)
     };
     // Tightening takes one of security in this document, loosening two and one of the board.
-    let mild = Matter::Reshare(refresh());
+    let mild = KeyOperation::Reshare(refresh());
     assert_eq!(quorum_of(&mild, &["erin"]), Ok(mild.clone()));
-    for strong in [Matter::Reshare(reshare()), retire()] {
+    for strong in [KeyOperation::Reshare(reshare()), retire()] {
         for names in
             [["erin", "grace"].as_slice(), &["erin", "erin", "grace"], &["erin", "frank", "alice"]]
         {
             let refused = quorum_of(&strong, names);
-            assert!(matches!(refused, Err(OrderError::Quorum { .. })), "{refused:?}");
+            assert!(matches!(refused, Err(KeyOperationError::Quorum { .. })), "{refused:?}");
         }
         assert_eq!(quorum_of(&strong, &["erin", "frank", "grace"]), Ok(strong.clone()));
     }
     // Statements about other operations do not count.
     let mut other = reshare();
     other.new_threshold = 2;
-    let mut mixed = signed(&Matter::Reshare(reshare()), &["erin"]);
-    mixed.extend(signed(&Matter::Reshare(other), &["frank"]));
-    let Err(OrderError::Quorum { ignored, .. }) =
+    let mut mixed = signed(&KeyOperation::Reshare(reshare()), &["erin"]);
+    mixed.extend(signed(&KeyOperation::Reshare(other), &["frank"]));
+    let Err(KeyOperationError::Quorum { ignored, .. }) =
         authorise(Some(&document), &cluster(), &mixed, NOW)
     else {
         panic!("different operations must not form a quorum");
@@ -213,24 +213,24 @@ fn each_key_operation_needs_its_quorum_of_matching_statements() {
     let late = NOW + 40 * 24 * 3_600_000;
     let old = signed(&mild, &["erin"]);
     assert!(authorise(Some(&document), &cluster(), &old, late).is_err());
-    assert_eq!(authorise(Some(&document), &cluster(), &[], NOW), Err(OrderError::Empty));
+    assert_eq!(authorise(Some(&document), &cluster(), &[], NOW), Err(KeyOperationError::Empty));
     assert_eq!(
         authorise(Some(&document), &cluster(), &[freeze("erin", "laptop", NOW)], NOW),
-        Err(OrderError::Empty)
+        Err(KeyOperationError::Empty)
     );
 }
 
 #[test]
 fn before_the_first_policy_the_governors_decide_and_nobody_exports() {
-    let matter = Matter::Reshare(reshare());
+    let matter = KeyOperation::Reshare(reshare());
     let by = |names: &[&str]| authorise(None, &cluster(), &signed(&matter, names), NOW);
-    assert!(matches!(by(&["erin"]), Err(OrderError::Quorum { .. })));
+    assert!(matches!(by(&["erin"]), Err(KeyOperationError::Quorum { .. })));
     assert_eq!(by(&["erin", "grace"]), Ok(matter.clone()));
     let all = signed(&export(), &["erin", "frank", "grace"]);
-    assert_eq!(authorise(None, &cluster(), &all, NOW), Err(OrderError::Never));
+    assert_eq!(authorise(None, &cluster(), &all, NOW), Err(KeyOperationError::Never));
     assert_eq!(
         authorise(Some(&parse(&governed(""))), &cluster(), &all, NOW),
-        Err(OrderError::Never)
+        Err(KeyOperationError::Never)
     );
 }
 
@@ -238,7 +238,7 @@ fn before_the_first_policy_the_governors_decide_and_nobody_exports() {
 fn an_export_needs_its_quorum_and_two_people() {
     let open = parse(&governed("export = { quorum = [{ group = \"security\", min = 1 }] }"));
     let by = |names: &[&str]| authorise(Some(&open), &cluster(), &signed(&export(), names), NOW);
-    let Err(OrderError::Quorum { missing, .. }) = by(&["erin"]) else {
+    let Err(KeyOperationError::Quorum { missing, .. }) = by(&["erin"]) else {
         panic!("one person must not be able to export");
     };
     assert_eq!(missing, ["at least 2 people"]);
@@ -274,16 +274,19 @@ fn a_scheduled_refresh_follows_its_interval_and_has_limited_attempts() {
     let with = |wallet: &str| parse(&document_of(1, None, &[GOVERNANCE, &people(), wallet, RULE]));
     let key = *with(&wallet()).wallets().values().next().map(|wallet| &wallet.key_id).unwrap();
     assert_eq!(refresh_every(&with(&wallet()), &key), None);
-    assert_eq!(standing_refresh(&with(&wallet()), &key, 1, 0, NOW), Err(NotDue::NoInterval));
+    assert_eq!(
+        standing_refresh(&with(&wallet()), &key, 1, 0, NOW),
+        Err(ScheduledRefreshError::NoInterval)
+    );
     let daily = with(&every("1d"));
     let day = 86_400_000;
     assert_eq!(refresh_every(&daily, &key).map(|period| period.as_ms()), Some(day));
     assert_eq!(refresh_every(&daily, &[1; 32]), None);
     let at = |now_ms| standing_refresh(&daily, &key, 1, NOW, now_ms);
-    assert_eq!(at(NOW), Err(NotDue::TooEarly { due_ms: NOW + day }));
+    assert_eq!(at(NOW), Err(ScheduledRefreshError::TooEarly { due_ms: NOW + day }));
     assert!(at(NOW + day - 5 * 60_000 - 1).is_err() && at(NOW + day - 5 * 60_000).is_ok());
     let hard = standing_refresh(&daily, &key, STANDING_ATTEMPTS + 1, NOW, NOW + day);
-    assert_eq!(hard, Err(NotDue::Attempts { attempt: STANDING_ATTEMPTS + 1 }));
+    assert_eq!(hard, Err(ScheduledRefreshError::Attempts { attempt: STANDING_ATTEMPTS + 1 }));
     let zero = document_of(1, None, &[GOVERNANCE, &people(), &every("0s"), RULE]);
     assert!(quorate_policy::document::Document::parse(zero.as_bytes()).is_err());
     assert_eq!(classify(&with(&wallet()), &daily).loosened.len(), 1);

@@ -7,19 +7,22 @@ use quorate_policy::chain::Asset;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::governance::{Change, Matter, SignedDocument, authorise, classify, install};
+use quorate_policy::evaluate::approval_times::{time_key_of, verified_approval_keys};
+use quorate_policy::governance::{
+    Change, KeyOperation, SignedDocument, authorise, classify, install,
+};
 use quorate_policy::id::CredentialId;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::passkeys::{
-    MAX_BATCH, authorize, batch_challenge, is_authorized, sign_batch, transfer_challenge,
-};
-use quorate_policy::internal::transfers::{TransferIntent, time_key_of, verified_approval_keys};
 use quorate_policy::lint::{self, Level};
 use quorate_policy::passkey::{Assertion, Passkey, SoftwareAuthenticator};
-use quorate_policy::records::{Book, Moment, Record};
+use quorate_policy::payload::TransferIntent;
+use quorate_policy::records::{GovernanceRecord, Moment, RecordSet};
+use quorate_policy::statement::batch::{MAX_BATCH, batch_challenge};
+use quorate_policy::statement::signing::sign_batch;
 use quorate_policy::statement::{
     Freeze, PolicyConsent, Signature, SignedStatement, Statement, Suspend, Unfreeze, signed_hash,
 };
+use quorate_policy::transfers::initiation::{authorize, is_authorized, transfer_challenge};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::security_key::security_key_signature;
@@ -93,18 +96,18 @@ fn consented(text: &str, flags: u8) -> SignedDocument {
     }
 }
 
-fn book(text: &str) -> Book {
-    let first = Record::Policy(signed_document(text, &GOVERNORS, NOW));
-    Book::new(cluster()).with(first, Moment::of_wall(NOW)).unwrap()
+fn book(text: &str) -> RecordSet {
+    let first = GovernanceRecord::Policy(signed_document(text, &GOVERNORS, NOW));
+    RecordSet::new(cluster()).with(first, Moment::of_wall(NOW)).unwrap()
 }
 
-fn suspend(book: &Book, holder: &str, credential: &str) -> Book {
+fn suspend(book: &RecordSet, holder: &str, credential: &str) -> RecordSet {
     let order = Statement::Suspend(Suspend {
         common: common("frank", "passkey", NOW),
         holder: holder.to_owned(),
         suspended: credential.to_owned(),
     });
-    book.with(Record::Order(vec![touch(&order, SYNCED)]), Moment::of_wall(NOW)).unwrap()
+    book.with(GovernanceRecord::Order(vec![touch(&order, SYNCED)]), Moment::of_wall(NOW)).unwrap()
 }
 
 #[track_caller]
@@ -258,7 +261,7 @@ fn signatures_with_and_without_the_pin_have_separate_times() {
 fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
     let text = text(&group("security", NO_SYNCED));
     let objection = "erin (group security does not accept synced passkeys";
-    let retire: Matter = crate::decisions::orders::retire();
+    let retire: KeyOperation = crate::decisions::orders::retire();
     let order = |flags| {
         GOVERNORS.map(|name| touch(&retire.clone().statement(common(name, "passkey", NOW)), flags))
     };
@@ -273,15 +276,16 @@ fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
     );
 
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
-    let mut book =
-        book(&text).with(Record::Order(vec![touch(&stop, SYNCED)]), Moment::of_wall(NOW)).unwrap();
+    let mut book = book(&text)
+        .with(GovernanceRecord::Order(vec![touch(&stop, SYNCED)]), Moment::of_wall(NOW))
+        .unwrap();
     let soon = Moment::of_wall(NOW + MINUTE);
     let resume =
         |name| Statement::Unfreeze(Unfreeze { common: common(name, "passkey", soon.wall_ms) });
     let records = |flags| {
         [
-            Record::Order(GOVERNORS.map(|name| touch(&resume(name), flags)).into()),
-            Record::Policy(consented(&successor(&text), flags)),
+            GovernanceRecord::Order(GOVERNORS.map(|name| touch(&resume(name), flags)).into()),
+            GovernanceRecord::Policy(consented(&successor(&text), flags)),
         ]
     };
     for (synced, bound) in records(SYNCED).into_iter().zip(records(BOUND)) {
@@ -289,7 +293,7 @@ fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
         book = book.with(bound, soon).unwrap();
     }
     let rows = book.records().map(|(_, record, at)| (record.clone(), *at, None));
-    let newcomer = Book::restore(cluster(), rows);
+    let newcomer = RecordSet::restore(cluster(), rows);
     assert_eq!(newcomer.left_out().count(), 0);
     let later = Moment::of_wall(NOW + 31 * 24 * HOUR);
     assert_eq!(newcomer.in_force(&later).unwrap().document().version(), 2);
@@ -343,7 +347,7 @@ fn passkeys_that_cannot_count_do_not_lock_governance() {
     // Erin has nothing else that counts, so her suspended key completes the quorum.
     let book = suspend(&book(&text), "erin", "laptop");
     let looser = signed_document(&successor(&text).edit(NO_SYNCED, ""), &GOVERNORS, NOW);
-    book.with(Record::Policy(looser), Moment::of_wall(NOW)).unwrap();
+    book.with(GovernanceRecord::Policy(looser), Moment::of_wall(NOW)).unwrap();
 }
 
 #[test]
@@ -355,7 +359,7 @@ fn a_passkey_that_turns_out_to_be_synced_does_not_lock_governance() {
         let mut signed = signed_document(&looser, &GOVERNORS, NOW);
         let touched = consented(&looser, SYNCED).signatures.into_iter();
         signed.signatures.extend(touched.filter(|one| one.person() == name));
-        book.with(Record::Policy(signed), Moment::of_wall(NOW)).is_ok()
+        book.with(GovernanceRecord::Policy(signed), Moment::of_wall(NOW)).is_ok()
     };
     assert_eq!(["nobody", "frank", "erin"].map(passes_with_passkey_of), [false, false, true]);
 }
@@ -373,7 +377,7 @@ fn a_passkey_that_the_policy_rules_out_makes_no_suspended_key_count() {
         let mut signed = signed_document(&looser, &GOVERNORS, NOW);
         let touched = consented(&looser, SYNCED).signatures.into_iter();
         signed.signatures.extend(touched.filter(|one| one.person() == "erin"));
-        let outcome = book.with(Record::Policy(signed), Moment::of_wall(NOW));
+        let outcome = book.with(GovernanceRecord::Policy(signed), Moment::of_wall(NOW));
         assert_contains(&outcome.map(drop).unwrap_err(), "1 more of security");
     }
 }
@@ -438,14 +442,14 @@ fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them(
     let text = text(&group("board", NO_PASSKEYS));
     let (book, next, now) =
         (book(&text), successor(&text).edit(NO_PASSKEYS, ""), Moment::of_wall(NOW));
-    let touched = book.with(Record::Policy(consented(&next, BOUND)), now);
+    let touched = book.with(GovernanceRecord::Policy(consented(&next, BOUND)), now);
     assert_contains(&touched.unwrap_err(), "group board accepts no passkeys");
-    book.with(Record::Policy(signed_document(&next, &GOVERNORS, NOW)), now).unwrap();
+    book.with(GovernanceRecord::Policy(signed_document(&next, &GOVERNORS, NOW)), now).unwrap();
     refused(&text.edit(&laptop("grace"), ""), "it has 0 with credentials that the group accepts");
 
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let strict = self::book(&self::text(&group("security", NO_PASSKEYS)));
-    strict.with(Record::Order(vec![touch(&stop, BOUND)]), now).unwrap();
+    strict.with(GovernanceRecord::Order(vec![touch(&stop, BOUND)]), now).unwrap();
 }
 
 #[test]

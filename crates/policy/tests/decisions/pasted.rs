@@ -2,7 +2,7 @@
 
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
-use quorate_policy::internal::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare};
+use quorate_policy::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_bare};
 
 /// Examples of EIP-55, BIP 173 and Solana Pay.
 const ETHEREUM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";

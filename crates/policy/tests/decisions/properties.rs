@@ -8,12 +8,12 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 use quorate_policy::approval::Decision;
 use quorate_policy::chain::Address;
+use quorate_policy::compare::{Direction, compare};
 use quorate_policy::document::Document;
-use quorate_policy::document::compare::{Direction, compare};
 use quorate_policy::evaluate::{Code, Fraction, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::ledger::{Debit, Entry, Ledger};
+use quorate_policy::ledger::{Debit, Ledger, LedgerEntry};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::size::quick_or_full;
@@ -348,7 +348,7 @@ impl Scenario {
     }
 }
 
-fn entry(n: u8, (minutes_ago, to, lamports): (u64, u8, u64)) -> Entry {
+fn entry(n: u8, (minutes_ago, to, lamports): (u64, u8, u64)) -> LedgerEntry {
     let debit = Debit {
         wallet: quorate_policy::id::WalletId::parse("hot-sol").unwrap(),
         chain: quorate_policy::chain::Chain::SolanaDevnet,
@@ -356,7 +356,7 @@ fn entry(n: u8, (minutes_ago, to, lamports): (u64, u8, u64)) -> Entry {
         asset: quorate_policy::chain::Asset::Native,
         amount: quorate_policy::amount::Amount::from_u64(lamports),
     };
-    Entry { at_ms: NOW - minutes_ago * MINUTE, raw_digest: [n; 32], debits: vec![debit] }
+    LedgerEntry { at_ms: NOW - minutes_ago * MINUTE, raw_digest: [n; 32], debits: vec![debit] }
 }
 
 /// 0 denied, 1 waits, 2 approved.

@@ -3,12 +3,14 @@
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::document::Document;
 use quorate_policy::document::restriction::Restriction;
+use quorate_policy::evaluate::approval_times::{
+    approval_time_key, has_approval_delay, verified_approval_keys,
+};
+use quorate_policy::evaluate::attempt::FirstSeen;
+use quorate_policy::evaluate::entry::evaluate_with;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Needs, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::transfers::{
-    FirstSeen, approval_time_key, evaluate_with, has_approval_delay, verified_approval_keys,
-};
 use quorate_policy::ledger::Ledger;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_testkit::edit::EditText as _;

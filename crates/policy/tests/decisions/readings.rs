@@ -6,16 +6,18 @@ use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain, Family, Kind};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::document::units::format::amount_in_words;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::{Intent, MAX_NOTE, SignedIntent};
 use quorate_policy::message::from_text;
-use quorate_policy::reading::Verdict::{Agrees, Behind, Differs, SetAside, Silent};
 use quorate_policy::reading::legacy::decode_v1;
-use quorate_policy::reading::{Lines, Reading, Readings, SignedReading, amount_in_words};
+use quorate_policy::reading::{NodeSummary, SignedNodeSummary, TransactionSummary};
 use quorate_policy::solana::build::{Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, associated_token_account};
-use quorate_policy::statement::{Common, MAX_BODY, Statement};
+use quorate_policy::statement::{MAX_BODY, Statement, StatementHeader};
+use quorate_policy::tally::SummaryComparison;
+use quorate_policy::tally::Verdict::{Agrees, Behind, Differs, SetAside, Silent};
 use quorate_policy::transaction::{Scheme, Transaction, Transfer, WalletKeys, decode};
 use quorate_testkit::edit::EditText as _;
 use sha2::{Digest as _, Sha256};
@@ -40,12 +42,16 @@ pub(crate) fn decoded(intent: &Intent, keys: &dyn WalletKeys) -> Transaction {
     decode_v1(Chain::parse(&intent.chain).unwrap(), &intent.raw_tx, keys, &[]).unwrap()
 }
 
-pub(crate) fn on_solana(entries: &str, intent: &Intent) -> Lines {
-    Lines::new(&parse(&document(entries)), intent, &decoded(intent, &root(wallet_key())))
+pub(crate) fn on_solana(entries: &str, intent: &Intent) -> TransactionSummary {
+    TransactionSummary::new(
+        &parse(&document(entries)),
+        intent,
+        &decoded(intent, &root(wallet_key())),
+    )
 }
 
 /// One SOL to an address with this label, as TOML writes it.
-fn labelled(label: &str) -> Lines {
+fn labelled(label: &str) -> TransactionSummary {
     on_solana(&address(label, place(1), PAST), pay(place(1), SOL).intent())
 }
 
@@ -98,7 +104,8 @@ fn ethereum_headlines_use_the_policys_names() {
         ),
     ];
     for (signed, headline) in cases {
-        let lines = Lines::new(&document, signed.intent(), &decoded(signed.intent(), &keys()));
+        let lines =
+            TransactionSummary::new(&document, signed.intent(), &decoded(signed.intent(), &keys()));
         assert_eq!(lines.headlines(), [headline]);
     }
 }
@@ -230,7 +237,7 @@ fn a104_an_approval_must_cover_the_correct_headlines_or_none() {
 
 /// Renders a transaction's lines and checks that they fit an approval and a signed summary whose
 /// other fields have maximum length.
-pub(crate) fn fitting(chain: Chain, transaction: &Transaction) -> Lines {
+pub(crate) fn fitting(chain: Chain, transaction: &Transaction) -> TransactionSummary {
     let longest = "z".repeat(64);
     let intent = Intent {
         cluster_id: longest.clone(),
@@ -240,13 +247,13 @@ pub(crate) fn fitting(chain: Chain, transaction: &Transaction) -> Lines {
         expires_ms: NOW + 1,
         ..intent_of(Vec::new(), &longest)
     };
-    let lines = Lines::new(&parse(&document("")), &intent, transaction);
-    let who = Common { cluster: longest.clone(), ..common(&longest, &longest, NOW + 1) };
+    let lines = TransactionSummary::new(&parse(&document("")), &intent, transaction);
+    let who = StatementHeader { cluster: longest.clone(), ..common(&longest, &longest, NOW + 1) };
     let vote = Approval::new(who, &intent, [0; 32], Decision::Approve, lines.all().to_vec());
     let vote = Statement::Approval(vote);
     assert_eq!(Statement::parse(&vote.render()), Ok(vote));
-    let reading = Reading::new(u16::MAX, &intent, PolicyHash::of(b""), lines.clone());
-    assert_eq!(Reading::parse(&reading.render()), Ok(reading));
+    let reading = NodeSummary::new(u16::MAX, &intent, PolicyHash::of(b""), lines.clone());
+    assert_eq!(NodeSummary::parse(&reading.render()), Ok(reading));
     lines
 }
 
@@ -314,12 +321,12 @@ fn text_of(node: u16, policy: &[u8], label: &str) -> String {
     )
 }
 
-fn signed_by(node: u16, text: &str) -> Option<SignedReading> {
+fn signed_by(node: u16, text: &str) -> Option<SignedNodeSummary> {
     let tag = Sha256::digest("quorate/policy/v1/reading");
     let length = (text.len() as u32).to_be_bytes();
     let digest = Sha256::digest([&tag[..], &tag[..], &length, text.as_bytes()].concat());
     let signature = key("node", &node.to_string()).sign(&digest).to_bytes();
-    SignedReading::verify(&three_nodes(), &[5; 32], text.as_bytes(), &signature)
+    SignedNodeSummary::verify(&three_nodes(), &[5; 32], text.as_bytes(), &signature)
 }
 
 #[test]
@@ -346,8 +353,8 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
     let said = |node, policy: &[u8], label| signed_by(node, &text_of(node, policy, label)).unwrap();
     let honest = |node| said(node, b"now", "desk");
     let lie = || said(3, b"now", "payroll");
-    let compare = |lines, signed: &[SignedReading], drained| {
-        Readings::compare(
+    let compare = |lines, signed: &[SignedNodeSummary], drained| {
+        SummaryComparison::compare(
             &three_nodes(),
             PolicyHash::of(b"now"),
             lines,
@@ -373,7 +380,7 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
     // A party that cannot parse the policy compares only the details.
     for (lamports, verdict) in [(SOL, Agrees), (1, Differs)] {
         let signed = pay(place(1), lamports);
-        let own = Lines::without_headlines(
+        let own = TransactionSummary::without_headlines(
             signed.intent(),
             &decoded(signed.intent(), &root(wallet_key())),
         );

@@ -5,9 +5,11 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{FreezeError, GovernanceError, Phase};
-use quorate_policy::internal::suspended_in_policy;
-use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Testimony};
-use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
+use quorate_policy::records::book::suspended_in_policy;
+use quorate_policy::records::{
+    GovernanceAttestation, GovernanceRecord, Moment, RecordError, RecordId, RecordSet,
+};
+use quorate_policy::statement::{NamedUnfreeze, SignedStatement, Statement, Suspend};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::support::*;
@@ -15,37 +17,37 @@ use crate::decisions::support::*;
 const DAY: u64 = 24 * HOUR;
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nlimits = [{ scope = \"tx\", asset = \"native\", max = \"2000000000\" }]\nrequire = [{ group = \"treasury\", min = 1 }]\n";
 
-fn first() -> Record {
-    Record::Policy(signed_document(&document(RULE), &["erin", "frank"], NOW))
+fn first() -> GovernanceRecord {
+    GovernanceRecord::Policy(signed_document(&document(RULE), &["erin", "frank"], NOW))
 }
 
-fn version(number: u64, before: &Record, parts: &[&str]) -> String {
-    let Record::Policy(before) = before else { panic!("no policy") };
+fn version(number: u64, before: &GovernanceRecord, parts: &[&str]) -> String {
+    let GovernanceRecord::Policy(before) = before else { panic!("no policy") };
     let hash = PolicyHash::of(&before.document);
     document_of(number, Some(&hash), parts)
 }
 
 /// Version 2, with a lower limit.
-fn second(max: u64, names: &[&str], at_ms: u64) -> Record {
+fn second(max: u64, names: &[&str], at_ms: u64) -> GovernanceRecord {
     let rule = RULE.edit("2000000000", &max.to_string());
     let text = version(2, &first(), &[GOVERNANCE, &people(), &wallet(), &rule]);
-    Record::Policy(signed_document(&text, names, at_ms))
+    GovernanceRecord::Policy(signed_document(&text, names, at_ms))
 }
 
-fn order(statements: Vec<SignedStatement>) -> Record {
-    Record::order(statements).unwrap()
+fn order(statements: Vec<SignedStatement>) -> GovernanceRecord {
+    GovernanceRecord::order(statements).unwrap()
 }
 
-fn resume(at_ms: u64) -> Record {
+fn resume(at_ms: u64) -> GovernanceRecord {
     let names = ["erin", "frank", "grace"];
     order(names.iter().map(|name| unfreeze(name, at_ms)).collect())
 }
 
-fn lift(freezes: &[RecordId], at_ms: u64) -> Record {
+fn lift(freezes: &[RecordId], at_ms: u64) -> GovernanceRecord {
     let mut freezes = freezes.to_vec();
     freezes.sort_unstable();
     let statement = |name: &&str| {
-        sign(&Statement::Lift(Lift {
+        sign(&Statement::Lift(NamedUnfreeze {
             common: common(name, "laptop", at_ms),
             freezes: freezes.clone(),
         }))
@@ -53,7 +55,7 @@ fn lift(freezes: &[RecordId], at_ms: u64) -> Record {
     order(["erin", "frank", "grace"].iter().map(statement).collect())
 }
 
-fn suspend(holder: &str, credential: &str, by: &str, at_ms: u64) -> Record {
+fn suspend(holder: &str, credential: &str, by: &str, at_ms: u64) -> GovernanceRecord {
     order(vec![sign(&Statement::Suspend(Suspend {
         common: common(by, "laptop", at_ms),
         holder: holder.to_owned(),
@@ -66,8 +68,8 @@ fn at(ms: u64) -> Moment {
 }
 
 /// Builds a party that receives each record directly at its given time.
-fn book_with(records: &[(Record, u64)]) -> Book {
-    records.iter().fold(Book::new(cluster()), |book, (record, at_ms)| {
+fn book_with(records: &[(GovernanceRecord, u64)]) -> RecordSet {
+    records.iter().fold(RecordSet::new(cluster()), |book, (record, at_ms)| {
         let id = record.id();
         let next = book.with(record.clone(), at(*at_ms));
         let next = next.unwrap_or_else(|error| panic!("{error}"));
@@ -83,7 +85,7 @@ fn a94_signatures_are_evaluated_as_of_the_records_time() {
     let month = NOW + 30 * DAY;
     let there = book_with(&all);
     // A month later the signatures have expired, so direct submission fails.
-    let fresh = Book::new(cluster()).with(first(), at(month));
+    let fresh = RecordSet::new(cluster()).with(first(), at(month));
     assert!(matches!(fresh, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
     let behind = book_with(&all[..1]).with(tighter, at(month));
     assert!(matches!(behind, Err(RecordError::Policy(GovernanceError::Unsigned { .. }))));
@@ -106,15 +108,15 @@ fn a90_setting_the_clock_back_reverts_no_version() {
     let wrong = moment(NOW + 31 * MINUTE, NOW + MINUTE);
     let book = book_with(&[(first(), NOW)]).with(two.clone(), wrong).unwrap();
     let right = moment(NOW + 2 * MINUTE, NOW + 2 * MINUTE);
-    let version = |book: &Book, now| book.in_force(&now).unwrap().document().version();
+    let version = |book: &RecordSet, now| book.in_force(&now).unwrap().document().version();
     assert_eq!(version(&book, right), 2);
     let rule = RULE.edit("2000000000", "400");
     let text = self::version(3, &two, &[GOVERNANCE, &people(), &wallet(), &rule]);
-    let three = Record::Policy(signed_document(&text, &["erin"], NOW + 2 * MINUTE));
+    let three = GovernanceRecord::Policy(signed_document(&text, &["erin"], NOW + 2 * MINUTE));
     let book = book.with(three, right).unwrap();
     // Replaying the stored records gives the same state.
     let stored = book.records().map(|(_, record, at)| (record.clone(), *at, None));
-    let again = Book::restore(cluster(), stored);
+    let again = RecordSet::restore(cluster(), stored);
     for book in [&book, &again] {
         assert_eq!(version(book, right), 2);
         let later = NOW + 31 * MINUTE;
@@ -126,9 +128,9 @@ fn a90_setting_the_clock_back_reverts_no_version() {
 #[test]
 fn forked_parties_converge_at_the_next_version() {
     let (one, other) = (second(500, &["erin"], NOW), second(400, &["frank"], NOW));
-    let third = |before: &Record, names: &[&str]| {
+    let third = |before: &GovernanceRecord, names: &[&str]| {
         let text = version(3, before, &[GOVERNANCE, &people(), &wallet(), RULE]);
-        (Record::Policy(signed_document(&text, names, NOW + HOUR)), NOW + HOUR)
+        (GovernanceRecord::Policy(signed_document(&text, names, NOW + HOUR)), NOW + HOUR)
     };
     // Switching branches needs the `loosen` quorum and its delay; the `tighten` quorum is not
     // enough.
@@ -206,7 +208,7 @@ fn a_suspension_also_invalidates_earlier_signatures() {
     let book = book_with(&[(first(), NOW)]);
     let intent = pay(place(1), SOL);
     let now = at(NOW);
-    let decide = |book: &Book, name: &str| {
+    let decide = |book: &RecordSet, name: &str| {
         let policy = book.in_force(&now).unwrap();
         let vote = approve(&intent, policy, name);
         let verdict = Case::new(policy).decide(&intent, &[vote]);
@@ -239,7 +241,7 @@ fn a_suspension_ends_by_reinstatement_and_not_by_renaming() {
     let names = ["erin", "frank", "grace"];
     let next = |change: &dyn Fn(String) -> String| {
         let text = version(2, &first(), &[GOVERNANCE, &people(), &wallet(), RULE]);
-        (Record::Policy(signed_document(&change(text), &names, NOW)), NOW)
+        (GovernanceRecord::Policy(signed_document(&change(text), &names, NOW)), NOW)
     };
     let renamed = next(&|text| text.edit_first("id = \"laptop\"", "id = \"desk\""));
     let line = format!("reinstate = [\"{}\"]\n[governance]", stop.id());
@@ -261,7 +263,7 @@ fn a_suspension_is_reported_only_while_a_policy_has_its_key() {
     let names = ["erin", "frank", "grace"];
     let others = people().edit(&person("carol", "\"treasury\"", &["laptop"]), "");
     let text = version(2, &first(), &[GOVERNANCE, &others, &wallet(), RULE]);
-    let removal = Record::Policy(signed_document(&text, &names, NOW));
+    let removal = GovernanceRecord::Policy(signed_document(&text, &names, NOW));
     let stop = suspend("carol", "laptop", "erin", NOW);
     let book = book_with(&[(first(), NOW), (stop, NOW), (removal.clone(), NOW)]);
     let later_ms = NOW + 2 * DAY;
@@ -269,7 +271,7 @@ fn a_suspension_is_reported_only_while_a_policy_has_its_key() {
     assert_eq!(suspended_in_policy(&book, &at(later_ms)).len(), 0);
 
     let text = version(3, &removal, &[GOVERNANCE, &people(), &wallet(), RULE]);
-    let pending = Record::Policy(signed_document(&text, &names, later_ms));
+    let pending = GovernanceRecord::Policy(signed_document(&text, &names, later_ms));
     let book = book.with(pending, at(later_ms)).unwrap();
     assert_eq!(suspended_in_policy(&book, &at(later_ms)).len(), 1);
 }
@@ -279,17 +281,17 @@ fn suspensions_cannot_make_a_quorum_unreachable() {
     let all = book_with(&[(first(), NOW), (suspend("grace", "laptop", "erin", NOW), NOW)]);
     let text =
         version(2, &first(), &[GOVERNANCE, &people(), &wallet(), &RULE.edit("\"2000", "\"3000")]);
-    let loosening = |names: &[&str]| Record::Policy(signed_document(&text, names, NOW));
+    let loosening = |names: &[&str]| GovernanceRecord::Policy(signed_document(&text, names, NOW));
     // Grace is the whole board: without her signature no policy could ever reinstate her.
     assert!(all.with(loosening(&["erin", "frank", "grace"]), at(NOW)).is_ok());
     // The security group has two other members, so the suspended third one does not count.
     let more = people()
         .edit("id = \"dave\"\ngroups = [\"risk\"]", "id = \"dave\"\ngroups = [\"security\"]");
     let text = document_of(1, None, &[GOVERNANCE, &more, &wallet(), RULE]);
-    let begun = Record::Policy(signed_document(&text, &["erin", "frank"], NOW));
+    let begun = GovernanceRecord::Policy(signed_document(&text, &["erin", "frank"], NOW));
     let book = book_with(&[(begun.clone(), NOW), (suspend("dave", "laptop", "erin", NOW), NOW)]);
     let text = version(2, &begun, &[GOVERNANCE, &more, &wallet(), &RULE.edit("\"2000", "\"3000")]);
-    let signed = |names: &[&str]| Record::Policy(signed_document(&text, names, NOW));
+    let signed = |names: &[&str]| GovernanceRecord::Policy(signed_document(&text, names, NOW));
     let refused = book.with(signed(&["dave", "frank", "grace"]), at(NOW));
     assert!(matches!(refused, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
     assert!(book.with(signed(&["erin", "frank", "grace"]), at(NOW)).is_ok());
@@ -298,10 +300,13 @@ fn suspensions_cannot_make_a_quorum_unreachable() {
 #[test]
 fn a_record_holds_exactly_one_governance_action() {
     let pair = vec![freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW)];
-    assert_eq!(Record::order(pair), None);
-    assert_eq!(Record::order(Vec::new()), None);
-    assert_eq!(Record::order(vec![unfreeze("erin", NOW), freeze("frank", "laptop", NOW)]), None);
-    assert_eq!(Record::order(vec![consent(&document(RULE), "erin", NOW)]), None);
+    assert_eq!(GovernanceRecord::order(pair), None);
+    assert_eq!(GovernanceRecord::order(Vec::new()), None);
+    assert_eq!(
+        GovernanceRecord::order(vec![unfreeze("erin", NOW), freeze("frank", "laptop", NOW)]),
+        None
+    );
+    assert_eq!(GovernanceRecord::order(vec![consent(&document(RULE), "erin", NOW)]), None);
     // The same statements in another order are the same record.
     let (one, two) = (unfreeze("erin", NOW), unfreeze("frank", NOW));
     assert_eq!(order(vec![one.clone(), two.clone()]).id(), order(vec![two, one]).id());
@@ -320,8 +325,8 @@ fn cluster_of_nodes() -> ClusterFile {
     ClusterFile { nodes: (1..=4).map(entry).collect(), ..cluster() }
 }
 
-fn attestation(node: u16, entries: &[(RecordId, u64)]) -> Testimony {
-    let mut attestation = Testimony {
+fn attestation(node: u16, entries: &[(RecordId, u64)]) -> GovernanceAttestation {
+    let mut attestation = GovernanceAttestation {
         node,
         said_ms: NOW,
         entries: entries.iter().copied().collect(),
@@ -338,16 +343,16 @@ fn an_attestation_is_bound_to_its_node_and_cluster() {
     let cluster = cluster_of_nodes();
     assert!(said.is_by_node_of(&cluster));
     let bytes = said.encode();
-    assert_eq!(Testimony::decode(&bytes).unwrap(), said);
+    assert_eq!(GovernanceAttestation::decode(&bytes).unwrap(), said);
     for length in 0..bytes.len() {
-        assert!(Testimony::decode(&bytes[..length]).is_err());
+        assert!(GovernanceAttestation::decode(&bytes[..length]).is_err());
     }
     // Swapping two records gives a non-canonical encoding, which is rejected.
     let mut swapped = bytes.clone();
     let (end, size) = (bytes.len() - 64, 40);
     swapped[end - 2 * size..end].rotate_left(size);
-    assert!(Testimony::decode(&swapped).is_err());
-    let changes: [fn(&mut Testimony); 4] = [
+    assert!(GovernanceAttestation::decode(&swapped).is_err());
+    let changes: [fn(&mut GovernanceAttestation); 4] = [
         |said| said.node = 1,
         |said| said.node = 9,
         |said| said.said_ms += 1,
@@ -373,7 +378,7 @@ fn an_expired_freeze_applies_from_its_arrival() {
     let without = people().edit("id = \"erin\"", "id = \"heidi\"");
     let text = version(2, &first(), &[GOVERNANCE, &without, &wallet(), RULE]);
     let names = ["erin", "frank", "grace"];
-    let next = Record::Policy(signed_document(&text, &names, NOW + 2 * HOUR));
+    let next = GovernanceRecord::Policy(signed_document(&text, &names, NOW + 2 * HOUR));
     let book = book_with(&[(first(), NOW), (next, NOW + 2 * HOUR)]);
     let learnt = replicated(&book, &[(stop, late)], 2, late);
     assert_eq!(learnt.refused, []);
@@ -392,7 +397,8 @@ fn replication_accepts_only_new_valid_records() {
     let refused: Vec<RecordId> = learnt.refused.iter().map(|(id, _)| *id).collect();
     assert_eq!(refused, [bad.id()]);
     // If an invalid record was stored anyway, resubmitting it reports why it is invalid.
-    let kept = Book::restore(cluster(), [first(), bad.clone()].map(|row| (row, at(NOW), None)));
+    let kept =
+        RecordSet::restore(cluster(), [first(), bad.clone()].map(|row| (row, at(NOW), None)));
     assert!(kept.contains(&bad.id()) && !kept.follows(&bad.id()));
     assert!(matches!(
         kept.with(bad, at(NOW)),
@@ -423,8 +429,8 @@ fn a_legacy_row_of_freezes_splits_into_records() {
     let (one, two) = (freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW));
     let resumed = unfreeze("grace", NOW);
     let row = vec![one.clone(), resumed, two.clone()];
-    assert_eq!(Record::stored(row), [order(vec![one]), order(vec![two])]);
+    assert_eq!(GovernanceRecord::stored(row), [order(vec![one]), order(vec![two])]);
     let quorum = vec![unfreeze("erin", NOW), unfreeze("frank", NOW)];
-    assert_eq!(Record::stored(quorum.clone()), [order(quorum)]);
-    assert!(Record::stored(Vec::new()).is_empty());
+    assert_eq!(GovernanceRecord::stored(quorum.clone()), [order(quorum)]);
+    assert!(GovernanceRecord::stored(Vec::new()).is_empty());
 }

@@ -6,13 +6,13 @@ use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
+use quorate_policy::context::SummaryVersion;
+use quorate_policy::evaluate::entry::evaluate_with;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::SummaryVersion;
-use quorate_policy::internal::summary::Summaries;
-use quorate_policy::internal::transfers::evaluate_with;
-use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey};
+use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey};
+use quorate_policy::reading::summary::Summaries;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::{Scheme, WalletKeys};
 use quorate_testkit::edit::EditText as _;
@@ -28,7 +28,7 @@ const BOUND: u64 = GAS * PRICE * 2;
 
 /// A ledger that knows of one earlier request and of nothing else.
 #[derive(Clone)]
-struct LedgerWithEarlier(Earlier);
+struct LedgerWithEarlier(EarlierRequest);
 
 impl LedgerView for LedgerWithEarlier {
     fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
@@ -47,7 +47,7 @@ impl LedgerView for LedgerWithEarlier {
         None
     }
 
-    fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<Earlier> {
+    fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<EarlierRequest> {
         Some(self.0.clone())
     }
 }
@@ -117,7 +117,7 @@ pub(crate) fn decide_after(
     now_ms: u64,
 ) -> Verdict {
     let approvals = ["alice", "bob"].map(|who| yes(policy, keys, first, who));
-    let ledger = LedgerWithEarlier(Earlier {
+    let ledger = LedgerWithEarlier(EarlierRequest {
         signed: first.clone(),
         approvals: approvals.to_vec(),
         first_seen_ms: NOW - 2 * HOUR,

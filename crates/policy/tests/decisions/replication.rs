@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::Phase;
-use quorate_policy::records::{Book, Origin, Record, RecordId, Role, Testimony};
+use quorate_policy::records::{
+    GovernanceAttestation, GovernanceRecord, Origin, RecordId, RecordSet, Role,
+};
 use quorate_policy::statement::{Statement, Suspend};
 use quorate_testkit::edit::EditText as _;
 
@@ -16,62 +18,68 @@ const MONTH: u64 = NOW + 30 * 24 * HOUR;
 /// The quorum for a loosening.
 const ALL: &[&str] = &["erin", "frank", "grace"];
 
-fn first() -> Record {
-    Record::Policy(signed_document(&document(""), &["erin", "frank"], NOW))
+fn first() -> GovernanceRecord {
+    GovernanceRecord::Policy(signed_document(&document(""), &["erin", "frank"], NOW))
 }
 
 /// The version after `parent`, with another fee than the 100000 of version 1.
-fn child(parent: &Record, max_fee: &str, names: &[&str], at_ms: u64) -> Record {
-    let Record::Policy(signed) = parent else { panic!("not a policy version") };
+fn child(parent: &GovernanceRecord, max_fee: &str, names: &[&str], at_ms: u64) -> GovernanceRecord {
+    let GovernanceRecord::Policy(signed) = parent else { panic!("not a policy version") };
     let number = Document::parse(&signed.document).unwrap().version() + 1;
     let parent = PolicyHash::of(&signed.document);
     let wallet = wallet().edit("100000", max_fee);
     let text = document_of(number, Some(&parent), &[GOVERNANCE, &people(), &wallet]);
-    Record::Policy(signed_document(&text, names, at_ms))
+    GovernanceRecord::Policy(signed_document(&text, names, at_ms))
 }
 
-fn second(max_fee: &str, names: &[&str], at_ms: u64) -> Record {
+fn second(max_fee: &str, names: &[&str], at_ms: u64) -> GovernanceRecord {
     child(&first(), max_fee, names, at_ms)
 }
 
 /// Copies a record with invalid signatures, as a malicious peer can: the id does not cover them.
-fn with_bad_signatures(version: &Record) -> Record {
-    let Record::Policy(signed) = version else { panic!("not a policy version") };
+fn with_bad_signatures(version: &GovernanceRecord) -> GovernanceRecord {
+    let GovernanceRecord::Policy(signed) = version else { panic!("not a policy version") };
     let text = str::from_utf8(&signed.document).unwrap();
-    Record::Policy(signed_document(text, &["nobody"], NOW))
+    GovernanceRecord::Policy(signed_document(text, &["nobody"], NOW))
 }
 
-fn loosening() -> Record {
+fn loosening() -> GovernanceRecord {
     second("900000", ALL, NOW)
 }
 
-fn veto() -> Record {
+fn veto() -> GovernanceRecord {
     second("50000", &["erin"], NOW + HOUR)
 }
 
-fn accepted(records: &[Record]) -> Book {
-    let accept = |book: Book, it: &Record| book.with(it.clone(), at(it.signed_ms())).unwrap();
-    records.iter().fold(Book::new(cluster()), accept)
+fn accepted(records: &[GovernanceRecord]) -> RecordSet {
+    let accept =
+        |book: RecordSet, it: &GovernanceRecord| book.with(it.clone(), at(it.signed_ms())).unwrap();
+    records.iter().fold(RecordSet::new(cluster()), accept)
 }
 
-fn by_two_nodes(entries: &BTreeMap<RecordId, u64>, said_ms: u64) -> [Testimony; 2] {
-    [1, 2].map(|node| Testimony { node, said_ms, entries: entries.clone(), signature: [0; 64] })
+fn by_two_nodes(entries: &BTreeMap<RecordId, u64>, said_ms: u64) -> [GovernanceAttestation; 2] {
+    [1, 2].map(|node| GovernanceAttestation {
+        node,
+        said_ms,
+        entries: entries.clone(),
+        signature: [0; 64],
+    })
 }
 
 /// As 69b2c29 attests: every record, from its acceptance on.
-fn legacy_attestations(records: &[Record], said_ms: u64) -> [Testimony; 2] {
+fn legacy_attestations(records: &[GovernanceRecord], said_ms: u64) -> [GovernanceAttestation; 2] {
     let entries = records.iter().map(|it| (it.id(), it.signed_ms()));
     by_two_nodes(&entries.collect(), said_ms)
 }
 
-fn in_force(book: &Book) -> RecordId {
+fn in_force(book: &RecordSet) -> RecordId {
     RecordId::from_bytes(*book.in_force(&at(MONTH)).unwrap().hash().as_bytes())
 }
 
 #[test]
 fn attestations_of_an_earlier_release_bring_no_vetoed_version_back() {
     let late = accepted(&[first()]);
-    let learn = |shown: &[Record], attestations: &[Testimony]| {
+    let learn = |shown: &[GovernanceRecord], attestations: &[GovernanceAttestation]| {
         in_force(&late.replicate(shown.to_vec(), attestations, Role::Node, at(MONTH)).book)
     };
     let during_wait = legacy_attestations(&[first(), loosening()], NOW + MINUTE);
@@ -138,7 +146,8 @@ fn one_node_cannot_defer_a_version_with_an_ancestor_that_the_others_skipped() {
     let honest = late.submit(third.clone(), Origin::Host, at(NOW + 2 * HOUR));
     let [one, two] = by_two_nodes(&honest.unwrap().attestation(&at(MONTH)), MONTH);
     let whole_chain = accepted(&[first(), veto(), third.clone()]);
-    let hostile = Testimony { node: 3, entries: whole_chain.attestation(&at(MONTH)), ..one };
+    let hostile =
+        GovernanceAttestation { node: 3, entries: whole_chain.attestation(&at(MONTH)), ..one };
     let attestations = [one, two, hostile];
     let result = late.replicate([veto(), third.clone()], &attestations, Role::Node, at(MONTH));
     assert_eq!(result.accepted, [third.id()]);
@@ -157,10 +166,10 @@ fn a_fork_ends_without_the_refused_versions_of_the_other_branch() {
 
 /// A fork that operators have ended at two nodes with a tightening of the first node's branch.
 struct EndedFork {
-    parent: Record,
-    version: Record,
+    parent: GovernanceRecord,
+    version: GovernanceRecord,
     /// By the node that has the parent, and by the one that took the version as a loosening.
-    attestations: [Testimony; 2],
+    attestations: [GovernanceAttestation; 2],
 }
 
 impl EndedFork {
@@ -201,7 +210,8 @@ fn the_time_of_another_branch_is_neither_used_nor_attested() {
     assert_eq!(result.accepted, []);
 
     let shown = [first(), fork.parent.clone(), fork.version.clone()];
-    let result = Book::new(cluster()).replicate(shown, attestations, Role::Operator, at(MONTH));
+    let result =
+        RecordSet::new(cluster()).replicate(shown, attestations, Role::Operator, at(MONTH));
     assert!(result.book.attestation(&at(MONTH)).get(&id).is_none_or(|at_ms| *at_ms == MONTH));
 }
 
@@ -234,7 +244,7 @@ fn a_tightening_of_another_branch_waits_in_full_here() {
 fn one_attestation_shortens_no_wait_even_if_the_operator_submits_it() {
     let [one, other] =
         by_two_nodes(&accepted(&[first(), loosening()]).attestation(&at(MONTH)), MONTH);
-    let empty = Book::new(cluster());
+    let empty = RecordSet::new(cluster());
     let after = empty.replicate([first(), loosening()], [&one], Role::Operator, at(MONTH)).book;
     assert_eq!(in_force(&after), first().id());
     assert_eq!(after.pending(&at(MONTH)).unwrap().effective_ms(), MONTH + 48 * HOUR);
@@ -251,22 +261,22 @@ fn only_a_coordinator_learns_a_waiting_version() {
         by_two_nodes(&accepted(&[first(), loosening()]).attestation(&now), now.wall_ms);
     for (role, waits) in [(Role::Node, false), (Role::Coordinator, true)] {
         let learnt =
-            Book::new(cluster()).replicate([first(), loosening()], &attestations, role, now);
+            RecordSet::new(cluster()).replicate([first(), loosening()], &attestations, role, now);
         assert_eq!(learnt.book.pending(&now).is_some(), waits, "{role:?}");
     }
 }
 
 #[test]
 fn rows_of_an_earlier_release_open_with_the_state_that_it_had() {
-    let stop = Record::order(vec![freeze("erin", "laptop", NOW + 3 * HOUR)]).unwrap();
+    let stop = GovernanceRecord::order(vec![freeze("erin", "laptop", NOW + 3 * HOUR)]).unwrap();
     let back_dated = sign(&Statement::Suspend(Suspend {
         common: common("siem-1", "key", NOW + MINUTE),
         holder: "erin".to_owned(),
         suspended: "laptop".to_owned(),
     }));
-    let back_dated = Record::order(vec![back_dated]).unwrap();
+    let back_dated = GovernanceRecord::order(vec![back_dated]).unwrap();
     let rows = [(first(), NOW), (stop.clone(), NOW + 3 * HOUR), (back_dated, NOW + 4 * HOUR)];
-    let book = Book::restore(cluster(), rows.map(|(record, ms)| (record, at(ms), None)));
+    let book = RecordSet::restore(cluster(), rows.map(|(record, ms)| (record, at(ms), None)));
     // That release let a machine suspend a person, and dropped her freeze for it.
     assert_eq!(book.suspended(&at(MONTH)).count(), 1);
     assert_eq!(book.phase(&at(MONTH)), Phase::Running);
@@ -278,7 +288,8 @@ fn an_earlier_history_does_not_displace_one_that_was_started_anew() {
     let old = accepted(&[first(), loosening()]);
     let attestations = by_two_nodes(&old.attestation(&at(NOW + 72 * HOUR)), NOW + 72 * HOUR);
     let text = document("# after all records were lost\n");
-    let anew = accepted(&[Record::Policy(signed_document(&text, &["erin", "frank"], MONTH))]);
+    let anew =
+        accepted(&[GovernanceRecord::Policy(signed_document(&text, &["erin", "frank"], MONTH))]);
     let result = anew.replicate([first(), loosening()], &attestations, Role::Node, at(MONTH));
     assert_eq!(result.accepted, []);
 }

@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
+use quorate_policy::document::Document;
 use quorate_policy::document::restriction::Restriction;
-use quorate_policy::document::{Document, draft};
+use quorate_policy::draft;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{
     Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument, classify,
 };
 use quorate_policy::records::{
-    Book, Moment, ROOM, Record, RecordError, RecordId, RestrictionError,
+    GovernanceRecord, Moment, RESTRICTION_QUOTA, RecordError, RecordId, RecordSet, RestrictionError,
 };
 use quorate_policy::statement::{
-    Common, PolicyConsent, SignedStatement, Statement, Suspend, Unfreeze,
+    PolicyConsent, SignedStatement, Statement, StatementHeader, Suspend, Unfreeze,
 };
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::size::quick_or_full;
@@ -33,13 +34,13 @@ pub(crate) fn at(ms: u64) -> Moment {
     Moment::of_wall(ms)
 }
 
-fn first(text: &str) -> Record {
-    Record::Policy(signed_document(text, &["erin", "frank"], NOW - HOUR))
+fn first(text: &str) -> GovernanceRecord {
+    GovernanceRecord::Policy(signed_document(text, &["erin", "frank"], NOW - HOUR))
 }
 
 /// Builds a party with this first document.
-pub(crate) fn book(text: &str) -> Book {
-    let book = Book::new(cluster());
+pub(crate) fn book(text: &str) -> RecordSet {
+    let book = RecordSet::new(cluster());
     book.with(first(text), at(NOW - HOUR)).unwrap()
 }
 
@@ -47,7 +48,7 @@ fn guarded(rules: &str) -> String {
     document(rules) + &guardian(SIEM) + &guardian("svc:other")
 }
 
-fn by(name: &str, statement: impl FnOnce(Common) -> Statement) -> SignedStatement {
+fn by(name: &str, statement: impl FnOnce(StatementHeader) -> Statement) -> SignedStatement {
     let credential = if name.contains(':') { "key" } else { "laptop" };
     sign(&statement(common(name, credential, NOW)))
 }
@@ -67,16 +68,16 @@ pub(crate) fn restriction(measure: &str, signer: &str) -> SignedDocument {
     SignedDocument { signatures: vec![by(signer, consent)], document: text.into_bytes() }
 }
 
-pub(crate) fn restrict(book: &Book, measure: &str) -> Book {
+pub(crate) fn restrict(book: &RecordSet, measure: &str) -> RecordSet {
     let after = book.with_restriction(&restriction(measure, SIEM), at(NOW));
     after.unwrap_or_else(|error| panic!("{error}\n{measure}"))
 }
 
-pub(crate) fn policy(book: &Book) -> &Installed {
+pub(crate) fn policy(book: &RecordSet) -> &Installed {
     book.in_force(&at(NOW)).unwrap()
 }
 
-pub(crate) fn suspension(holder: &str, credential: &str, name: &str) -> Record {
+pub(crate) fn suspension(holder: &str, credential: &str, name: &str) -> GovernanceRecord {
     let statement = by(name, |common| {
         Statement::Suspend(Suspend {
             common,
@@ -84,10 +85,10 @@ pub(crate) fn suspension(holder: &str, credential: &str, name: &str) -> Record {
             suspended: credential.to_owned(),
         })
     });
-    Record::order(vec![statement]).unwrap()
+    GovernanceRecord::order(vec![statement]).unwrap()
 }
 
-fn verdict(book: &Book, now_ms: u64, lamports: u64) -> Verdict {
+fn verdict(book: &RecordSet, now_ms: u64, lamports: u64) -> Verdict {
     let mut intent = intent_of(message(&[(place(1), lamports)], &[], 3), "svc:payout");
     (intent.created_ms, intent.expires_ms) = (now_ms, now_ms + HOUR * 3);
     let mut case = Case::new(book.in_force(&at(now_ms)).unwrap());
@@ -126,7 +127,7 @@ fn a_restriction_affects_no_version_number_approval_or_pending_version() {
     let approval = approve(&intent, policy(&open), "alice");
     let next = draft::successor(text.as_bytes()).unwrap();
     let next = next.edit("max_fee = \"100000\"", "max_fee = \"200000\"");
-    let next = Record::Policy(signed_document(&next, &LOOSEN, NOW));
+    let next = GovernanceRecord::Policy(signed_document(&next, &LOOSEN, NOW));
 
     let after = restrict(&open, LIMIT);
     assert!(is_approved(&Case::new(policy(&after)).decide(&intent, &[approval])));
@@ -162,8 +163,10 @@ fn a_guardian_does_nothing_else() {
             policy: *RecordId::of_text(next.as_bytes()).as_bytes(),
         })
     });
-    let next =
-        Record::Policy(SignedDocument { document: next.into_bytes(), signatures: vec![consent] });
+    let next = GovernanceRecord::Policy(SignedDocument {
+        document: next.into_bytes(),
+        signatures: vec![consent],
+    });
     assert!(matches!(
         open.with(next, at(NOW)),
         Err(RecordError::Policy(GovernanceError::Unsigned { .. }))
@@ -173,15 +176,15 @@ fn a_guardian_does_nothing_else() {
         Err(RecordError::Freeze(FreezeError::NotEntitled { .. }))
     ));
 
-    let stop = |n: u64| Record::order(vec![freeze(SIEM, "key", NOW - n)]).unwrap();
+    let stop = |n: u64| GovernanceRecord::order(vec![freeze(SIEM, "key", NOW - n)]).unwrap();
     let frozen = (0..4).fold(open.clone(), |book, n| book.with(stop(n), at(NOW - 9)).unwrap());
     assert!(matches!(frozen.phase(&at(NOW)), Phase::Frozen { .. }));
     assert_eq!(frozen.with(stop(4), at(NOW)).unwrap_err(), RecordError::Full);
-    let by_person = Record::order(vec![freeze("erin", "laptop", NOW)]).unwrap();
+    let by_person = GovernanceRecord::order(vec![freeze("erin", "laptop", NOW)]).unwrap();
     assert!(frozen.with(by_person, at(NOW)).is_ok());
     let resume = by(SIEM, |common| Statement::Unfreeze(Unfreeze { common }));
     assert!(matches!(
-        frozen.with(Record::order(vec![resume]).unwrap(), at(NOW)),
+        frozen.with(GovernanceRecord::order(vec![resume]).unwrap(), at(NOW)),
         Err(RecordError::Freeze(FreezeError::Quorum { .. }))
     ));
 }
@@ -190,16 +193,16 @@ fn a_guardian_does_nothing_else() {
 fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
     let text = guarded(PAY);
     let deny = |n: usize| restriction(&format!("reason = \"{n}\"\ndeny = {{}}"), SIEM);
-    let full = (0..ROOM.restrictions)
+    let full = (0..RESTRICTION_QUOTA.restrictions)
         .fold(book(&text), |book, n| book.with_restriction(&deny(n), at(NOW)).unwrap());
-    let one_more = full.with_restriction(&deny(ROOM.restrictions), at(NOW));
+    let one_more = full.with_restriction(&deny(RESTRICTION_QUOTA.restrictions), at(NOW));
     assert!(matches!(one_more, Err(RestrictionError::Full { .. })));
     for other in ["svc:other", "erin"] {
         assert!(full.with_restriction(&restriction(LIMIT, other), at(NOW)).is_ok());
     }
 
     let held = full.with(suspension(SIEM, "key", "erin"), at(NOW)).unwrap();
-    let stop = Record::order(vec![freeze(SIEM, "key", NOW)]).unwrap();
+    let stop = GovernanceRecord::order(vec![freeze(SIEM, "key", NOW)]).unwrap();
     assert!(held.with(stop, at(NOW)).is_err());
     let refused = held.with_restriction(&restriction(LIMIT, SIEM), at(NOW));
     assert!(refused.unwrap_err().to_string().contains("suspended"));
@@ -215,7 +218,7 @@ fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
         assert_eq!(classify(&parse(&text), &parse(alone)).change, Change::Loosen);
     }
     let both = lifting.edit(&guardian(SIEM), "");
-    let free = held.with(Record::Policy(signed_document(&both, &LOOSEN, NOW)), now);
+    let free = held.with(GovernanceRecord::Policy(signed_document(&both, &LOOSEN, NOW)), now);
     let (free, later) = (free.unwrap(), NOW + 48 * HOUR);
     assert!(!is_approved(&verdict(&free, later - 1, 1)));
     assert!(is_approved(&verdict(&free, later, 1)));
@@ -228,7 +231,7 @@ fn a_late_party_gets_the_same_restrictions_in_any_order() {
     let text = guarded(PAY);
     let records = [
         (first(&text), NOW - HOUR),
-        (Record::Policy(restriction(LIMIT, SIEM)), NOW + 2),
+        (GovernanceRecord::Policy(restriction(LIMIT, SIEM)), NOW + 2),
         // The suspension reached this party before the restriction that other nodes accepted.
         (suspension(SIEM, "key", "erin"), NOW + 1),
     ];
@@ -237,26 +240,26 @@ fn a_late_party_gets_the_same_restrictions_in_any_order() {
         assert_eq!(late.left_out().count(), 0);
         assert_eq!(denied(&verdict(&late, NOW + 900 * HOUR, SOL)), [Code::Limit]);
     }
-    let forged = Record::Policy(restriction(LIMIT, "svc:payout"));
+    let forged = GovernanceRecord::Policy(restriction(LIMIT, "svc:payout"));
     assert_eq!(replicated(&book(&text), &[(forged, NOW)], 2, NOW).accepted, []);
 }
 
 /// Returns the records that a party accepts when `nodes` nodes attest them, with a threshold of
 /// two.
 fn accepted_on_attestations(
-    book: &Book,
-    records: &[Record],
+    book: &RecordSet,
+    records: &[GovernanceRecord],
     nodes: u16,
     now_ms: u64,
-) -> Vec<Record> {
+) -> Vec<GovernanceRecord> {
     let dated: Vec<_> = records.iter().map(|one| (one.clone(), one.signed_ms())).collect();
     let accepted = replicated(book, &dated, nodes, now_ms).accepted;
     records.iter().filter(|one| accepted.contains(&one.id())).cloned().collect()
 }
 
 /// A freeze that has expired by `NOW`.
-fn old_freeze(name: &str, credential: &str, number: u64) -> Record {
-    Record::order(vec![freeze(name, credential, NOW - HOUR - number)]).unwrap()
+fn old_freeze(name: &str, credential: &str, number: u64) -> GovernanceRecord {
+    GovernanceRecord::order(vec![freeze(name, credential, NOW - HOUR - number)]).unwrap()
 }
 
 #[test]
@@ -265,7 +268,7 @@ fn one_attestation_is_not_enough_for_a_suspended_removed_or_rekeyed_guardian() {
     let (open, later) = (book(&text), NOW + 49 * HOUR);
     let suspend = suspension(SIEM, "key", "erin");
     let next = draft::successor(text.as_bytes()).unwrap();
-    let version = |text: String| Record::Policy(signed_document(&text, &LOOSEN, NOW));
+    let version = |text: String| GovernanceRecord::Policy(signed_document(&text, &LOOSEN, NOW));
     let key = |name| hex::encode(public(name, "key"));
     let stop = [old_freeze(SIEM, "key", 0)];
     assert_eq!(accepted_on_attestations(&open, &stop, 1, later), stop);
@@ -277,7 +280,7 @@ fn one_attestation_is_not_enough_for_a_suspended_removed_or_rekeyed_guardian() {
         let after = open.with(end, at(NOW)).unwrap();
         assert_eq!(accepted_on_attestations(&after, &stop, 1, later), []);
         assert_eq!(accepted_on_attestations(&after, &stop, 2, later), stop);
-        let limit = [Record::Policy(restriction(LIMIT, SIEM))];
+        let limit = [GovernanceRecord::Policy(restriction(LIMIT, SIEM))];
         assert_eq!(accepted_on_attestations(&after, &limit, 1, later), []);
     }
     let together = [stop[0].clone(), suspend.clone()];
@@ -293,8 +296,9 @@ fn one_attestation_is_not_enough_for_a_suspended_removed_or_rekeyed_guardian() {
 #[test]
 fn one_attestation_cannot_exceed_a_guardians_freeze_limit() {
     let book = book(&guarded(PAY));
-    let flood: Vec<Record> = (0..300).map(|n| old_freeze(SIEM, "key", n)).collect();
-    let of_people: Vec<Record> = (0..6).map(|n| old_freeze("erin", "laptop", n)).collect();
+    let flood: Vec<GovernanceRecord> = (0..300).map(|n| old_freeze(SIEM, "key", n)).collect();
+    let of_people: Vec<GovernanceRecord> =
+        (0..6).map(|n| old_freeze("erin", "laptop", n)).collect();
     let taken = accepted_on_attestations(&book, &[&flood[..], &of_people].concat(), 1, NOW);
     assert_eq!(taken.len(), 4 + of_people.len());
     assert!(of_people.iter().all(|one| taken.contains(one)));
@@ -304,7 +308,7 @@ fn one_attestation_cannot_exceed_a_guardians_freeze_limit() {
     assert_eq!(accepted_on_attestations(&book, &more, 1, NOW), []);
     assert_eq!(accepted_on_attestations(&book, &more, 2, NOW), more);
 
-    let resume = Record::order(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
+    let resume = GovernanceRecord::order(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
     let book = book.with(resume.unwrap(), at(NOW + 1)).unwrap();
     assert_eq!(accepted_on_attestations(&book, &more, 1, NOW + 2), more);
     let of_person = [old_freeze("erin", "laptop", 300)];
@@ -314,7 +318,7 @@ fn one_attestation_cannot_exceed_a_guardians_freeze_limit() {
 #[test]
 fn invalid_or_unauthorised_restrictions_are_refused() {
     let open = book(&guarded(PAY));
-    let said = |book: &Book, signed: SignedDocument| {
+    let said = |book: &RecordSet, signed: SignedDocument| {
         let refused = book.with_restriction(&signed, at(NOW));
         refused.unwrap_err().to_string()
     };
@@ -422,7 +426,7 @@ fn a_restriction_that_needs_an_amount_stops_the_opaque_wallet_that_it_names() {
          [[rule]]\nid = 'sign'\neffect = 'allow'\nmatch = {{ wallet = 'release' }}\n",
         hex::encode(key_id)
     );
-    let decide = |book: &Book| {
+    let decide = |book: &RecordSet| {
         let mut intent = intent_of(b"\0quorate/opaque/v1\0abc".to_vec(), "svc:payout");
         (intent.wallet, intent.chain) = ("release".to_owned(), "opaque:ed25519".to_owned());
         intent.key_id = key_id;

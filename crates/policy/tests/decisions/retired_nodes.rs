@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::{Document, PolicyHash};
+use quorate_policy::governance::classify::check_tightening;
 use quorate_policy::governance::{Change, check_keepers, classify};
-use quorate_policy::internal::check_tightening;
-use quorate_policy::records::{Book, Origin, Record, Role, Testimony};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordSet, Role};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::restrictions::{at, book};
@@ -23,12 +23,12 @@ fn after(previous: &str, keys: &str) -> String {
     document_of(version, Some(&hash), &[keys, GOVERNANCE, &people(), &wallet()])
 }
 
-fn record(text: &str, names: &[&str], at_ms: u64) -> Record {
-    Record::Policy(signed_document(text, names, at_ms))
+fn record(text: &str, names: &[&str], at_ms: u64) -> GovernanceRecord {
+    GovernanceRecord::Policy(signed_document(text, names, at_ms))
 }
 
 /// A book that accepted the retirement of node 3 at `NOW`, and that version's text.
-fn retired() -> (Book, String) {
+fn retired() -> (RecordSet, String) {
     let text = after(&document(""), RETIRED);
     (book(&document("")).with(record(&text, ALL, NOW), at(NOW)).unwrap(), text)
 }
@@ -80,8 +80,12 @@ fn quota_holders_that_older_builds_changed_by_a_tightening_need_a_threshold_of_a
     let shown = record(&after(&document(""), "[ledger]\nnodes = [1, 2]\n"), &["erin"], NOW);
     let now = at(LATER);
     let entries = book.with(shown.clone(), at(NOW)).unwrap().attestation(&now);
-    let by =
-        |node| Testimony { node, said_ms: LATER, entries: entries.clone(), signature: [0; 64] };
+    let by = |node| GovernanceAttestation {
+        node,
+        said_ms: LATER,
+        entries: entries.clone(),
+        signature: [0; 64],
+    };
     for (attested, holders) in [(vec![by(1)], None), (vec![by(1), by(2)], Some([1, 2].into()))] {
         let after = book.replicate([shown.clone()], &attested, Role::Node, now).book;
         assert_eq!(after.in_force(&now).unwrap().document().keepers(), holders.as_ref());
@@ -122,7 +126,7 @@ fn a_threshold_of_quota_holders_remains() {
 fn attestations_of_a_retired_node_do_not_count_whatever_their_date() {
     let (book, text) = retired();
     let next = record(&after(&text, RETIRED), &["erin"], LATER);
-    let frozen = Record::Order(vec![freeze("erin", "laptop", LATER)]);
+    let frozen = GovernanceRecord::Order(vec![freeze("erin", "laptop", LATER)]);
     let now = at(LATER + 2 * HOUR);
     for (shown, honest) in [(next, &[1][..]), (frozen, &[])] {
         let mut entries = book.with(shown.clone(), at(LATER)).unwrap().attestation(&now);
@@ -131,7 +135,7 @@ fn attestations_of_a_retired_node_do_not_count_whatever_their_date() {
             entries.insert(shown.id(), said_ms);
             for role in [Role::Node, Role::Coordinator] {
                 let accepts = |last: u16| {
-                    let by = |node| Testimony {
+                    let by = |node| GovernanceAttestation {
                         node,
                         said_ms,
                         entries: entries.clone(),

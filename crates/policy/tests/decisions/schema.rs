@@ -1,9 +1,9 @@
 //! The `schema` of a policy never goes down in a new version.
 
-use quorate_policy::document::compare::compare;
-use quorate_policy::document::draft::successor;
+use quorate_policy::compare::compare;
+use quorate_policy::draft::successor;
 use quorate_policy::governance::Policies;
-use quorate_policy::records::{Book, Origin, Record, Role, Testimony};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordSet, Role};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::restrictions::at;
@@ -31,21 +31,23 @@ fn a_lower_schema_is_refused_unless_it_was_accepted_before() {
     let [one, two] = lowered();
     let looser = two.edit("100000", "900000");
     let [one, two, looser] = [one, two, looser].map(|text| signed_document(&text, &all, NOW));
-    let book = Book::new(cluster()).with(Record::Policy(one.clone()), at(NOW)).unwrap();
+    let book =
+        RecordSet::new(cluster()).with(GovernanceRecord::Policy(one.clone()), at(NOW)).unwrap();
     for (next, origin) in
         [(&two, Origin::Coordinator), (&two, Origin::Host), (&looser, Origin::Coordinator)]
     {
-        let error = book.submit(Record::Policy(next.clone()), origin, at(NOW)).unwrap_err();
+        let error =
+            book.submit(GovernanceRecord::Policy(next.clone()), origin, at(NOW)).unwrap_err();
         assert!(error.to_string().contains("keep schema = 2"), "{error}");
     }
 
     let stored = [(one, NOW), (two, NOW)];
     let replayed = Policies::replay(&cluster(), &stored).unwrap().unwrap();
     assert_eq!(replayed.in_force(NOW).document().version(), 2);
-    let records = stored.map(|(signed, _)| Record::Policy(signed));
-    let restored = Book::restore(cluster(), records.clone().map(|it| (it, at(NOW), None)));
+    let records = stored.map(|(signed, _)| GovernanceRecord::Policy(signed));
+    let restored = RecordSet::restore(cluster(), records.clone().map(|it| (it, at(NOW), None)));
     let entries = restored.attestation(&at(NOW));
-    let said = [1, 2].map(|node| Testimony {
+    let said = [1, 2].map(|node| GovernanceAttestation {
         node,
         said_ms: NOW,
         entries: entries.clone(),

@@ -5,14 +5,14 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{TxKind, U256, keccak256};
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
+use quorate_policy::context::SummaryVersion::{V1, V2};
+use quorate_policy::evaluate::explanation::explain_as;
 use quorate_policy::evaluate::{Code, Explanation, Facts, Fraction, Verdict};
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::SummaryVersion::{V1, V2};
-use quorate_policy::internal::explain_as;
-use quorate_policy::internal::summary::{Summaries, Summary};
 use quorate_policy::ledger::Ledger;
-use quorate_policy::reading::{Lines, Reading};
+use quorate_policy::reading::summary::{Summaries, Summary};
+use quorate_policy::reading::{NodeSummary, TransactionSummary};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_testkit::edit::EditText as _;
 use serde_json::json;
@@ -117,7 +117,7 @@ fn version_2_names_the_network_and_its_coin() {
         assert_eq!(v2.lines.details()[0], first(network));
         let v1 = v1.unwrap().lines;
         assert_eq!(v1.details()[0], first(&chain));
-        assert_eq!(v1, Lines::new(&document, &intent, &decoded(&intent, &keys())));
+        assert_eq!(v1, TransactionSummary::new(&document, &intent, &decoded(&intent, &keys())));
     }
 }
 
@@ -126,9 +126,9 @@ fn a_signed_summary_states_its_version() {
     let (policy, signed) = (safe_policy(), coins(DESK, 1));
     for (version, first_line) in [(V1, "quorate/reading/v1\n"), (V2, "quorate/reading/v2\n")] {
         let lines = summaries(&policy, &signed).get(version).lines.clone();
-        let reading = Reading::new(2, signed.intent(), *policy.hash(), lines);
+        let reading = NodeSummary::new(2, signed.intent(), *policy.hash(), lines);
         assert!(reading.render().starts_with(first_line.as_bytes()));
-        assert_eq!(Reading::parse(&reading.render()), Ok(reading));
+        assert_eq!(NodeSummary::parse(&reading.render()), Ok(reading));
     }
 }
 

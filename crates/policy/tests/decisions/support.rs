@@ -11,16 +11,18 @@ use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Gover
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
+use quorate_policy::governance::classify::check_tightening;
 use quorate_policy::governance::{Change, Installed, SignedDocument, classify, install};
 use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::check_tightening;
-use quorate_policy::ledger::{Entry, Ledger};
-use quorate_policy::records::{Book, Moment, Record, Replication, Role, Testimony};
+use quorate_policy::ledger::{Ledger, LedgerEntry};
+use quorate_policy::records::{
+    GovernanceAttestation, GovernanceRecord, Moment, RecordSet, Replication, Role,
+};
 use quorate_policy::solana::build::{self, Instruction};
 use quorate_policy::solana::{self, Version};
 use quorate_policy::statement::{
-    Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze,
+    Freeze, PolicyConsent, SignedStatement, Statement, StatementHeader, Unfreeze,
 };
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys};
 
@@ -160,8 +162,8 @@ pub(crate) fn cluster() -> ClusterFile {
     }
 }
 
-pub(crate) fn common(name: &str, credential: &str, issued_ms: u64) -> Common {
-    Common {
+pub(crate) fn common(name: &str, credential: &str, issued_ms: u64) -> StatementHeader {
+    StatementHeader {
         cluster: "c-01".to_owned(),
         person: name.to_owned(),
         credential: credential.to_owned(),
@@ -340,7 +342,7 @@ impl<'a> Case<'a> {
     ) -> bool {
         match self.decide_with(keys, intent, approvals) {
             Verdict::Approved(approved) => {
-                let entry = Entry {
+                let entry = LedgerEntry {
                     at_ms: self.now_ms,
                     raw_digest: *approved.raw_digest(),
                     debits: approved.debits().to_vec(),
@@ -408,24 +410,32 @@ pub(crate) fn assert_needs_schema_3(old: &str, new: &str, allows_more: bool) {
 
 /// Shows a node records that `nodes` others have applied, each as of its time.
 pub(crate) fn replicated(
-    book: &Book,
-    records: &[(Record, u64)],
+    book: &RecordSet,
+    records: &[(GovernanceRecord, u64)],
     nodes: u16,
     now_ms: u64,
 ) -> Replication {
     let now = Moment::of_wall(now_ms);
     let mut entries = book.attestation(&now);
     entries.extend(records.iter().map(|(record, at_ms)| (record.id(), *at_ms)));
-    let attestation =
-        |node| Testimony { node, said_ms: now_ms, entries: entries.clone(), signature: [0; 64] };
+    let attestation = |node| GovernanceAttestation {
+        node,
+        said_ms: now_ms,
+        entries: entries.clone(),
+        signature: [0; 64],
+    };
     let attestations: Vec<_> = (1..=nodes).map(attestation).collect();
     book.replicate(records.iter().map(|(record, _)| record.clone()), &attestations, Role::Node, now)
 }
 
 /// Builds a node that gets attested records one by one. As between real nodes, each exchange
 /// repeats those that it could not accept before.
-pub(crate) fn delivered(records: &[(Record, u64)], order: &[usize], now_ms: u64) -> Book {
-    let mut book = Book::new(cluster());
+pub(crate) fn delivered(
+    records: &[(GovernanceRecord, u64)],
+    order: &[usize],
+    now_ms: u64,
+) -> RecordSet {
+    let mut book = RecordSet::new(cluster());
     let mut shown = Vec::new();
     for number in order {
         shown.push(records[*number].clone());

@@ -16,14 +16,15 @@ mod tron;
 use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
+use quorate_policy::evaluate::attempt::FirstSeen;
+use quorate_policy::evaluate::entry::evaluate_with;
+use quorate_policy::evaluate::transfers::is_ready;
 use quorate_policy::evaluate::{Approved, Code, Facts, Fraction, Verdict};
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::summary::Summary;
-use quorate_policy::internal::transfers::{
-    Attempt, Claim, FirstSeen, TransferIntent, evaluate_with, is_ready,
-};
-use quorate_policy::ledger::{Entry, Ledger};
+use quorate_policy::ledger::{Ledger, LedgerEntry};
+use quorate_policy::payload::{Attempt, Claim, TransferIntent};
+use quorate_policy::reading::summary::Summary;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::WalletKeys;
 
@@ -152,7 +153,7 @@ impl Party {
         let approved = self.approved(signed, &[]);
         let (raw_digest, debits) = (*approved.raw_digest(), approved.debits().to_vec());
         self.ledger.hold(signed.digest(), approved.conflicts(), signed.intent().expires_ms);
-        self.ledger.record(signed.digest(), Entry { at_ms: self.now_ms, raw_digest, debits });
+        self.ledger.record(signed.digest(), LedgerEntry { at_ms: self.now_ms, raw_digest, debits });
         self.ledger.charge(signed.digest(), approved.metered());
     }
 

@@ -5,7 +5,7 @@ use quorate_policy::conflict::ConflictKey;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
 use quorate_policy::intent::Intent;
 use quorate_policy::ledger::{LedgerView, ScopeKey};
-use quorate_policy::meter::{Metered, Weighed};
+use quorate_policy::limit_counter::{LimitDemand, LimitOutcome};
 use quorate_policy::transaction::Scheme;
 use quorate_testkit::edit::EditText as _;
 
@@ -45,8 +45,11 @@ impl LedgerView for ExhaustedLedger {
         None
     }
 
-    fn weigh(&self, _: &Metered, _: &[ConflictKey]) -> Option<Weighed> {
-        Some(Weighed::Exceeds { message: "no room".to_owned(), remedy: Some("wait".to_owned()) })
+    fn weigh(&self, _: &LimitDemand, _: &[ConflictKey]) -> Option<LimitOutcome> {
+        Some(LimitOutcome::Exceeds {
+            message: "no room".to_owned(),
+            remedy: Some("wait".to_owned()),
+        })
     }
 }
 

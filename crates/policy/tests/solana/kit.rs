@@ -2,9 +2,11 @@
 //! `data/solana/README.md`.
 
 use quorate_policy::chain::{Address, Chain};
-use quorate_policy::internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload};
+use quorate_policy::context::{DecodeContext, SummaryVersion};
+use quorate_policy::decode::request::decode_payload;
+use quorate_policy::family::WalletRef;
 use quorate_policy::solana::build::{self, Instruction};
-use quorate_policy::solana::{self, OPEN, Refusal, Version};
+use quorate_policy::solana::{self, OPEN, SolanaRefusal, Version};
 use quorate_policy::transaction::{self, RootKey, Scheme, Transaction};
 use quorate_policy::transaction_hash::transaction_hash;
 use serde_json::{Value, json};
@@ -126,10 +128,10 @@ fn version_1_takes_a_late_blockhash_or_a_durable_nonce() {
     let durable = good(&corpus, "a durable nonce, 1");
     assert_eq!(decode(&durable, &keys).unwrap().conflicts.len(), 1);
     let open = solana::with_blockhash(&durable, &OPEN).unwrap();
-    assert_eq!(decode(&open, &keys), Err(Refusal::OpenNonce.to_string()));
+    assert_eq!(decode(&open, &keys), Err(SolanaRefusal::OpenNonce.to_string()));
     // The released result type has no variant for it.
     let released = solana::decode(&durable, &wallet(&corpus));
-    assert_eq!(released, Err(Refusal::UnknownVersion { version: 1 }));
+    assert_eq!(released, Err(SolanaRefusal::UnknownVersion { version: 1 }));
 }
 
 #[test]

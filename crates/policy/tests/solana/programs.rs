@@ -4,7 +4,7 @@
 use quorate_policy::chain::Address;
 use quorate_policy::solana::build::{self, Instruction, NONCE_ACCOUNT_LAMPORTS, TokenTransfer};
 use quorate_policy::solana::{
-    MAX_MESSAGE, Refusal, TokenProgram, Transaction, Version, assemble_for, decode,
+    MAX_MESSAGE, SolanaRefusal, TokenProgram, Transaction, Version, assemble_for, decode,
 };
 use serde_json::{Value, json};
 
@@ -186,7 +186,7 @@ fn a104_new_accounts_leave_room_for_everything_else() {
         let message = longest.unwrap();
         match decode(&message, wallet.solana().unwrap()) {
             Ok(transaction) => approval_of(&message, &transaction.rendering),
-            Err(refusal) => assert!(matches!(refusal, Refusal::TooManyTransfers { .. })),
+            Err(refusal) => assert!(matches!(refusal, SolanaRefusal::TooManyTransfers { .. })),
         }
     }
 }

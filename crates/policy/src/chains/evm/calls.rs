@@ -17,7 +17,7 @@ mod nft;
 pub(crate) mod render;
 mod staking;
 pub(crate) mod summary;
-pub(crate) mod token;
+pub mod token;
 
 use std::collections::BTreeSet;
 

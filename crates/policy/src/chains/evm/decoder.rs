@@ -10,7 +10,7 @@
 //! its fee is raised.
 
 mod access_list;
-pub(crate) mod attempt;
+pub mod attempt;
 mod delegation;
 mod error;
 mod render;

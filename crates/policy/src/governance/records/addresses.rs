@@ -19,7 +19,7 @@ mod signatures;
 mod signing;
 mod text;
 #[cfg(not(quorate_node_only))]
-mod warnings;
+pub mod warnings;
 
 pub use self::error::AddressBookError;
 #[cfg(not(quorate_node_only))]

@@ -10,14 +10,14 @@
 //! their ids. A [`Moment`] is a time on the wall clock and on the *witnessed* clock, which cannot
 //! be set forward. [`RecordSet`] is released as `Book`.
 
-pub(crate) mod catch_up;
-pub(crate) mod closing_terms;
+pub mod catch_up;
+pub mod closing_terms;
 mod evaluate;
 mod legacy;
 mod replicate;
 mod restricting;
-pub(crate) mod stops;
-pub(crate) mod voting;
+pub mod stops;
+pub mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -65,7 +65,7 @@ impl RestrictionStorage {
         }
     }
 
-    /// Checks that this usage is within one signer's quota, [`ROOM`](crate::records::ROOM).
+    /// Checks that this usage is within one signer's quota, [`ROOM`](crate::records::RESTRICTION_QUOTA).
     ///
     /// # Errors
     /// [`RestrictionError::Full`].

@@ -1,10 +1,10 @@
 //! The entries of a policy's address lists, as evaluation looks them up. The governance layer
 //! decides which additions and removals are accepted.
 
-pub(crate) mod entry;
-pub(crate) mod index;
-pub(crate) mod labels;
-pub(crate) mod record;
+pub mod entry;
+pub mod index;
+pub mod labels;
+pub mod record;
 mod text;
 
 /// The maximum number of entries in an addition, and of targets in a removal.

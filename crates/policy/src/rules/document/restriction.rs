@@ -15,7 +15,7 @@
 //! number, invalidates no approval and replaces no pending version. Like a version, it is signed,
 //! stored and replicated under the hash of its bytes.
 
-pub(crate) mod in_force;
+pub mod in_force;
 #[cfg(not(quorate_node_only))]
 mod signing;
 
@@ -59,7 +59,7 @@ pub const MAX_ADDRESSES: usize = 10_000;
 /// The maximum length of a reason or source, in characters.
 pub const MAX_LABEL: usize = 200;
 
-/// A parsed restriction. A [`Book`](crate::records::Book) checks its signatures.
+/// A parsed restriction. A [`Book`](crate::records::RecordSet) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restriction {

@@ -1,7 +1,7 @@
 //! The names and decimals of assets on a set of chains.
 
-pub(crate) mod format;
-pub(crate) mod written;
+pub mod format;
+pub mod written;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -20,7 +20,7 @@ use crate::rules::transfers::initiator::embedded_intents;
 use crate::rules::transfers::rounds::Obligations;
 
 /// Like [`evaluate`](super::evaluate), but also approves attempts. Before it signs one, the caller
-/// must check its [`obligations`] and store its [`bindings`](crate::internal::transfers::bindings).
+/// must check its [`obligations`] and store its [`bindings`](crate::transfers::rounds::bindings).
 #[must_use]
 pub fn evaluate_with(
     installed: &Installed,

@@ -30,8 +30,7 @@
 use core::fmt::Display;
 use std::collections::BTreeSet;
 
-pub use super::committee::CommitteeMember as Seat;
-use super::committee::CommitteeMember;
+pub use super::committee::CommitteeMember;
 use super::keys::{KeyRef, number};
 use super::pair_setups::PairSetups;
 use super::text::{TextReader, TextWriter, parse_hex};

@@ -2,6 +2,7 @@
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::amount::Amount;
+use quorate_policy::chain::implementation;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
@@ -10,9 +11,9 @@ use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
 use quorate_policy::governance::{GovernanceError, Installed, SignedDocument, install};
 use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::{OptionalFamilies, implementation};
 use quorate_policy::ledger::Ledger;
-use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::optional_families::OptionalFamilies;
+use quorate_policy::statement::{PolicyConsent, SignedStatement, Statement, StatementHeader};
 use quorate_policy::transaction::WalletKeys;
 use quorate_policy::transaction_hash::transaction_hash;
 
@@ -106,7 +107,7 @@ pub(crate) fn install_next(
         genesis: GenesisEntry { min: 1, governors: vec![governor] },
     };
     let consent = Statement::Policy(PolicyConsent {
-        common: Common {
+        common: StatementHeader {
             cluster: "c-01".to_owned(),
             person: "alice".to_owned(),
             credential: "laptop".to_owned(),

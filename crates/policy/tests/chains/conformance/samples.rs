@@ -6,8 +6,7 @@ use std::sync::LazyLock;
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::address;
 use quorate_policy::amount::Amount;
-use quorate_policy::chain::{Address, Chain};
-use quorate_policy::internal::{families, opaque_payload};
+use quorate_policy::chain::{Address, Chain, families, opaque_payload};
 use quorate_policy::transaction::{Scheme, Task, Transaction, WalletKeys, decode};
 
 use crate::chains::keys::Local;

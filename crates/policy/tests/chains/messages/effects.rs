@@ -2,12 +2,13 @@
 
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Kind};
-use quorate_policy::message::Refusal;
+use quorate_policy::message::MessageRefusal;
 use quorate_policy::transaction;
 use serde_json::{Value, json};
 
 use quorate_policy::ethereum;
-use quorate_policy::internal::{AccountError, DecodeError};
+use quorate_policy::ethereum::accounts::AccountError;
+use quorate_policy::transaction::DecodeError;
 
 use super::{TOKEN, read, refused, vectors};
 
@@ -170,10 +171,7 @@ fn a102_the_zksync_batch_contracts_count_only_on_their_chains() {
         };
         assert_eq!(transfers(324), Ok(2));
         let on_ethereum = transfers(1);
-        assert!(matches!(
-            on_ethereum,
-            Err(transaction::Refusal::Message(Refusal::Delegate { .. }))
-        ));
+        assert!(matches!(on_ethereum, Err(DecodeError::Message(MessageRefusal::Delegate { .. }))));
     }
 }
 
@@ -187,7 +185,7 @@ fn a102_a_safe_batch_holds_only_plain_calls() {
     };
     assert_eq!(batch(&|_| {}), Ok(2));
     let delegate =
-        |refused| matches!(refused, Err(transaction::Refusal::Message(Refusal::Delegate { .. })));
+        |refused| matches!(refused, Err(DecodeError::Message(MessageRefusal::Delegate { .. })));
     // MultiSend itself, which also runs the code of others as the Safe's own.
     assert!(delegate(
         batch(&|all| all["to"] = json!("0xA238CBeb142c10Ef7Ad8442C6D1f9E89e07e7761"))
@@ -201,8 +199,8 @@ fn a102_a_safe_batch_holds_only_plain_calls() {
         let hex = json!(format!("0x{}", hex::encode(bytes)));
         matches!(
             batch(&|all| all["data"] = hex.clone()),
-            Err(DecodeError::Message(Refusal::Batch)
-                | DecodeError::Ethereum(ethereum::Refusal::Account(
+            Err(DecodeError::Message(MessageRefusal::Batch)
+                | DecodeError::Ethereum(ethereum::EvmRefusal::Account(
                     AccountError::BatchEncoding(_) | AccountError::BatchEntry { .. }
                 )))
         )

@@ -2,7 +2,7 @@
 
 use alloy_primitives::keccak256;
 use proptest::prelude::*;
-use quorate_policy::message::{Refusal, typed};
+use quorate_policy::message::{MessageRefusal, typed};
 use quorate_policy::transaction;
 use serde_json::{Value, json};
 
@@ -110,7 +110,7 @@ proptest! {
                 let theirs: alloy_dyn_abi::TypedData = serde_json::from_value(data).unwrap();
                 prop_assert_eq!(keccak256(&decoded.tasks[0].message), theirs.eip712_signing_hash().unwrap());
             }
-            Err(transaction::Refusal::Message(Refusal::TooLong { .. })) => {}
+            Err(transaction::DecodeError::Message(MessageRefusal::TooLong { .. })) => {}
             Err(other) => panic!("{other}\n{data}"),
         }
     }

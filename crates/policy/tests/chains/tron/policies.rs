@@ -5,7 +5,7 @@ use quorate_policy::chain::Asset;
 use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Approved, Code, Verdict};
 use quorate_policy::governance::classify;
-use quorate_policy::internal::OptionalFamilies;
+use quorate_policy::optional_families::OptionalFamilies;
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
 use quorate_testkit::edit::EditText as _;
 

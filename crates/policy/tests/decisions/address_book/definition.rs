@@ -1,6 +1,6 @@
 //! `[[address_list]]` in a policy: checks, classification, descriptions and lint.
 
-use quorate_policy::document::compare::compare;
+use quorate_policy::compare::compare;
 use quorate_policy::document::restriction::Restriction;
 use quorate_policy::document::{Destinations, Document};
 use quorate_policy::governance::Change::{Loosen, Tighten};
@@ -102,7 +102,8 @@ fn the_id_of_a_deleted_list_is_never_used_again() {
     let deleted = restarted(&with_version(&book(&one), &two, NOW));
     let submit = |list: &str| {
         let three = edited(&two, ("# deleted\n", list));
-        deleted.with(Record::Policy(signed_document(&three, LOOSEN, NOW + 1)), at(NOW + 1))
+        deleted
+            .with(GovernanceRecord::Policy(signed_document(&three, LOOSEN, NOW + 1)), at(NOW + 1))
     };
     assert!(submit(&list()).unwrap_err().to_string().contains("vendors was deleted"));
     assert!(submit(&list().edit("vendors", "vendors-2")).is_ok());

@@ -1,6 +1,7 @@
 //! The text of additions and removals, and warnings about entries that look alike.
 
-use quorate_policy::internal::address_book::{MAX_RECORD_BYTES, WarningKind, warnings};
+use quorate_policy::document::address_book::MAX_RECORD_BYTES;
+use quorate_policy::records::addresses::{WarningKind, warnings};
 use quorate_testkit::edit::EditText as _;
 
 use super::*;

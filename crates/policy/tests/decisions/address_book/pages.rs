@@ -3,34 +3,40 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_policy::internal::address_book::{AttestationSet, AttestedBatch, RecordKind};
-use quorate_policy::records::{MAX_ENTRIES, Role, Testimony};
+use quorate_policy::document::address_book::record::RecordKind;
+use quorate_policy::records::pages::{AttestationSet, AttestedBatch};
+use quorate_policy::records::{GovernanceAttestation, MAX_ENTRIES, Role};
 use quorate_testkit::edit::EditText as _;
 
 use super::*;
 
 const KINDS: [RecordKind; 2] = [RecordKind::Removal, RecordKind::Addition];
 
-fn attestation(node: u16, entries: BTreeMap<RecordId, u64>, said_ms: u64) -> Testimony {
-    let encoded = Testimony { node, said_ms, entries, signature: [0; 64] }.encode();
-    Testimony::decode(&encoded).unwrap()
+fn attestation(node: u16, entries: BTreeMap<RecordId, u64>, said_ms: u64) -> GovernanceAttestation {
+    let encoded = GovernanceAttestation { node, said_ms, entries, signature: [0; 64] }.encode();
+    GovernanceAttestation::decode(&encoded).unwrap()
 }
 
-fn all_attestations(node: u16, book: &Book, now_ms: u64) -> Vec<Testimony> {
+fn all_attestations(node: u16, book: &RecordSet, now_ms: u64) -> Vec<GovernanceAttestation> {
     let pages = KINDS.into_iter().flat_map(|kind| book.attestation_pages(kind, &at(now_ms)));
     let all = [book.attestation(&at(now_ms))].into_iter().chain(pages);
     all.map(|entries| attestation(node, entries, now_ms)).collect()
 }
 
 /// Returns the book after two nodes have attested a record as of `at_ms`.
-pub(super) fn attested(book: &Book, record: Record, at_ms: u64, now_ms: u64) -> Book {
+pub(super) fn attested(
+    book: &RecordSet,
+    record: GovernanceRecord,
+    at_ms: u64,
+    now_ms: u64,
+) -> RecordSet {
     let mut entries = book.attestation(&at(now_ms));
     entries.insert(record.id(), at_ms);
     let said = [1, 2].map(|node| attestation(node, entries.clone(), now_ms));
     book.replicate([record], &said, Role::Node, at(now_ms)).book
 }
 
-fn records(book: &Book) -> Vec<Record> {
+fn records(book: &RecordSet) -> Vec<GovernanceRecord> {
     book.records().map(|(_, record, _)| record.clone()).collect()
 }
 
@@ -38,7 +44,7 @@ fn records(book: &Book) -> Vec<Record> {
 fn a_new_node_needs_a_threshold_for_an_addition_and_one_node_for_a_removal() {
     let one = text(RULE);
     let source = remove(&add(&book(&one), vec![numbered(1), numbered(2)], NOW), &numbered(1), NOW);
-    let learn = |source: &Book, nodes: &[u16], now_ms| {
+    let learn = |source: &RecordSet, nodes: &[u16], now_ms| {
         let said =
             Vec::from_iter(nodes.iter().flat_map(|it| all_attestations(*it, source, now_ms)));
         book(&one).replicate(records(source), &said, Role::Node, at(now_ms))
@@ -64,7 +70,7 @@ fn a_node_that_was_down_vetoes_only_what_still_waited_at_the_attested_time() {
     let two = edited(&one, ("\"2h\"", "\"3h\""));
     let back = Moment { wall_ms: NOW + 100 * HOUR, witnessed_ms: NOW + MINUTE };
     for (at_ms, expected) in [(DUE - 1, EntryState::Vetoed), (DUE, EntryState::Active)] {
-        let version = Record::Policy(signed_document(&two, LOOSEN, at_ms));
+        let version = GovernanceRecord::Policy(signed_document(&two, LOOSEN, at_ms));
         let peer = waiting.with(version.clone(), at(at_ms)).unwrap();
         let said = [1, 2].map(|node| all_attestations(node, &peer, back.wall_ms));
         // The main attestations arrive before the pages.
@@ -80,7 +86,7 @@ fn an_addition_that_only_one_node_has_applied_raises_a_disagreement() {
     let source = add(&behind, vec![numbered(1)], NOW);
     let said = all_attestations(1, &source, DUE);
     let held = AttestationSet::from_iter(said.clone());
-    let sent = |book: &Book, is_disputed: bool| {
+    let sent = |book: &RecordSet, is_disputed: bool| {
         let query = book.address_query(&held, &BTreeSet::new(), |_| is_disputed);
         source.address_answer((1, RecordKind::Addition), &query.into_iter().collect(), &now).1
     };
@@ -117,7 +123,7 @@ fn pages_that_one_node_makes_up_are_not_read() {
 }
 
 /// Returns a book with this many additions and one removal, without checking their signatures.
-fn large_book(additions: u32) -> Book {
+fn large_book(additions: u32) -> RecordSet {
     let open = book(&text(RULE));
     let template = addition(&open, vec![numbered(0)], NOW);
     let source = remove(&offer(&open, &template, ADDERS, NOW).unwrap(), &numbered(0), NOW);
@@ -130,19 +136,19 @@ fn large_book(additions: u32) -> Book {
     let copies = (1..additions).map(|number| {
         let document = text.edit("vendor 0", &format!("vendor {number}")).into_bytes();
         (
-            Record::Policy(SignedDocument { document, signatures: Vec::new() }),
+            GovernanceRecord::Policy(SignedDocument { document, signatures: Vec::new() }),
             at,
             acceptance.clone(),
         )
     });
-    Book::restore(cluster(), source.replication_order().iter().map(row).chain(copies))
+    RecordSet::restore(cluster(), source.replication_order().iter().map(row).chain(copies))
 }
 
 #[test]
 fn more_records_than_one_attestation_holds_are_attested_and_requested_in_pages() {
     let source = large_book(MAX_ENTRIES as u32 + 100);
     let (behind, now) = (book(&text(RULE)), at(DUE));
-    let query = |book: &Book, held: &AttestationSet| {
+    let query = |book: &RecordSet, held: &AttestationSet| {
         BTreeSet::from_iter(book.address_query(held, &BTreeSet::new(), |_| true))
     };
     let answer = |query: &BTreeSet<RecordId>| {

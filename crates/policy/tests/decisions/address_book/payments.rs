@@ -4,11 +4,13 @@ use ed25519_dalek::Signer as _;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::reading::Verdict::{Agrees, Behind};
-use quorate_policy::reading::{Labels, Lines, Reading, Readings, SignedReading};
+use quorate_policy::labels::Labels;
+use quorate_policy::reading::{NodeSummary, SignedNodeSummary, TransactionSummary};
 use quorate_policy::solana::build::{Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, associated_token_account};
 use quorate_policy::statement::SignedStatement;
+use quorate_policy::tally::SummaryComparison;
+use quorate_policy::tally::Verdict::{Agrees, Behind};
 use quorate_testkit::edit::EditText as _;
 
 use super::*;
@@ -18,7 +20,12 @@ use crate::decisions::restrictions::{SIEM, guardian, restriction};
 const APPROVAL: &str = "require = [{ group = \"treasury\", min = 1 }]\n";
 const ANYWHERE: &str = "[[rule]]\nid = \"any\"\neffect = \"allow\"\nmatch = {}\n";
 
-fn decide(book: &Book, intent: &SignedIntent, votes: &[SignedStatement], now_ms: u64) -> Verdict {
+fn decide(
+    book: &RecordSet,
+    intent: &SignedIntent,
+    votes: &[SignedStatement],
+    now_ms: u64,
+) -> Verdict {
     Case { now_ms, ..Case::new(book.in_force(&at(now_ms)).unwrap()) }.decide(intent, votes)
 }
 
@@ -123,9 +130,9 @@ fn a_list_rule_with_the_id_of_a_restriction_does_not_disable_it() {
     assert!(is_approved(&decide(&restricted, &pay(place(1), SOL), &[], DUE)));
 }
 
-fn lines(book: &Book, intent: &SignedIntent) -> Lines {
+fn lines(book: &RecordSet, intent: &SignedIntent) -> TransactionSummary {
     let transaction = decoded(intent.intent(), &root(wallet_key()));
-    Lines::new(policy(book).document(), intent.intent(), &transaction)
+    TransactionSummary::new(policy(book).document(), intent.intent(), &transaction)
 }
 
 #[test]
@@ -156,18 +163,20 @@ fn a_label_is_shown_if_a_threshold_signs_it_and_a_node_without_it_is_behind() {
     let listed = add(&open, vec![entry_for(place(1), None, &[MINT], "招商银行")], NOW);
     let (hash, transaction) =
         (*policy(&open).hash(), decoded(payment.intent(), &root(wallet_key())));
-    let compare = |books: [&Book; 3], now_ms| {
-        let sign = |(index, book): (u16, &Book)| {
-            let reading = Reading::new(index, payment.intent(), hash, lines(book, &payment));
+    let compare = |books: [&RecordSet; 3], now_ms| {
+        let sign = |(index, book): (u16, &RecordSet)| {
+            let reading = NodeSummary::new(index, payment.intent(), hash, lines(book, &payment));
             let transaction = (Chain::SolanaDevnet, &transaction);
             let reading = reading.with_labels(policy(book).document(), transaction, &at(now_ms));
             let signature = key("node", &index.to_string()).sign(&reading.digest()).to_bytes();
-            SignedReading::verify(&nodes, &payment.digest(), &reading.render(), &signature).unwrap()
+            SignedNodeSummary::verify(&nodes, &payment.digest(), &reading.render(), &signature)
+                .unwrap()
         };
-        let signed: Vec<SignedReading> = (1..).zip(books).map(sign).collect();
-        Readings::compare(&nodes, hash, lines(&open, &payment), &signed, |_| false, true)
+        let signed: Vec<SignedNodeSummary> = (1..).zip(books).map(sign).collect();
+        SummaryComparison::compare(&nodes, hash, lines(&open, &payment), &signed, |_| false, true)
     };
-    let verdicts = |all: &Readings| Vec::from_iter(all.nodes().iter().map(|it| it.verdict));
+    let verdicts =
+        |all: &SummaryComparison| Vec::from_iter(all.nodes().iter().map(|it| it.verdict));
     let most = compare([&listed, &open, &listed], DUE);
     assert_eq!((verdicts(&most), most.allow_approval()), (vec![Agrees, Behind, Agrees], true));
     let to = transaction.transfers[0].to;

@@ -1,13 +1,10 @@
 //! The warnings that approvers get about recipients.
 
-use quorate_policy::chain::Kind;
-use quorate_policy::internal::recipients::{
-    AddressSource, KnownAddresses, MarkedAddress, Payee, RecipientWarning, appearance,
-    lookalike_starts,
-};
-use quorate_policy::internal::token_accounts;
+use quorate_policy::chain::{Kind, token_accounts};
+use quorate_policy::recipients::{AddressSource, KnownAddresses, Payee, RecipientWarning};
 use quorate_policy::solana::build::{Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, associated_token_account};
+use quorate_policy::text::appearance::{MarkedAddress, appearance, lookalike_starts};
 use sha2::{Digest as _, Sha256};
 
 use super::*;
@@ -20,13 +17,13 @@ fn pair() -> (Address, Address) {
     (Address::Ethereum([0xab; 20]), Address::Ethereum(poisoned))
 }
 
-fn known(book: &Book, to: Address, now_ms: u64) -> KnownAddresses {
+fn known(book: &RecordSet, to: Address, now_ms: u64) -> KnownAddresses {
     let mut known = KnownAddresses::new(&[to]);
     known.add_policy(policy(book).document(), now_ms);
     known
 }
 
-fn warning(book: &Book, to: Address, now_ms: u64) -> Option<RecipientWarning> {
+fn warning(book: &RecordSet, to: Address, now_ms: u64) -> Option<RecipientWarning> {
     known(book, to, now_ms).warning(Payee::of_transfer(to))
 }
 

@@ -1,13 +1,13 @@
 //! Whether a stop is in force, and the nonce and quota of removals.
 
-use quorate_policy::internal::StopError;
-use quorate_policy::statement::Lift;
+use quorate_policy::records::book::stops::StopError;
+use quorate_policy::statement::NamedUnfreeze;
 use quorate_testkit::edit::EditText as _;
 
 use super::*;
 use crate::decisions::restrictions::restriction;
 
-fn check(book: &Book, record: &Record, now_ms: u64) -> Result<(), StopError> {
+fn check(book: &RecordSet, record: &GovernanceRecord, now_ms: u64) -> Result<(), StopError> {
     restarted(book).check_stop(record, &at(now_ms))
 }
 
@@ -17,28 +17,28 @@ fn with_nonce(record: AddressRecord, nonce: u32) -> AddressRecord {
 }
 
 /// Returns the next version's text, with one more top-level key.
-fn naming(key: &str, record: &Record) -> String {
+fn naming(key: &str, record: &GovernanceRecord) -> String {
     edited(&text(RULE), ("[governance]", &format!("{key} = [\"{}\"]\n[governance]", record.id())))
 }
 
 #[test]
 fn a_freeze_ends_when_its_unfreeze_is_accepted() {
-    let stop = Record::Order(vec![freeze("erin", "laptop", NOW)]);
+    let stop = GovernanceRecord::Order(vec![freeze("erin", "laptop", NOW)]);
     let open = book(&text(RULE));
     assert_eq!(check(&open, &stop, NOW), Err(StopError::NotAccepted));
     let frozen = open.with(stop.clone(), at(NOW)).unwrap();
     assert_eq!(check(&frozen, &stop, NOW), Ok(()));
     let by_name = |name: &&str| {
         let common = common(name, "laptop", NOW + 1);
-        sign(&Statement::Lift(Lift { common, freezes: vec![stop.id()] }))
+        sign(&Statement::Lift(NamedUnfreeze { common, freezes: vec![stop.id()] }))
     };
     let by_date = LOOSEN.iter().map(|name| unfreeze(name, NOW + 1)).collect();
     for statements in [LOOSEN.iter().map(by_name).collect(), by_date] {
-        let thawing = frozen.with(Record::Order(statements), at(NOW + 1)).unwrap();
+        let thawing = frozen.with(GovernanceRecord::Order(statements), at(NOW + 1)).unwrap();
         for now_ms in [NOW + 1, NOW + 5 * HOUR] {
             assert_eq!(check(&thawing, &stop, now_ms), Err(StopError::Unfrozen));
         }
-        let new = Record::Order(vec![freeze("erin", "laptop", NOW + 2)]);
+        let new = GovernanceRecord::Order(vec![freeze("erin", "laptop", NOW + 2)]);
         let again = thawing.with(new.clone(), at(NOW + 2)).unwrap();
         assert_eq!(check(&again, &new, NOW + 2), Ok(()));
     }
@@ -70,7 +70,7 @@ fn a_suspension_does_not_stop_the_credentials_next_key() {
 
 #[test]
 fn a_restriction_ends_with_a_pending_lift() {
-    let stop = Record::Policy(restriction("deny = { wallet = \"hot-sol\" }", "erin"));
+    let stop = GovernanceRecord::Policy(restriction("deny = { wallet = \"hot-sol\" }", "erin"));
     let restricted = book(&text(RULE)).with(stop.clone(), at(NOW)).unwrap();
     assert_eq!(check(&restricted, &stop, NOW), Ok(()));
     let pending = with_version(&restricted, &naming("lift", &stop), NOW);
@@ -82,7 +82,7 @@ fn a_removal_ends_when_one_recipient_is_added_again_and_a_new_nonce_renews_it() 
     let entries = [1, 2].map(numbered);
     let listed = add(&book(&text(RULE)), entries.to_vec(), NOW);
     let [first, second] = [1, 2].map(|it| with_nonce(removal(&listed, &entries, &[], NOW), it));
-    let record = |removal, by| Record::Policy(signed(removal, &[by], NOW));
+    let record = |removal, by| GovernanceRecord::Policy(signed(removal, &[by], NOW));
     assert_eq!(check(&listed, &record(&first, "erin"), NOW), Err(StopError::NotAccepted));
     let removed = offer(&listed, &first, &["erin"], NOW).unwrap();
     assert_eq!(check(&removed, &record(&first, "erin"), NOW), Ok(()));
@@ -98,7 +98,7 @@ fn the_removal_of_an_addition_ends_when_one_of_its_recipients_is_added_again() {
     let listed = add(&book(&text(RULE)), [1, 2].map(numbered).into(), NOW);
     let addition = listed.records().find(|(_, it, _)| it.address_kind().is_some()).unwrap().0;
     let stop = removal(&listed, &[], &[*addition], NOW);
-    let record = Record::Policy(signed(&stop, &["erin"], NOW));
+    let record = GovernanceRecord::Policy(signed(&stop, &["erin"], NOW));
     let other = add(&offer(&listed, &stop, &["erin"], NOW).unwrap(), vec![numbered(3)], NOW);
     assert_eq!(check(&other, &record, NOW), Ok(()));
     let again = add(&other, vec![numbered(2)], NOW);
@@ -106,7 +106,7 @@ fn the_removal_of_an_addition_ends_when_one_of_its_recipients_is_added_again() {
     // Removing the first addition once more leaves the recipient listed.
     let later = removal(&again, &[], &[*addition], NOW + 60_000);
     let repeated = offer(&again, &later, &["erin"], NOW + 60_000).unwrap();
-    let later = Record::Policy(signed(&later, &["erin"], NOW + 60_000));
+    let later = GovernanceRecord::Policy(signed(&later, &["erin"], NOW + 60_000));
     assert_eq!(check(&repeated, &later, NOW + 60_000), Err(StopError::StillListed));
 }
 
@@ -121,7 +121,7 @@ fn the_removal_of_an_addition_under_another_list_is_not_in_force() {
         recipients: [].into(),
     });
     let after = offer(&listed, &stop, &["erin"], NOW).unwrap();
-    let record = Record::Policy(signed(&stop, &["erin"], NOW));
+    let record = GovernanceRecord::Policy(signed(&stop, &["erin"], NOW));
     assert_eq!(check(&after, &record, NOW), Err(StopError::OtherList));
 }
 
@@ -139,7 +139,7 @@ fn a_nonce_uses_the_released_syntax_and_is_not_described() {
 #[test]
 fn only_removals_of_nothing_and_padding_use_the_quota() {
     let mut book = add(&book(&text(RULE)), (0..302).map(numbered).collect(), NOW);
-    let padded = |book: &Book, number, extra: u32| {
+    let padded = |book: &RecordSet, number, extra: u32| {
         let targets = [number].into_iter().chain(1_000..1_000 + extra);
         let targets: Vec<AddressListEntry> = targets.map(numbered).collect();
         offer(book, &with_nonce(removal(book, &targets, &[], NOW), number), &["erin"], NOW)

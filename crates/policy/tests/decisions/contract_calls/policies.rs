@@ -1,9 +1,9 @@
 //! Parsing, linting, classifying and describing rules for contract calls.
 
+use quorate_policy::compare::compare;
 use quorate_policy::document::Document;
-use quorate_policy::document::compare::compare;
+use quorate_policy::governance::classify::check_tightening;
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::check_tightening;
 use quorate_policy::lint::{Lint, lint};
 use quorate_testkit::edit::EditText as _;
 

@@ -4,11 +4,12 @@ use quorate_policy::address;
 use quorate_policy::chain::Chain;
 use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
+use quorate_policy::governance::classify::check_tightening;
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::summary::{Summaries, Summary};
-use quorate_policy::internal::{check_tightening, lint_change_bounds};
-use quorate_policy::transaction::{Memory, Remembering, Scheme, WalletKeys as _};
+use quorate_policy::lint::wallets::lint_change_bounds;
+use quorate_policy::reading::summary::{Summaries, Summary};
+use quorate_policy::transaction::{CachingKeys, Memory, Scheme, WalletKeys as _};
 use quorate_testkit::edit::EditText as _;
 
 use super::{approved, counted_amounts};
@@ -203,7 +204,7 @@ require = [{ group = 'treasury', min = 1 }]
 #[test]
 fn a_cached_transaction_is_counted_under_the_policy_in_force() {
     let memory = Memory::default();
-    let keys = Remembering::new(keys(), vec![1], &memory);
+    let keys = CachingKeys::new(keys(), vec![1], &memory);
     let request = spend(&[(MAIN, 1_000), (MAIN, 900_000)], &[(DEPOSIT, 900_000)]);
     let decide = |policy: &str| Case::new(&installed(policy)).decide_with(&keys, &request, &[]);
 

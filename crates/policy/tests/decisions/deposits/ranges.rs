@@ -1,10 +1,11 @@
 //! The syntax of ranges and selectors, overlaps, and changes to a range.
 
+use quorate_policy::child_range::ChildRange;
+use quorate_policy::compare::compare;
 use quorate_policy::document::Document;
-use quorate_policy::document::compare::compare;
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::Intent;
-use quorate_policy::internal::deposit::{ChildRange, WalletSelector};
+use quorate_policy::wallet_selector::WalletSelector;
 use serde_json::Value;
 
 use crate::decisions::support::*;

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use quorate_policy::amount::Amount;
-use quorate_policy::internal::{CountedQuantity, LimitCounter, LimitDemand};
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand};
 use quorate_policy::time::Period;
 use serde::Serialize;
 

@@ -9,7 +9,7 @@ pub(super) mod tron;
 
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
-use quorate_policy::internal::transfers::TransferIntent;
+use quorate_policy::payload::TransferIntent;
 use quorate_policy::{address, message};
 use serde::Serialize;
 

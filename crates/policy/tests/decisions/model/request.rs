@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::evaluate::attempt::FirstSeen;
+use quorate_policy::evaluate::entry::evaluate_with;
 use quorate_policy::evaluate::{Facts, Fraction};
 use quorate_policy::governance::Installed;
 use quorate_policy::id::WalletId;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::passkeys::{authorize, transfer_challenge};
-use quorate_policy::internal::summary::Summary;
-use quorate_policy::internal::transfers::{FirstSeen, evaluate_with};
-use quorate_policy::ledger::{Debit, Entry, Ledger};
+use quorate_policy::ledger::{Debit, Ledger, LedgerEntry};
+use quorate_policy::reading::summary::Summary;
 use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_policy::transfers::initiation::{authorize, transfer_challenge};
 use serde::Serialize;
 
 use super::budget::ChargeSpec;
@@ -239,7 +240,8 @@ impl Scenario {
                 asset: Asset::parse(&it.asset).unwrap(),
                 amount: Amount::from_u64(it.amount),
             });
-            let entry = Entry { at_ms: *at_ms, raw_digest: [number; 32], debits: debits.collect() };
+            let entry =
+                LedgerEntry { at_ms: *at_ms, raw_digest: [number; 32], debits: debits.collect() };
             ledger.record([number; 32], entry);
             ledger.charge([number; 32], &Vec::from_iter(charges.iter().map(ChargeSpec::demand)));
         }

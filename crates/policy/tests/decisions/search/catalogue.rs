@@ -2,11 +2,11 @@
 
 use quorate_policy::chain::{Address, Asset};
 use quorate_policy::document::PolicyHash;
-use quorate_policy::internal::address_book::{
-    Addition, AddressListEntry, AddressRecord, Header, Recipient, Removal,
-};
-use quorate_policy::records::{Moment, Record, RecordId};
-use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
+use quorate_policy::document::address_book::entry::{AddressListEntry, Recipient};
+use quorate_policy::document::address_book::record::{Addition, Header, Removal};
+use quorate_policy::records::addresses::AddressRecord;
+use quorate_policy::records::{GovernanceRecord, Moment, RecordId};
+use quorate_policy::statement::{NamedUnfreeze, SignedStatement, Statement, Suspend};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::address_book;
@@ -127,17 +127,17 @@ fn recipient() -> Recipient {
 pub(super) struct Item {
     pub(super) name: String,
     pub(super) id: RecordId,
-    pub(super) record: Record,
+    pub(super) record: GovernanceRecord,
     pub(super) action: Action,
     pub(super) signers: &'static [&'static str],
     /// Whether node operators also submit it with `--despite-suspension`.
     pub(super) is_recovery: bool,
     /// A version's parent without its consents, as a hostile peer can show it.
-    pub(super) unsigned_parent: Option<Record>,
+    pub(super) unsigned_parent: Option<GovernanceRecord>,
 }
 
 impl Item {
-    fn new(action: Action, signers: &'static [&'static str], record: Record) -> Self {
+    fn new(action: Action, signers: &'static [&'static str], record: GovernanceRecord) -> Self {
         let what = match action {
             Action::Version(terms) => format!("version {} (fee {})", terms.version, terms.max_fee),
             Action::Unfreeze(_) => "Unfreeze".to_owned(),
@@ -160,12 +160,12 @@ impl Item {
         statement: impl Fn(&str) -> SignedStatement,
     ) -> Self {
         let statements = signers.iter().map(|name| statement(name)).collect();
-        Self::new(action, signers, Record::order(statements).unwrap())
+        Self::new(action, signers, GovernanceRecord::order(statements).unwrap())
     }
 
     fn version(terms: Terms, signers: &'static [&'static str], issued_ms: u64) -> Self {
         let signed = support::signed_document(&terms.text(), signers, issued_ms);
-        Self::new(Action::Version(terms), signers, Record::Policy(signed))
+        Self::new(Action::Version(terms), signers, GovernanceRecord::Policy(signed))
     }
 
     pub(super) fn terms(&self) -> Terms {
@@ -192,7 +192,7 @@ impl Item {
     pub(super) fn edited(&self, from: &str, to: &str) -> Self {
         let signed =
             support::signed_document(&self.terms().text().edit(from, to), self.signers, NOW);
-        Self::new(self.action, self.signers, Record::Policy(signed))
+        Self::new(self.action, self.signers, GovernanceRecord::Policy(signed))
     }
 
     /// Another first version, which the founders' keys can sign at any time.
@@ -215,7 +215,11 @@ impl Item {
                 AddressListEntry::new(recipient(), [Asset::Native].into(), "vendor").unwrap(),
             ],
         });
-        Self::new(Action::Add(restores), by, Record::Policy(address_book::signed(&record, by, NOW)))
+        Self::new(
+            Action::Add(restores),
+            by,
+            GovernanceRecord::Policy(address_book::signed(&record, by, NOW)),
+        )
     }
 
     /// A removal whose signature has expired at tick 0.
@@ -225,7 +229,11 @@ impl Item {
             additions: addition.into_iter().collect(),
             recipients: addition.is_none().then(recipient).into_iter().collect(),
         });
-        Self::new(action, by, Record::Policy(address_book::signed(&record, by, BACK_DATED_MS)))
+        Self::new(
+            action,
+            by,
+            GovernanceRecord::Policy(address_book::signed(&record, by, BACK_DATED_MS)),
+        )
     }
 
     pub(super) fn remove(by: &'static [&'static str]) -> Self {
@@ -270,7 +278,7 @@ impl Item {
     pub(super) fn back_dated_loosening(&self) -> Self {
         let issued_ms = NOW - 50 * MINUTE;
         let mut item = self.next(&["erin", "frank"], issued_ms, |next| next.max_fee = 9_000);
-        if let Record::Policy(signed) = &mut item.record {
+        if let GovernanceRecord::Policy(signed) = &mut item.record {
             let text = String::from_utf8(signed.document.clone()).unwrap();
             let stray = consent(&text, "nobody", issued_ms - 55 * MINUTE);
             signed.signatures.push(stray);
@@ -288,7 +296,7 @@ impl Item {
 
     pub(super) fn unfreeze(&self, by: &'static [&'static str]) -> Self {
         Self::order(Action::Unfreeze(self.id), by, |name| {
-            sign(&Statement::Lift(Lift {
+            sign(&Statement::Lift(NamedUnfreeze {
                 common: common(name, "laptop", NOW),
                 freezes: vec![self.id],
             }))
@@ -323,7 +331,7 @@ impl Item {
 
     pub(super) fn restrict(by: &'static [&'static str]) -> Self {
         let signed = restriction("deny = {}", by[0]);
-        Self::new(Action::Restrict, by, Record::Policy(signed))
+        Self::new(Action::Restrict, by, GovernanceRecord::Policy(signed))
     }
 
     pub(super) const fn recovery(mut self) -> Self {

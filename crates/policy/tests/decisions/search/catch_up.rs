@@ -9,9 +9,11 @@ mod grounds;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use quorate_policy::internal::catch_up::{CatchUp, HistoryReport, PeerTerms};
-use quorate_policy::internal::voting::Certificate;
-use quorate_policy::records::{Book, Moment, Origin, Record, RecordId, Role, Testimony};
+use quorate_policy::records::book::catch_up::{CatchUp, HistoryReport, PeerTerms};
+use quorate_policy::records::certificate::Certificate;
+use quorate_policy::records::{
+    GovernanceAttestation, GovernanceRecord, Moment, Origin, RecordId, RecordSet, Role,
+};
 use quorate_testkit::size;
 
 use super::BOTH;
@@ -52,13 +54,13 @@ enum Mutation {
     FilesIgnored,
 }
 
-fn empty_book() -> Book {
-    Book::new(cluster(2, 5)).requiring_certificates()
+fn empty_book() -> RecordSet {
+    RecordSet::new(cluster(2, 5)).requiring_certificates()
 }
 
 /// A node's records at some time.
 #[derive(Clone)]
-struct Snapshot(Book, Moment);
+struct Snapshot(RecordSet, Moment);
 
 impl Snapshot {
     fn then(&self, item: &Item, at: Moment) -> Self {
@@ -77,12 +79,12 @@ impl Snapshot {
         Self(book, now)
     }
 
-    fn records(&self) -> Vec<Arc<Record>> {
+    fn records(&self) -> Vec<Arc<GovernanceRecord>> {
         self.0.records().map(|(_, record, _)| Arc::new(record.clone())).collect()
     }
 
-    fn attested_by(&self, nodes: &[u16]) -> Vec<Arc<Testimony>> {
-        let sign = |node, entries| Testimony {
+    fn attested_by(&self, nodes: &[u16]) -> Vec<Arc<GovernanceAttestation>> {
+        let sign = |node, entries| GovernanceAttestation {
             node,
             said_ms: self.1.wall_ms,
             entries,
@@ -107,11 +109,11 @@ impl Snapshot {
     }
 }
 
-fn policy_of(book: &Book) -> Option<RecordId> {
+fn policy_of(book: &RecordSet) -> Option<RecordId> {
     book.in_force(&RESTORED).map(|it| RecordId::from_bytes(*it.hash().as_bytes()))
 }
 
-fn stops_of(book: &Book) -> BTreeSet<RecordId> {
+fn stops_of(book: &RecordSet) -> BTreeSet<RecordId> {
     let mut stops: BTreeSet<_> = book.standing(&RESTORED).iter().map(|it| it.record).collect();
     stops.extend(book.suspended(&RESTORED).map(|it| it.record));
     let removals =
@@ -123,9 +125,9 @@ fn stops_of(book: &Book) -> BTreeSet<RecordId> {
 
 /// A message of the hostile coordinator.
 enum Delivery {
-    FirstHand(Record),
-    Certified(Record, Certificate),
-    Attested(Vec<Arc<Record>>, Vec<Arc<Testimony>>),
+    FirstHand(GovernanceRecord),
+    Certified(GovernanceRecord, Certificate),
+    Attested(Vec<Arc<GovernanceRecord>>, Vec<Arc<GovernanceAttestation>>),
 }
 
 struct World {
@@ -202,7 +204,7 @@ impl World {
     }
 
     /// The base that a backup gives.
-    fn restore(&self, backup: &Snapshot) -> Book {
+    fn restore(&self, backup: &Snapshot) -> RecordSet {
         let at = if self.breaks(Mutation::WaitingBackedUp) { RESTORED } else { backup.1 };
         let (empty, backup) = (empty_book(), backup.at(at));
         let known = CatchUp {
@@ -220,7 +222,7 @@ impl World {
     }
 
     /// Every provisional book that the coordinator can produce from a base.
-    fn reachable(&self, base: &Book) -> Vec<Book> {
+    fn reachable(&self, base: &RecordSet) -> Vec<RecordSet> {
         let (mut books, mut seen, mut next) =
             (vec![base.clone()], HashSet::from([base.summary()]), 0);
         while let Some(book) = books.get(next).cloned() {
@@ -246,7 +248,7 @@ impl World {
     }
 
     /// Checks a history with which the stage ends. `known` are the honest books that it must cover.
-    fn check(&self, book: &Book, known: &[&Book]) -> Option<Violation> {
+    fn check(&self, book: &RecordSet, known: &[&RecordSet]) -> Option<Violation> {
         let has_effect = |id: &RecordId| book.follows(id) && !book.vetoed().contains(id);
         if self.forbidden.iter().any(has_effect) {
             Some(Violation::Revived)
@@ -259,7 +261,12 @@ impl World {
     }
 
     /// Ends the stage from one state in every way. Returns the number of ways that succeed.
-    fn try_all(&self, base: &Book, provisional: &Book, found: &mut BTreeSet<Violation>) -> usize {
+    fn try_all(
+        &self,
+        base: &RecordSet,
+        provisional: &RecordSet,
+        found: &mut BTreeSet<Violation>,
+    ) -> usize {
         let survivor = self.history.last().unwrap();
         let replayed = self.deliveries.iter().flat_map(|delivery| match delivery {
             Delivery::Attested(_, attestations) => attestations.clone(),

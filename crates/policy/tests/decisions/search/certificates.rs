@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
-use quorate_policy::internal::voting::Certificate;
-use quorate_policy::records::{Book, Moment, Origin, RecordId, Role, Testimony};
+use quorate_policy::records::certificate::Certificate;
+use quorate_policy::records::{GovernanceAttestation, Moment, Origin, RecordId, RecordSet, Role};
 
 use super::BOTH;
 use super::catalogue::{Item, moment};
@@ -68,7 +68,7 @@ fn certificate(version: &Item, voters: &[u16]) -> Certificate {
 }
 
 /// Returns the votes of a quorum for a version as the successor of a book's policy, if it has one.
-pub(super) fn quorum_for(version: RecordId, book: &Book, now: &Moment) -> Option<Certificate> {
+pub(super) fn quorum_for(version: RecordId, book: &RecordSet, now: &Moment) -> Option<Certificate> {
     let base = RecordId::from_bytes(*book.in_force(now)?.hash().as_bytes());
     let voters = book.voters(now);
     let quorum = Vec::from_iter(voters.nodes.into_iter().take(voters.quorum));
@@ -195,11 +195,12 @@ impl Search {
         let (replica, view) = &self.replicas[position];
         let (book, now) = (replica.book(), moment(view.tick));
         let item = |version: Version| &self.versions[version as usize];
-        let replicate = |shown: &[Version], said: &[Testimony], votes: &[Certificate], role| {
-            let shown = shown.iter().map(|it| item(*it).record.clone());
-            let result = book.replicate_certified(shown, said, votes, role, now);
-            (result.book, result.accepted)
-        };
+        let replicate =
+            |shown: &[Version], said: &[GovernanceAttestation], votes: &[Certificate], role| {
+                let shown = shown.iter().map(|it| item(*it).record.clone());
+                let result = book.replicate_certified(shown, said, votes, role, now);
+                (result.book, result.accepted)
+            };
 
         let (after, accepted) = match input {
             Input::EndWait => {
@@ -217,7 +218,12 @@ impl Search {
                 let (mut said, mut certificates) = (Vec::new(), Vec::new());
                 for (node, offer) in (1..).zip(other.into_iter().chain([one])) {
                     let (entries, signature) = (self.offers[offer].entries.clone(), [0; 64]);
-                    said.push(Testimony { node, said_ms: now.wall_ms, entries, signature });
+                    said.push(GovernanceAttestation {
+                        node,
+                        said_ms: now.wall_ms,
+                        entries,
+                        signature,
+                    });
                     certificates.extend_from_slice(&self.offers[offer].certificates);
                 }
                 replicate(&RIVALS, &said, &certificates, Role::Node)

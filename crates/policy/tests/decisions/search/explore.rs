@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::rc::Rc;
 
-use quorate_policy::internal::address_book::{EntryQuery, EntryState};
 use quorate_policy::records::RecordId;
+use quorate_policy::records::addresses::{EntryQuery, EntryState};
 use quorate_testkit::size::quick_or_full;
 
 use super::catalogue::{Action, Item, credential, moment};

@@ -1,4 +1,4 @@
-//! One honest node: a real [`Book`] and the rows that the node would store.
+//! One honest node: a real [`RecordSet`] and the rows that the node would store.
 //!
 //! A [`Mutation`] breaks one rule by feeding the real code wrong inputs, to show that the search
 //! notices.
@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::address_book::RecordKind;
-use quorate_policy::internal::voting::Certificate;
+use quorate_policy::document::address_book::record::RecordKind;
+use quorate_policy::records::certificate::Certificate;
 use quorate_policy::records::{
-    Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony,
+    Acceptance, GovernanceAttestation, GovernanceRecord, Moment, Origin, RecordId, RecordSet, Role,
 };
 
 use super::catalogue::{Action, FOUNDED_MS, Item, credential};
@@ -57,9 +57,9 @@ pub(super) enum Delivery {
 
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
-    book: Book,
+    book: RecordSet,
     /// The stored records, each with its encoded decision.
-    rows: Vec<(Record, Moment, Vec<u8>)>,
+    rows: Vec<(GovernanceRecord, Moment, Vec<u8>)>,
     mutation: Option<Mutation>,
     needs_certificates: bool,
 }
@@ -75,7 +75,7 @@ impl Replica {
 
     /// Creates a node that has the first policy, and activates versions on a timer.
     pub(super) fn founded_in(cluster: ClusterFile, first: &Item) -> Self {
-        let book = Book::new(cluster);
+        let book = RecordSet::new(cluster);
         let empty = Self { book, rows: Vec::new(), mutation: None, needs_certificates: false };
         let (node, _) = empty.deliver(first, Delivery::Coordinator, Moment::of_wall(FOUNDED_MS));
         node.unwrap()
@@ -90,7 +90,7 @@ impl Replica {
         self.mutation == Some(rule)
     }
 
-    pub(super) const fn book(&self) -> &Book {
+    pub(super) const fn book(&self) -> &RecordSet {
         &self.book
     }
 
@@ -121,12 +121,12 @@ impl Replica {
             rows.retain(|(record, ..)| record.address_kind() != Some(RecordKind::Removal));
         }
         // A store has one table for documents and one for orders.
-        rows.sort_by_key(|(record, ..)| matches!(record, Record::Order(_)));
+        rows.sort_by_key(|(record, ..)| matches!(record, GovernanceRecord::Order(_)));
         let rows = rows.into_iter().map(|(record, at, decision)| {
             let decision = Acceptance::decode(&decision).unwrap();
             (record, at, decision.filter(|_| !self.breaks(Mutation::EvaluateAgain)))
         });
-        let book = Book::restore(self.book.cluster().clone(), rows);
+        let book = RecordSet::restore(self.book.cluster().clone(), rows);
         let book = if self.needs_certificates { book.requiring_certificates() } else { book };
         Self { book, ..self.clone() }
     }
@@ -190,14 +190,15 @@ impl Replica {
             _ => u64::MAX,
         };
         let attest = |(at_ms, node): (u64, u16)| {
-            let mut entries = Book::new(cluster()).attestation(&now);
+            let mut entries = RecordSet::new(cluster()).attestation(&now);
             entries.insert(item.id, at_ms.min(cap_ms));
             if let Action::Version(terms) = item.action {
                 entries.extend(terms.parent.map(|parent| (parent, u64::MAX)));
             }
-            Testimony { node, said_ms: now.wall_ms, entries, signature: [0; 64] }
+            GovernanceAttestation { node, said_ms: now.wall_ms, entries, signature: [0; 64] }
         };
-        let said: Vec<Testimony> = other.into_iter().chain([one]).zip(1..).map(attest).collect();
+        let said: Vec<GovernanceAttestation> =
+            other.into_iter().chain([one]).zip(1..).map(attest).collect();
         let role = match self.mutation {
             Some(Mutation::SuspensionsIgnored) => Role::Coordinator,
             _ => Role::Node,
@@ -210,7 +211,7 @@ impl Replica {
         (is_changed.then(|| self.stored(result.book, &result.accepted)), alerts)
     }
 
-    pub(super) fn stored(&self, book: Book, accepted: &[RecordId]) -> Self {
+    pub(super) fn stored(&self, book: RecordSet, accepted: &[RecordId]) -> Self {
         let mut rows = self.rows.clone();
         rows.extend(accepted.iter().map(|id| {
             let (record, acceptance) = book.accepted(id).unwrap();

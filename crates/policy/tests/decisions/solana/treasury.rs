@@ -1,10 +1,11 @@
 //! Rules, limits and headlines for wrapped SOL, references and stake splits.
 
 use quorate_policy::chain::Address;
+use quorate_policy::context::SummaryVersion;
+use quorate_policy::decode::request::decode_request;
 use quorate_policy::evaluate::Code;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::{SummaryVersion, decode_request};
-use quorate_policy::reading::Lines;
+use quorate_policy::reading::TransactionSummary;
 use quorate_policy::solana::build::{Account, Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, associated_token_account};
 
@@ -130,7 +131,7 @@ fn headlines_name_the_operation() {
     ] {
         let (intent, keys) = (request.intent(), root(wallet_key()));
         let decoded = decode_request(&document, wallet, intent, &keys, SummaryVersion::V2).unwrap();
-        let lines = Lines::new(&document, intent, &decoded);
+        let lines = TransactionSummary::new(&document, intent, &decoded);
         assert!(lines.headlines()[0].contains(&expected), "{:?}", lines.headlines());
     }
 }

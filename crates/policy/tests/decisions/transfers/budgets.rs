@@ -8,8 +8,8 @@ mod measuring;
 mod syntax;
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
-use quorate_policy::internal::budgets::budget_of;
-use quorate_policy::meter::standing;
+use quorate_policy::limit_counter::budget::budget_of;
+use quorate_policy::limit_counter::standing;
 use quorate_testkit::edit::EditText as _;
 
 use super::ethereum::{call, coins, tokens};
@@ -240,7 +240,7 @@ fn a_new_window_maximum_or_price_keeps_the_history_and_a_new_id_does_not() {
 #[test]
 fn nothing_fits_a_ledger_that_does_not_record_charges() {
     let mut party = party(&budget(&[DAILY, ASK_RISK]));
-    let entry = Entry { at_ms: NOW, raw_digest: [1; 32], debits: Vec::new() };
+    let entry = LedgerEntry { at_ms: NOW, raw_digest: [1; 32], debits: Vec::new() };
     party.ledger.record([1; 32], entry);
     party.assert_asks(&party.pay(1, 0), "does not record the charges on budget daily");
 }

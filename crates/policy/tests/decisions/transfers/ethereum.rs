@@ -6,10 +6,11 @@ use ed25519_dalek::Signer as _;
 use quorate_policy::address;
 use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::gate::{Answer, Said, question, signed_bytes};
-use quorate_policy::internal::transfers::{authenticate, obligations};
+use quorate_policy::evaluate::entry::obligations;
+use quorate_policy::gate::{Answer, SignedGateAnswer, question, signed_bytes};
 use quorate_policy::message::from_text;
 use quorate_policy::transaction::{self, Scheme};
+use quorate_policy::transfers::initiator::authenticate;
 use quorate_testkit::edit::EditText as _;
 
 use super::*;
@@ -291,7 +292,8 @@ fn the_risk_gate_and_block_lists_apply_to_the_transfer_of_an_attempt() {
     let decide = |answer| {
         let signature = key("risk-1", "key").sign(&signed_bytes(answer, question.as_bytes()));
         let gate = party.policy.document().gate().unwrap();
-        let said = Said::new(answer, "", signature.to_bytes()).statement(gate, transfer.intent());
+        let said = SignedGateAnswer::new(answer, "", signature.to_bytes())
+            .statement(gate, transfer.intent());
         party.decide(&signed, &[said.unwrap()])
     };
     assert!(is_approved(&decide(Answer::Go)));

@@ -1,10 +1,11 @@
 //! The policy keys for transfers: validation, classification, lints and conversion of amounts.
 
+use quorate_policy::compare::{cautions, compare};
 use quorate_policy::document::Document;
-use quorate_policy::document::compare::{cautions, compare};
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::transfers::{lint_transfers, prepare};
 use quorate_policy::lint::Nodes;
+use quorate_policy::lint::transfers::lint_transfers;
+use quorate_policy::prepare::prepare;
 use quorate_testkit::edit::EditText as _;
 
 use super::ethereum::{text, usdc};

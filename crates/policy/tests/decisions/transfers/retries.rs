@@ -1,10 +1,11 @@
 //! Retries that name the conflict key of their round.
 
 use quorate_policy::credential::CredentialKey;
-use quorate_policy::internal::passkeys::{authorize, transfer_challenge};
-use quorate_policy::internal::transfers::{
-    Marker, RetryIntent, RoundEnd, RoundKey, SolanaOptions, bindings, round_id, solana_attempt,
-};
+use quorate_policy::payload::{RetryIntent, RoundEnd, RoundKey, round_id};
+use quorate_policy::solana::attempt::{SolanaOptions, solana_attempt};
+use quorate_policy::solana::marker::Marker;
+use quorate_policy::transfers::initiation::{authorize, transfer_challenge};
+use quorate_policy::transfers::rounds::bindings;
 use quorate_testkit::edit::EditText as _;
 
 use super::ethereum::{nonce_key, party, text, usdc};

@@ -2,10 +2,12 @@
 
 use alloy_consensus::SignableTransaction as _;
 use ed25519_dalek::Signer as _;
-use quorate_policy::internal::transfers::{
-    Observation, Payload, RetryIntent, RoundEnd, SignedObservation, acknowledgement_quorum,
-    bindings, embedded_intents, obligations, round_id,
+use quorate_policy::evaluate::entry::obligations;
+use quorate_policy::payload::{
+    Observation, Payload, RetryIntent, RoundEnd, SignedObservation, round_id,
 };
+use quorate_policy::transfers::initiator::embedded_intents;
+use quorate_policy::transfers::rounds::{acknowledgement_quorum, bindings};
 use quorate_testkit::edit::EditText as _;
 
 use super::ethereum::{nonce_key, party, text, tokens, usdc};

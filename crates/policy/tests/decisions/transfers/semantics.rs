@@ -1,15 +1,17 @@
 //! Rules for wrapped SOL, passkeys' transfers and stake merges, and changes of those rules.
 
+use quorate_policy::evaluate::explanation::explain_with;
 use quorate_policy::evaluate::{Explanation, explain};
+use quorate_policy::governance::classify::check_tightening;
 use quorate_policy::governance::{Change, classify};
-use quorate_policy::internal::passkeys::{authorize, transfer_challenge};
-use quorate_policy::internal::transfers::{
-    Marker, SolanaOptions, SolanaToken, explain_with, round_id, solana_attempt,
-};
-use quorate_policy::internal::{check_tightening, lint_semantics};
 use quorate_policy::lint::Advice;
+use quorate_policy::lint::semantics::lint_semantics;
+use quorate_policy::payload::round_id;
 use quorate_policy::solana::TokenProgram;
+use quorate_policy::solana::attempt::{SolanaOptions, SolanaToken, solana_attempt};
 use quorate_policy::solana::build::{Account, Instruction};
+use quorate_policy::solana::marker::Marker;
+use quorate_policy::transfers::initiation::{authorize, transfer_challenge};
 use quorate_testkit::edit::EditText as _;
 
 use super::*;

@@ -2,8 +2,10 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{Policies, SignedDocument};
-use quorate_policy::internal::check_senders_kept;
-use quorate_policy::records::{Book, Moment, Origin, Record, Role, Testimony};
+use quorate_policy::installed::senders::check_senders_kept;
+use quorate_policy::records::{
+    GovernanceAttestation, GovernanceRecord, Moment, Origin, RecordSet, Role,
+};
 use quorate_policy::transaction::Scheme;
 use quorate_testkit::edit::EditText as _;
 
@@ -47,9 +49,10 @@ fn history(texts: &[String]) -> Vec<(SignedDocument, u64)> {
 }
 
 /// Opens a history as a release stored it.
-fn stored(history: &[(SignedDocument, u64)]) -> Book {
-    let rows = history.iter().map(|(it, at_ms)| (Record::Policy(it.clone()), at(*at_ms), None));
-    Book::restore(cluster(), rows)
+fn stored(history: &[(SignedDocument, u64)]) -> RecordSet {
+    let rows =
+        history.iter().map(|(it, at_ms)| (GovernanceRecord::Policy(it.clone()), at(*at_ms), None));
+    RecordSet::restore(cluster(), rows)
 }
 
 #[test]
@@ -73,7 +76,8 @@ fn a_wallet_that_has_had_a_relayer_keeps_its_paths() {
         let mut history = history(&texts);
         let (next, at_ms) = history.pop().unwrap();
         for origin in [Origin::Coordinator, Origin::Host] {
-            let outcome = stored(&history).submit(Record::Policy(next.clone()), origin, at(at_ms));
+            let outcome =
+                stored(&history).submit(GovernanceRecord::Policy(next.clone()), origin, at(at_ms));
             match (outcome.err(), refusal) {
                 (None, None) => {}
                 (Some(error), Some(words)) if error.to_string().contains(words) => {}
@@ -87,7 +91,7 @@ fn a_wallet_that_has_had_a_relayer_keeps_its_paths() {
 }
 
 /// Returns whether a party would sign an attempt for a transfer with this creation time.
-fn pays(book: &Book, now: Moment, created_ms: u64) -> bool {
+fn pays(book: &RecordSet, now: Moment, created_ms: u64) -> bool {
     let policy = book.in_force(&now).unwrap().clone();
     let party = Party { policy, keys: Box::new(ChildKeys), now_ms: now.wall_ms, ..party("") };
     let intent = party.intent(payment(Asset::Native, SOL, place(1)).encode(), "svc:payout", "1");
@@ -114,14 +118,14 @@ fn a_released_change_of_path_loads_and_pays_no_transfer_from_both_addresses() {
 
     // A node that gets the version late may have paid from the old address until then.
     let entries = book.attestation(&later);
-    let attestations = [1, 2].map(|node| Testimony {
+    let attestations = [1, 2].map(|node| GovernanceAttestation {
         node,
         said_ms: later.wall_ms,
         entries: entries.clone(),
         signature: [0; 64],
     });
     for behind in [stored(&[]), stored(&history[..1])] {
-        let records = history.iter().map(|(signed, _)| Record::Policy(signed.clone()));
+        let records = history.iter().map(|(signed, _)| GovernanceRecord::Policy(signed.clone()));
         let replica = behind.replicate(records, &attestations, Role::Node, later).book;
         assert_eq!(replica.in_force(&later).unwrap().document().version(), 2);
         let now = at(later.wall_ms + HOUR);

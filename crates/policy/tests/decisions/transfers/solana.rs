@@ -1,12 +1,13 @@
 //! Transfers on Solana, and their markers.
 
 use quorate_policy::evaluate::Explanation;
-use quorate_policy::internal::transfers::{
-    MARKER_LAMPORTS, Marker, RoundEnd, SolanaOptions, SolanaToken, bindings, explain_with,
-    round_id, solana_attempt, solana_reclaim,
-};
+use quorate_policy::evaluate::explanation::explain_with;
+use quorate_policy::payload::{RoundEnd, round_id};
+use quorate_policy::solana::attempt::{SolanaOptions, SolanaToken, solana_attempt, solana_reclaim};
 use quorate_policy::solana::build::{self, Instruction, NONCE_ACCOUNT_LAMPORTS};
+use quorate_policy::solana::marker::{MARKER_LAMPORTS, Marker};
 use quorate_policy::solana::{OPEN, TokenProgram, Version, associated_token_account};
+use quorate_policy::transfers::rounds::bindings;
 
 use super::*;
 

@@ -1,10 +1,10 @@
 //! Predicting strict acknowledgements from a transfer and the policy history.
 
-use quorate_policy::document::draft::successor;
-use quorate_policy::internal::transfers::{
-    closing_terms, may_be_strict, obligations, was_authentic,
-};
-use quorate_policy::records::Record;
+use quorate_policy::draft::successor;
+use quorate_policy::evaluate::entry::obligations;
+use quorate_policy::evaluate::strict::may_be_strict;
+use quorate_policy::records::GovernanceRecord;
+use quorate_policy::records::book::closing_terms::{closing_terms, was_authentic};
 use quorate_testkit::edit::EditText as _;
 
 use super::semantics::{WRAPPED, allow, attempt, party, text, transfer};
@@ -46,7 +46,7 @@ fn closing_uses_every_version_since_the_transfer() {
     let one = text(&allow("pay", "", STRICT)) + "[ledger]\nnames = '40d'\n";
     let two = successor(one.as_bytes()).unwrap().edit(STRICT, "").edit("'40d'", "'50d'");
     let two = two.edit(&machine("svc:payout", ""), "");
-    let two = Record::Policy(signed_document(&two, &["erin", "frank", "grace"], NOW));
+    let two = GovernanceRecord::Policy(signed_document(&two, &["erin", "frank", "grace"], NOW));
     let suspended = book(&one).with(suspension("svc:payout", "key", "erin"), at(NOW)).unwrap();
     let book = suspended.with(two, at(NOW)).unwrap();
     let transfer = transfer(&party(""), "native", SOL, 1);

@@ -4,7 +4,7 @@
 //! that approvals cover. Each node lists the entries that it has in force, and a reader shows those
 //! that a threshold of nodes list.
 //!
-//! [summary]: crate::reading::Lines
+//! [summary]: crate::reading::TransactionSummary
 
 #[cfg(not(quorate_node_only))]
 mod parse;

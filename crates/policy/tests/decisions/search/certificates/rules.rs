@@ -7,9 +7,9 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_policy::codec::CodecError;
 use quorate_policy::evaluate::Code;
 use quorate_policy::governance::{GovernanceError, SignedDocument};
-use quorate_policy::internal::catch_up::{CatchUp, Obstacle, PeerTerms};
-use quorate_policy::internal::voting::Certificate;
-use quorate_policy::records::{Book, Origin, Record, RecordError, RecordId, Role};
+use quorate_policy::records::book::catch_up::{CatchUp, Obstacle, PeerTerms};
+use quorate_policy::records::certificate::Certificate;
+use quorate_policy::records::{GovernanceRecord, Origin, RecordError, RecordId, RecordSet, Role};
 
 use super::{certificate, cluster, versions, with_votes};
 use crate::decisions::search::BOTH;
@@ -18,26 +18,26 @@ use crate::decisions::search::replica::{Delivery, Replica};
 use crate::decisions::support::{Case, NOW, SOL, consent, denied, pay, place};
 
 /// Returns a book that has the first policy and requires certificates.
-fn founded(cluster: ClusterFile) -> Book {
+fn founded(cluster: ClusterFile) -> RecordSet {
     Replica::founded_in(cluster, &Item::first()).upgraded().book().clone()
 }
 
-fn submitted(book: &Book, version: &Item, tick: u8) -> Result<Book, RecordError> {
+fn submitted(book: &RecordSet, version: &Item, tick: u8) -> Result<RecordSet, RecordError> {
     book.submit(version.record.clone(), Origin::Host, moment(tick))
 }
 
 /// Returns a book of 2 of 3 that has voted for a loosening at tick 1.
-fn voted(loosening: &Item) -> Book {
+fn voted(loosening: &Item) -> RecordSet {
     let book = submitted(&founded(cluster(2, 3)), loosening, 0).unwrap();
     book.with_vote(loosening.id, &moment(1)).unwrap()
 }
 
-fn in_force(book: &Book, tick: u8) -> RecordId {
+fn in_force(book: &RecordSet, tick: u8) -> RecordId {
     RecordId::from_bytes(*book.in_force(&moment(tick)).unwrap().hash().as_bytes())
 }
 
 /// Returns whether these votes put a version into force at tick 1.
-fn activates(book: &Book, version: &Item, votes: Certificate) -> bool {
+fn activates(book: &RecordSet, version: &Item, votes: Certificate) -> bool {
     let shown = [version.record.clone()];
     let after = book.replicate_certified(shown, [], &[votes], Role::Node, moment(1)).book;
     in_force(&after, 1) == version.id
@@ -147,7 +147,7 @@ fn a_due_tightening_gives_way_to_a_tighter_one_or_once_its_signer_is_suspended()
 #[test]
 fn the_override_activates_nothing_before_the_wait_ends_and_revives_no_vetoed_loosening() {
     let [first, loosening, veto] = versions();
-    let accept = |book: &Book, tick: u8| {
+    let accept = |book: &RecordSet, tick: u8| {
         book.replicate([loosening.record.clone()], [], Role::Operator, moment(tick))
     };
 
@@ -163,8 +163,8 @@ fn the_override_activates_nothing_before_the_wait_ends_and_revives_no_vetoed_loo
 #[test]
 fn a_restored_node_waits_for_an_open_vote_and_takes_a_held_tightening() {
     let ([first, loosening, veto], base) = (versions(), founded(cluster(2, 3)));
-    let report = |book: &Book| Arc::new(book.report(None, (None, usize::MAX), &moment(1)));
-    let reports = |second: &Book| BTreeMap::from([(2, report(second)), (3, report(&base))]);
+    let report = |book: &RecordSet| Arc::new(book.report(None, (None, usize::MAX), &moment(1)));
+    let reports = |second: &RecordSet| BTreeMap::from([(2, report(second)), (3, report(&base))]);
     let terms = PeerTerms { committees: Some(vec![[1, 2, 3].into()]), anchor: None };
     let open_vote = CatchUp {
         node: 1,
@@ -192,14 +192,17 @@ fn a_restored_node_waits_for_an_open_vote_and_takes_a_held_tightening() {
 #[test]
 fn a_restored_node_names_the_reason_for_refusing_a_held_tightening() {
     let [first, _, veto] = versions();
-    let Record::Policy(signed) = veto.record else { panic!("a version is a policy record") };
+    let GovernanceRecord::Policy(signed) = veto.record else {
+        panic!("a version is a policy record")
+    };
     let text = String::from_utf8(signed.document).unwrap() + "\n[ledger]\nnodes = [1, 2]\n";
     let signatures = vec![consent(&text, "grace", NOW)];
-    let tightening = Record::Policy(SignedDocument { document: text.into_bytes(), signatures });
+    let tightening =
+        GovernanceRecord::Policy(SignedDocument { document: text.into_bytes(), signatures });
     let base = founded(cluster(2, 3));
     let peer = base.submit(tightening.clone(), Origin::Host, moment(0)).unwrap();
 
-    let report = |book: &Book| Arc::new(book.report(None, (None, usize::MAX), &moment(1)));
+    let report = |book: &RecordSet| Arc::new(book.report(None, (None, usize::MAX), &moment(1)));
     let known = CatchUp {
         node: 1,
         base: &base,

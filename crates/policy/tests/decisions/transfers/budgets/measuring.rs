@@ -1,9 +1,9 @@
 //! The worth of a request in a budget's unit, and the requests that a budget exempts.
 
 use quorate_policy::chain::Chain;
-use quorate_policy::internal::transfers::MARKER_LAMPORTS;
 use quorate_policy::message::from_text;
 use quorate_policy::solana::build::Instruction;
+use quorate_policy::solana::marker::MARKER_LAMPORTS;
 
 use super::*;
 use crate::decisions::transfers::semantics::{WALLET, WRAPPED};

@@ -4,8 +4,9 @@
 //! same pass as the transfers (attack A100). [`assemble`] then builds the signed transaction.
 
 pub use crate::base::path::MAX_PATH;
+pub use crate::chains::transaction::hash::{EcdsaHash, ecdsa_hash};
 pub use crate::chains::transaction::{
-    AssembleError, CachingKeys as Remembering, DecodeError as Refusal, Hash, Memory, RootKey,
-    Scheme, Task, Transaction, Transfer, Tweak, WalletKeys,
+    AssembleError, CachingKeys, DecodeError, Hash, Memory, RootKey, Scheme, Task, Transaction,
+    Transfer, Tweak, WalletKeys,
 };
 pub use crate::rules::decode::{assemble, decode};
