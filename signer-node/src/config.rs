@@ -72,8 +72,7 @@ pub struct Limits {
     pub dkg_sessions: u64,
     /// Concurrent reshares.
     pub reshare_sessions: u64,
-    /// Whether reshares of many keys share their signatures, once all nodes and coordinators can
-    /// read that.
+    /// Whether reshares of many keys share their signatures.
     pub reshare_batches: bool,
     /// Concurrent calls; further calls fail with `unavailable`.
     pub concurrent_calls: u64,

@@ -82,7 +82,7 @@ use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading,
 };
-use quorate_proto::versions::GREETING;
+use quorate_proto::versions::Versions;
 use quorate_service::metrics::{Exporter, Scrape};
 use quorate_service::record::Recorder;
 use tokio::sync::mpsc;
@@ -92,12 +92,13 @@ use self::wiring::Components;
 use crate::config::Config;
 use crate::seal::Watch;
 
+pub(crate) use self::peers::versions::{UPGRADE_PATHS, describe_mismatch};
 pub use self::startup::OpenError;
 pub use self::time::TimeSource;
 pub use status::SOFTWARE;
 
-/// The frame version that every build supports.
-pub const FRAME_VERSION: u32 = GREETING;
+/// The highest frame version that this build supports.
+pub const FRAME_VERSION: u32 = Versions::OURS.highest();
 
 /// A signer node without its connection; cheap to clone.
 #[derive(Clone)]
@@ -185,7 +186,10 @@ impl Engine {
     }
 
     /// Like [`Self::read`], for either version of the summary.
-    pub(crate) fn summarize(
+    ///
+    /// # Errors
+    /// Those of [`Self::read`].
+    pub fn summarize(
         &self,
         call: &ReadingCall,
         version: SummaryVersion,
@@ -197,18 +201,12 @@ impl Engine {
     /// earlier receiver.
     #[must_use]
     pub fn attach(&self) -> mpsc::Receiver<NodeFrame> {
-        self.attach_in(FRAME_VERSION)
+        self.attach_link(0, FRAME_VERSION)
     }
 
-    /// Like [`Self::attach`], with frames in the version negotiated with the coordinator.
-    #[must_use]
-    pub fn attach_in(&self, version: u32) -> mpsc::Receiver<NodeFrame> {
-        self.attach_link(0, version)
-    }
-
-    /// Like [`Self::attach_in`], for one of several links. Replaces only an earlier receiver of the
-    /// same link. Sessions with nodes that have not been reached yet are tried over the
-    /// lowest-numbered links first.
+    /// Like [`Self::attach`], for one of several links, with frames in the version negotiated with
+    /// its coordinator. Replaces only an earlier receiver of the same link. Sessions with nodes
+    /// that have not been reached yet are tried over the lowest-numbered links first.
     #[must_use]
     pub fn attach_link(&self, link: u32, version: u32) -> mpsc::Receiver<NodeFrame> {
         let receiver = self.0.peers.attach(link, version);
@@ -223,15 +221,8 @@ impl Engine {
         self.0.dialer.restart_tunnels(link);
     }
 
-    /// Returns the frame version negotiated with the coordinator, which determines its
-    /// capabilities: the lowest one with several coordinators, and [`FRAME_VERSION`] with none.
-    #[must_use]
-    pub fn version(&self) -> u32 {
-        self.0.peers.version()
-    }
-
-    /// Returns the version of the session with a peer, which determines the peer's capabilities.
-    /// `None` without a session, or if the builds have no version in common.
+    /// Returns the version of the session with a peer. `None` until the peer has announced its
+    /// versions in a session, or if the builds have none in common.
     #[must_use]
     pub fn peer_version(&self, node: &NodeId) -> Option<u32> {
         self.0.peers.peer_version(node)

@@ -16,7 +16,7 @@ use core::future::Future;
 use core::pin::Pin;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
 use quorate_policy::internal::{OptionalFamilies, SummaryVersion};
@@ -24,20 +24,24 @@ use quorate_proto::channel::config::{Files, read_leaf};
 use quorate_proto::channel::dial::{Target, connect};
 use quorate_proto::channel::identity::SpkiPin;
 use quorate_proto::internal::link::node_link_client::NodeLinkClient;
-use quorate_proto::internal::link::{Answer, NodeFrame, status_digest};
+use quorate_proto::internal::link::{Answer, CoordinatorFrame, NodeFrame, status_digest};
 use quorate_proto::limits;
-use quorate_proto::v1::{Challenge, Failure, Hello, HelloProof, coordinator_frame, node_frame};
-use quorate_proto::versions::{TooFarApart, Versions};
+use quorate_proto::v1::{
+    Challenge, Failure, FailureCode, Hello, HelloProof, coordinator_frame, node_frame,
+};
+use quorate_proto::versions::{GREETING, TooFarApart, Versions};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
 use tonic::transport::Channel;
 
 use self::calls::CallReceiver;
+use self::reader::SummaryStream;
 use crate::config::Config;
-use crate::engine::{Engine, FRAME_VERSION, SOFTWARE};
+use crate::engine::{Engine, SOFTWARE, UPGRADE_PATHS, describe_mismatch};
 use crate::seal::random;
 
 /// Capacity of the queue of outgoing frames.
@@ -67,7 +71,7 @@ enum DisconnectReason {
     Dial(#[from] quorate_proto::channel::dial::DialError),
     #[error("the coordinator ended the link: {}", format_status(.0))]
     Status(Box<tonic::Status>),
-    #[error("{}: upgrade {}", .0, .0.older("this node", "the coordinator"))]
+    #[error("{}", describe_mismatch(.0, "the coordinator"))]
     IncompatibleVersions(TooFarApart),
     #[error("the coordinator closed the link")]
     Closed,
@@ -82,6 +86,9 @@ fn format_status(status: &tonic::Status) -> String {
     let failure = Failure::from(status);
     if failure.hint.is_empty() {
         status.to_string()
+    } else if failure.code() == FailureCode::Version && !failure.hint.contains(UPGRADE_PATHS) {
+        // A coordinator that is too old names the side to upgrade, but cannot know how.
+        format!("{}; {}; {UPGRADE_PATHS}", failure.message, failure.hint)
     } else {
         format!("{}; {}", failure.message, failure.hint)
     }
@@ -140,7 +147,6 @@ async fn maintain_links(engine: &Engine, config: &Config) {
         config: Arc::new(config.clone()),
         coordinators,
         calls: Arc::new(Semaphore::new(max_calls)),
-        summary_versions: Arc::default(),
         addr: String::new(),
         number: 0,
     };
@@ -202,6 +208,14 @@ fn reload_coordinators(
     }
 }
 
+/// Both directions of a link after its handshake.
+struct OpenLink {
+    outgoing: mpsc::Sender<NodeFrame>,
+    incoming: Streaming<CoordinatorFrame>,
+    /// The negotiated frame version.
+    version: u32,
+}
+
 /// The link to the coordinator at one address.
 #[derive(Clone)]
 struct CoordinatorLink {
@@ -211,9 +225,6 @@ struct CoordinatorLink {
     coordinators: watch::Receiver<CoordinatorEntry>,
     /// Limits the concurrent calls of all coordinators together.
     calls: Arc<Semaphore>,
-    /// The highest version of transaction summaries that each coordinator supported when last
-    /// reached, by address.
-    summary_versions: Arc<Mutex<BTreeMap<String, SummaryVersion>>>,
     addr: String,
     /// The link's number in the engine.
     number: u32,
@@ -255,14 +266,14 @@ impl CoordinatorLink {
             recorder.note_certificate(&leaf);
         }
 
-        // Opened before the link, so that a node that appears connected can be asked for summaries.
-        let streams = timeout(HANDSHAKE_TIMEOUT, self.open_summary_streams(channel.clone()));
-        let [v1, v2] = streams.await.map_err(|_| DisconnectReason::HandshakeTimeout)??;
+        let handshake = timeout(HANDSHAKE_TIMEOUT, self.handshake(channel.clone()));
+        let (link, [v1, v2]) =
+            handshake.await.map_err(|_| DisconnectReason::HandshakeTimeout)??;
 
         tokio::select! {
             // If both end, report the link's error.
             biased;
-            ended = self.link(channel.clone()) => ended,
+            ended = self.exchange_frames(link) => ended,
             ended = self.answer_summary_calls(v1) => ended,
             ended = self.answer_summary_calls(v2) => ended,
             never = self.report_waits(channel.clone()) => match never {},
@@ -270,48 +281,46 @@ impl CoordinatorLink {
         }
     }
 
-    /// Proves the node's identity, then exchanges frames until the link ends.
-    async fn link(&self, channel: Channel) -> Result<(), DisconnectReason> {
-        let engine = &self.engine;
-        let config = &self.config;
-        let mut client = NodeLinkClient::new(channel)
+    /// Negotiates the frame version, opens the summary streams and proves the node's identity.
+    async fn handshake(
+        &self,
+        channel: Channel,
+    ) -> Result<(OpenLink, [Option<SummaryStream>; 2]), DisconnectReason> {
+        let mut client = NodeLinkClient::new(channel.clone())
             .max_decoding_message_size(limits::COORDINATOR_FRAME)
             .max_encoding_message_size(limits::NODE_FRAME);
-
         let (outgoing, frames) = mpsc::channel(OUTGOING_CAPACITY);
-        let (mut incoming, version) = timeout(HANDSHAKE_TIMEOUT, async {
-            outgoing.send(hello(engine)).await.map_err(|_| DisconnectReason::Closed)?;
-            let mut incoming = client.link(ReceiverStream::new(frames)).await?.into_inner();
-            let first = incoming.next().await.ok_or(DisconnectReason::Closed)??;
-            let Some(coordinator_frame::Body::Challenge(challenge)) = first.body else {
-                return Err(DisconnectReason::InvalidHandshake(
-                    "its first frame is not a challenge",
-                ));
-            };
+        outgoing.send(hello(&self.engine)).await.map_err(|_| DisconnectReason::Closed)?;
+        let mut incoming = client.link(ReceiverStream::new(frames)).await?.into_inner();
 
-            let nonce =
-                challenge.nonce.as_ref().try_into().map_err(|_| {
-                    DisconnectReason::InvalidHandshake("the challenge is not 32 bytes")
-                })?;
-            let version = agreed_version(&challenge)?;
+        let first = incoming.next().await.ok_or(DisconnectReason::Closed)??;
+        let Some(coordinator_frame::Body::Challenge(challenge)) = first.body else {
+            return Err(DisconnectReason::InvalidHandshake("its first frame is not a challenge"));
+        };
+        let Ok(nonce) = challenge.nonce.as_ref().try_into() else {
+            return Err(DisconnectReason::InvalidHandshake("the challenge is not 32 bytes"));
+        };
+        let version = agreed_version(&challenge)?;
 
-            send_body(
-                &outgoing,
-                FRAME_VERSION,
-                node_frame::Body::HelloProof(HelloProof {
-                    signature: engine.prove(&nonce).to_vec().into(),
-                }),
-            )
-            .await?;
-            Ok((incoming, version))
-        })
-        .await
-        .map_err(|_| DisconnectReason::HandshakeTimeout)??;
+        // Opened before the proof, so that a node that appears connected can be asked for summaries.
+        let summaries = tokio::try_join!(
+            SummaryStream::open(channel.clone(), SummaryVersion::V1),
+            SummaryStream::open(channel, SummaryVersion::V2),
+        )?;
 
+        let proof = HelloProof { signature: self.engine.prove(&nonce).to_vec().into() };
+        send_body(&outgoing, GREETING, node_frame::Body::HelloProof(proof)).await?;
+        Ok((OpenLink { outgoing, incoming, version }, summaries.into()))
+    }
+
+    /// Exchanges frames until the link ends.
+    async fn exchange_frames(&self, link: OpenLink) -> Result<(), DisconnectReason> {
+        let OpenLink { outgoing, mut incoming, version } = link;
+        let engine = &self.engine;
         tracing::info!(coordinator = self.addr, version, "link up");
         let mut unsolicited = engine.attach_link(self.number, version);
         let mut calls = CallReceiver::new(self, &outgoing, version);
-        let mut heartbeat = ticks(config);
+        let mut heartbeat = ticks(&self.config);
         let mut sent_digest = None;
         let mut was_queried = false;
 

@@ -18,6 +18,7 @@ use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use quorate_proto::versions::{GREETING, Versions};
 use quorate_testkit::files::{until_released, write_private};
 use signer_node::Config;
 use signer_node::config::Unlock;
@@ -29,6 +30,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+const LOWEST: u32 = Versions::OURS.lowest();
+const HIGHEST: u32 = Versions::OURS.highest();
 
 /// One link as the coordinator's side sees it.
 struct Link {
@@ -57,7 +61,7 @@ impl NodeLink for Listener {
             .cloned()
             .ok_or_else(|| Status::internal("no peer"))?;
         let (send, receive) = mpsc::channel(1_024);
-        let link = Link { at: self.0, version: 1, peer, frames: request.into_inner(), send };
+        let link = Link { at: self.0, version: GREETING, peer, frames: request.into_inner(), send };
         self.1.send(link).await.map_err(|_| Status::unavailable("gone"))?;
         Ok(Response::new(ReceiverStream::new(receive)))
     }
@@ -152,10 +156,10 @@ impl Link {
         self.send.send(Ok(frame)).await.unwrap();
     }
 
-    /// Performs the handshake without choosing a version, verifies the node's proof and returns its
+    /// Performs the handshake with the highest version, verifies the node's proof and returns its
     /// hello.
     async fn greet(&mut self, identity: &IdentityPublic) -> v1::Hello {
-        self.greet_in(identity, 0).await
+        self.greet_in(identity, HIGHEST).await
     }
 
     /// Performs the handshake with this version.
@@ -172,7 +176,7 @@ impl Link {
         let boot = hello.boot_id.as_ref().try_into().unwrap();
         let digest = hello_digest("c-01", identity.node_id().as_bytes(), boot, &nonce);
         assert!(identity.verify(&digest, proof.signature.as_ref().try_into().unwrap()));
-        self.version = version.max(1);
+        self.version = version;
         hello
     }
 
@@ -232,27 +236,29 @@ async fn a71_the_node_proves_its_roster_key_and_reports_itself() {
 async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut fixture = start("").await;
     let identity = fixture.identity;
-    for (chosen, spoken) in [(0, 1), (1, 1), (2, 2)] {
+    for (chosen, other) in [(LOWEST, HIGHEST), (HIGHEST, LOWEST)] {
         let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
-        assert_eq!((hello.lowest_version, hello.highest_version), (1, 15));
+        assert_eq!((hello.lowest_version, hello.highest_version), (LOWEST, HIGHEST));
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
         let answer = link.answer().await;
-        assert_eq!(answer.version, spoken);
+        assert_eq!(answer.version, chosen);
         assert!(matches!(answer.body, Some(Answer::Status(_))));
-        assert_eq!(link.receive().await.unwrap().version, spoken, "unasked");
-        link.version = 3 - spoken;
+        assert_eq!(link.receive().await.unwrap().version, chosen, "unasked");
+        link.version = other;
         link.send(6, Call::StatusQuery(v1::StatusQuery {})).await;
         let refused = link.answer().await;
-        assert_eq!(refused.version, spoken);
+        assert_eq!(refused.version, chosen);
         assert_eq!(failure(refused), FailureCode::Version);
     }
     // The node sends no proof for a version that it has not offered.
-    let mut link = fixture.next().await;
-    link.receive().await.unwrap();
-    let nonce = vec![1; 32].into();
-    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 16 })).await;
-    assert!(link.receive().await.is_none());
+    for version in [LOWEST - 1, HIGHEST + 1] {
+        let mut link = fixture.next().await;
+        link.receive().await.unwrap();
+        let nonce = vec![1; 32].into();
+        link.send(0, Call::Challenge(v1::Challenge { nonce, version })).await;
+        assert!(link.receive().await.is_none());
+    }
     fixture.end().await;
 }
 
@@ -293,46 +299,48 @@ async fn a_batch_is_answered_when_it_is_complete_and_counts_as_one_call() {
     let mut fixture = start("[limits]\nconcurrent_calls = 1\n").await;
     let identity = fixture.identity;
     let mut link = fixture.next().await;
-    link.greet_in(&identity, 10).await;
-    let call = || Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
+    link.greet(&identity).await;
+    let call = |call_id, continues_batch| {
+        let sign = Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
+        let frame = CoordinatorFrame::new(HIGHEST, call_id, wire::Call::Body(sign));
+        CoordinatorFrame { continues_batch, ..frame }
+    };
     // The first batch ends with a call without the flag, the second because it is full.
-    for (count, last_flag) in [(3, 0), (128, 1 << 63)] {
-        let ids = Vec::from_iter((1..count).map(|id| id | 1 << 63).chain([count | last_flag]));
-        let (last, others) = ids.split_last().unwrap();
-        for id in others {
-            link.send(*id, call()).await;
+    for (count, last_flag) in [(3, false), (128, true)] {
+        for id in 1..count {
+            link.send_frame(call(id, true)).await;
         }
         link.send(500, Call::StatusQuery(v1::StatusQuery {})).await;
         assert_eq!(link.answer().await.call_id, 500, "other calls overtake an incomplete batch");
-        link.send(*last, call()).await;
-        for id in &ids {
+        link.send_frame(call(count, last_flag)).await;
+        for id in 1..=count {
             let answer = link.answer().await;
-            assert_eq!((answer.call_id, failure(answer)), (*id, FailureCode::Malformed));
+            assert_eq!((answer.call_id, failure(answer)), (id, FailureCode::Malformed));
         }
     }
     fixture.end().await;
 }
 
 #[tokio::test]
-async fn version_12_has_fields_for_batches_transfer_calls_and_causes() {
+async fn transfer_calls_overtake_a_batch_and_their_refusals_have_causes() {
     let mut fixture = start("").await;
     let identity = fixture.identity;
     let mut link = fixture.next().await;
-    link.greet_in(&identity, 12).await;
+    link.greet(&identity).await;
     let sign = Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
-    let first = CoordinatorFrame::new(12, 1, wire::Call::Body(sign.clone()));
+    let first = CoordinatorFrame::new(HIGHEST, 1, wire::Call::Body(sign.clone()));
     link.send_frame(CoordinatorFrame { continues_batch: true, ..first }).await;
     for call in [
         transfer_call::Kind::Close(wire::Close::default()),
         transfer_call::Kind::WaiveRound(wire::WaiveRound::default()),
     ] {
-        link.send_frame(CoordinatorFrame::new(12, 2, wire::Call::Transfer(call))).await;
+        link.send_frame(CoordinatorFrame::new(HIGHEST, 2, wire::Call::Transfer(call))).await;
         let answer = link.answer().await;
         assert_eq!(answer.call_id, 2, "the batch is incomplete");
         assert_eq!(answer.cause, Some(wire::RefusalCause::default()));
         assert_eq!(failure(answer), FailureCode::Malformed);
     }
-    // The highest bit of a call id no longer continues a batch.
+    // No bit of a call id has a meaning.
     link.send(u64::MAX, sign).await;
     assert_eq!([link.answer().await.call_id, link.answer().await.call_id], [1, u64::MAX]);
     fixture.end().await;
@@ -369,10 +377,11 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     )
     .await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
-    link.send_frame(CoordinatorFrame { version: 1, call_id: 601, ..Default::default() }).await;
+    link.send_frame(CoordinatorFrame { version: HIGHEST, call_id: 601, ..Default::default() })
+        .await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
     let query = wire::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
-    link.send_frame(CoordinatorFrame::new(10, 602, query)).await;
+    link.send_frame(CoordinatorFrame::new(LOWEST, 602, query)).await;
     assert_eq!(failure(link.answer().await), FailureCode::Version);
     for seq in 0..2_000 {
         let frame = v1::Tunnel {
@@ -437,9 +446,9 @@ async fn a_node_keeps_a_link_to_each_coordinator_also_to_one_that_is_added() {
     let [mut first, mut second] = links;
     assert_eq!((first.at, second.at), (0, 1));
     // Each link has its own version, responses and heartbeats.
-    first.greet_in(&identity, 2).await;
+    first.greet_in(&identity, LOWEST).await;
     second.greet(&identity).await;
-    for (link, version) in [(&mut first, 2), (&mut second, 1)] {
+    for (link, version) in [(&mut first, LOWEST), (&mut second, HIGHEST)] {
         link.send(7, Call::StatusQuery(v1::StatusQuery {})).await;
         assert_eq!(link.answer().await.version, version);
         let told = link.told().await;

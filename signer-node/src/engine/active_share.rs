@@ -12,6 +12,7 @@ use quorate_core::frost::{Commitment, Nonces, Pool, wire};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
 use quorate_node_state::refusal::NodeRefusal;
+use quorate_proto::internal::batch::MAX_CALLS;
 use rand_core::CryptoRng;
 
 /// Maximum time between issuing a commitment and using its nonces, in milliseconds. Other nodes'
@@ -29,6 +30,13 @@ pub(crate) enum EnvelopeForm {
     Single,
     /// One signature for all that leave together.
     Batched,
+}
+
+impl EnvelopeForm {
+    /// Returns the form for this many envelopes that leave together.
+    pub(crate) fn for_count(count: usize) -> Self {
+        if (2..=MAX_CALLS).contains(&count) { Self::Batched } else { Self::Single }
+    }
 }
 
 /// The parameters of [`ActiveShare::commitments`].

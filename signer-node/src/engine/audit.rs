@@ -16,6 +16,7 @@ use quorate_audit::{Kind, LogKey, Trust};
 use quorate_core::id::{KeyId, NodeId};
 use quorate_node_state::id::{CeremonyId, RequestDigest};
 use quorate_node_state::refusal::NodeRefusal;
+use quorate_policy::intent::SignedIntent;
 use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1::coordinator_frame::Body;
 use quorate_service::record::{OpenError, Recorder, Start};
@@ -111,8 +112,8 @@ impl AuditLog {
     pub(crate) fn note_refusal(&self, call: &CallSummary, refusal: &NodeRefusal) {
         let mut entry = self.recorder().refusal(refusal.failure());
         let signed = call.signed_intent.as_deref();
-        let signed = signed.and_then(|bytes| NonSigningSubject::decode(bytes).ok());
-        entry.request = signed.map(|subject| subject.signed.digest());
+        let signed = signed.and_then(|bytes| SignedIntent::decode(bytes).ok());
+        entry.request = signed.map(|signed| signed.digest());
         self.recorder().note_folded(entry.with("call", call.name));
     }
 

@@ -13,7 +13,7 @@ use quorate_proto::versions::Versions;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::pairs::Pairs;
 use crate::engine::peers::Peers;
-use crate::engine::peers::versions::{decode_versions, encode_versions};
+use crate::engine::peers::versions::{decode_versions, describe_mismatch, encode_versions};
 use crate::engine::pools::Pools;
 use crate::engine::shared::SharedState;
 
@@ -84,15 +84,15 @@ impl Dialer {
         };
 
         self.peers.note_versions(&from, theirs);
-        // The form of the query depends on the peer's version.
+        if let Err(apart) = Versions::OURS.common(theirs) {
+            let reason = describe_mismatch(&apart, "the other node");
+            tracing::warn!(peer = %from, reason, "refusing the messages of a peer");
+            return;
+        }
+
         self.resume_key_sync(&from);
         if self.peers.has_spare_capacity(&from) {
             self.state.lock().resend_markers(&from);
-        }
-
-        if let Err(apart) = Versions::OURS.common(theirs) {
-            let older = apart.older("this node", "the other node");
-            tracing::warn!(peer = %from, reason = %apart, "two nodes cannot work together: upgrade {older}");
         }
     }
 
@@ -106,7 +106,7 @@ impl Dialer {
             if knows_all_keys { None } else { query }
         };
         if let Some(query) = missing {
-            self.peers.send_to_peer(node, &query.encode(self.peers.peer_version(node)));
+            self.peers.send_to_peer(node, &query.encode());
         }
     }
 }

@@ -12,6 +12,7 @@ use quorate_node_state::governance::replication::RECORDS;
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::sync::wire::{is_key_page, is_key_query};
+use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{Origin, Role};
 use quorate_proto::internal::link::{self as wire, node_query, node_reply, transfer_call};
 use quorate_proto::internal::non_signing::NonSigningSubject;
@@ -40,7 +41,7 @@ struct OpenCall {
     version: u32,
     begun: Option<(TimedCall, Instant)>,
     summary: CallSummary,
-    /// The policy that a signing call names; empty from an older coordinator.
+    /// The policy that a signing call names; empty if the call names none.
     policy_hash: Bytes,
 }
 
@@ -280,8 +281,9 @@ impl Components {
                 return Ok(None);
             }
             Call::Waive(call) => {
-                let subject = NonSigningSubject::decode(&call.signed_intent)
-                    .map_err(NodeRefusal::malformed)?;
+                let signed =
+                    SignedIntent::decode(&call.signed_intent).map_err(NodeRefusal::malformed)?;
+                let subject = NonSigningSubject { signed, round: None };
                 let commitment =
                     Box::pin(self.reservations.commit_not_to_sign(&subject, call.sharing.as_ref()));
                 Answer::Waiver(commitment.await?)
@@ -311,7 +313,9 @@ impl Components {
             self.dialer.resend_to(from);
         }
         for message in messages {
-            self.dispatch_peer_message(from, &message);
+            if !self.peers.is_incompatible(&from) {
+                self.dispatch_peer_message(from, &message);
+            }
             quorate_proto::channel::nested::discard(message);
         }
     }
@@ -320,19 +324,11 @@ impl Components {
         match message.first() {
             Some(&CEREMONY) => self.sessions.on_message(from, message),
             Some(&(RUN | BULK_RUN)) => self.preprocessor.on_run_message(from, message),
-            Some(&RECORDS) => {
-                self.state.lock().governance.note_replicating_peer(from);
-                match message {
-                    [_, kind, ..] if is_key_query(*kind) => {
-                        self.idempotency.on_query(from, message);
-                    }
-                    [_, kind, ..] if is_key_page(*kind) => self.idempotency.on_page(from, message),
-                    _ => {
-                        self.recovery.on_records(from, message);
-                        self.replication.on_records(from, message);
-                    }
-                }
-            }
+            Some(&RECORDS) => match message {
+                [_, kind, ..] if is_key_query(*kind) => self.idempotency.on_query(from, message),
+                [_, kind, ..] if is_key_page(*kind) => self.idempotency.on_page(from, message),
+                _ => self.replication.on_records(from, message),
+            },
             Some(&HISTORY) => self.recovery.on_message(from, message),
             Some(&BOOT) => {
                 if let Ok(greeting) = Greeting::decode(message) {

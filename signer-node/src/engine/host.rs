@@ -16,7 +16,7 @@
 
 pub(crate) mod answer;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -79,8 +79,7 @@ impl HostSubmissions {
     pub(crate) async fn process_submissions(&self) {
         for ending in [JUDGED, DESPITE_SUSPENSION, VOUCHED] {
             for path in list_files(&self.inbox, ending) {
-                let file = read_file(&path);
-                let outcome = match (records(&file), ending) {
+                let outcome = match (read_records(&path), ending) {
                     (Ok(records), JUDGED) => self.accept_evaluated(&records).await,
                     (Ok(records), VOUCHED) => self.accept_on_operator_authority(&records).await,
                     (Ok(records), _) => self.despite_suspension(&records).await,
@@ -91,7 +90,7 @@ impl HostSubmissions {
                 });
                 let lines: Vec<&str> = answers.iter().map(|answer| answer.line.as_str()).collect();
                 tracing::warn!(file = %path.display(), ?lines, "processed governance records submitted on this host");
-                write_answer(&path, &encode_answer(&file.unwrap_or_default(), answers));
+                write_answer(&path, &[encode_answer(&answers)]);
             }
         }
     }
@@ -297,7 +296,7 @@ fn answer_record(
     }
 }
 
-fn records(file: &Result<Vec<u8>, String>) -> Result<Records, String> {
-    Records::decode(file.as_deref().map_err(Clone::clone)?)
+fn read_records(path: &Path) -> Result<Records, String> {
+    Records::decode(read_file(path)?.as_slice())
         .map_err(|error| format!("not a file of governance records: {error}"))
 }

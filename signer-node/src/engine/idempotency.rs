@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery, repeats_query};
+use quorate_node_state::requests::sync::wire::{KeyPage, ReceivedQuery};
 use quorate_node_state::requests::sync::{KeyBindings, decode_bindings, merge_keys};
 
 use crate::engine::dialer::Dialer;
@@ -56,25 +56,21 @@ impl IdempotencySync {
 
         self.dialer.redial();
         for (node, query) in queries {
-            self.send_query(&node, query);
+            self.peers.send_to_peer(&node, &query.encode());
         }
         self.finish_if_complete().await
     }
 
-    fn send_query(&self, to: &NodeId, query: KeyQuery) {
-        self.peers.send_to_peer(to, &query.encode(self.peers.peer_version(to)));
-    }
-
     /// Sends a peer one page of this node's idempotency keys.
     fn send_page(&self, to: NodeId, message: &[u8]) -> Result<(), NodeRefusal> {
-        let query = KeyQuery::decode(message).map_err(NodeRefusal::malformed)?;
+        let query = ReceivedQuery::decode(message).map_err(NodeRefusal::malformed)?;
         // Read before the page, so that the claim covers it.
         let knows_all_keys = {
             let mut state = self.state.lock();
             let now = state.now()?;
             state.knows_all_keys(now)
         };
-        let page = self.state.store().page(Table::Names, query.bucket)?;
+        let page = self.state.store().page(Table::Names, query.bucket())?;
         self.peers.send_to_peer(&to, &query.answer(page, knows_all_keys));
         Ok(())
     }
@@ -82,10 +78,6 @@ impl IdempotencySync {
     /// Stores a page of a peer's idempotency keys, and requests the next until the last.
     async fn receive_page(&self, from: NodeId, message: Vec<u8>) -> Result<(), NodeRefusal> {
         let page = KeyPage::decode(&message).map_err(NodeRefusal::malformed)?;
-        // A page must name its query if the peer's version can: otherwise it may be a stale one.
-        if page.query.is_none() && repeats_query(self.peers.peer_version(&from)) {
-            return Ok(());
-        }
         let Some(peer_index) = self.local.roster.index(&from).map(|index| index.get()) else {
             return Ok(());
         };
@@ -123,7 +115,7 @@ impl IdempotencySync {
         drop(merging);
 
         if let Some(query) = next {
-            self.send_query(&from, query);
+            self.peers.send_to_peer(&from, &query.encode());
             return Ok(());
         }
         self.finish_if_complete().await

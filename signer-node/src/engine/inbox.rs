@@ -80,10 +80,6 @@ impl Submission {
             Err(Errno::NOENT) => return Ok(None),
             file => read_bounded(File::from(file?))?,
         };
-        // An older node creates the file first and writes it afterwards.
-        if bytes.is_empty() {
-            return Ok(None);
-        }
         let _harmless = unlinkat(&self.folder, &name, AtFlags::empty());
         Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
     }

@@ -16,7 +16,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use quorate_core::id::NodeId;
 use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_proto::v1::{NodeFrame, Tunnel, node_frame};
-use quorate_proto::versions::{GREETING, Versions};
+use quorate_proto::versions::Versions;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use zeroize::Zeroizing;
@@ -79,30 +79,22 @@ impl Peers {
         self.outboxes().0.remove(&link);
     }
 
-    /// Returns the lowest frame version among the connected coordinators.
-    pub(crate) fn version(&self) -> u32 {
-        let outboxes = self.outboxes();
-        let versions = outboxes.up().map(|(_, outbox)| outbox.version);
-        versions.min().unwrap_or(GREETING)
+    /// Returns whether a session with a peer has begun, even if the peer has not answered yet.
+    pub(crate) fn has_session(&self, node: &NodeId) -> bool {
+        self.tunnels().link_to(node).is_some()
     }
 
-    /// Returns the version that this node and a peer use in their session, if they have one.
+    /// Returns the version that this node and a peer use in their session, once the peer has
+    /// announced its versions.
     pub(crate) fn peer_version(&self, node: &NodeId) -> Option<u32> {
         let theirs = self.tunnels().versions(node)?;
         Versions::OURS.common(theirs).ok()
     }
 
-    /// Returns whether every node that is not retired and every coordinator has announced support
-    /// for this version.
-    pub(crate) fn all_support(&self, local: &NodeIdentity, version: u32) -> bool {
-        self.coordinators_support(local, version)
-            && self.others().iter().all(|peer| self.peer_version(peer) >= Some(version))
-    }
-
-    /// Returns whether every coordinator is connected and supports this version.
-    pub(crate) fn coordinators_support(&self, local: &NodeIdentity, version: u32) -> bool {
-        self.links_up().len() >= local.cluster.coordinator.addresses().count()
-            && self.version() >= version
+    /// Returns whether a peer has announced, in its session, only versions that this build lacks.
+    pub(crate) fn is_incompatible(&self, node: &NodeId) -> bool {
+        let theirs = self.tunnels().versions(node);
+        theirs.is_some_and(|theirs| Versions::OURS.common(theirs).is_err())
     }
 
     pub(crate) fn note_versions(&self, peer: &NodeId, versions: Versions) {
@@ -261,7 +253,7 @@ mod tests {
     #[test]
     fn a_closed_queue_is_not_logged_as_full() {
         let (sender, receiver) = mpsc::channel(1);
-        let outbox = Outbox { sender, version: GREETING };
+        let outbox = Outbox { sender, version: Versions::OURS.highest() };
         let send = || outbox.send(node_frame::Body::Tunnel(Tunnel::default()));
 
         send();

@@ -17,13 +17,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::id::NodeId;
-use quorate_node_state::governance::replication::{RECORDS, SUMMARY};
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::internal::RecordSet;
 use quorate_policy::internal::address_book::AttestationSet;
 use quorate_policy::internal::catch_up::{CatchUp, CaughtUp, Obstacle, PeerTerms};
 use quorate_policy::records::{Moment, RecordId, Role};
-use quorate_proto::versions;
 
 use self::request::{Answer, ENDING, Outcome, Request, SuppliedRecords};
 use self::scan::PeerScan;
@@ -42,9 +39,7 @@ const MAX_NAMED: usize = 20;
 #[derive(Default)]
 struct Progress {
     scans: BTreeMap<u16, PeerScan>,
-    /// The digests of the records of peers whose build sends no reports.
-    digests: BTreeMap<u16, [u8; 32]>,
-    /// Set if a report or a digest has arrived since the last evaluation.
+    /// Set if a report has arrived since the last evaluation.
     has_news: bool,
     /// The files of the operator's latest request.
     supplied: SuppliedRecords,
@@ -129,7 +124,7 @@ impl Recovery {
         for (index, node) in
             self.local.roster.by_index().filter(|(_, node)| *node != self.local.node)
         {
-            let is_connected = self.peers.peer_version(&node).is_some();
+            let is_connected = self.peers.has_session(&node);
             let query = {
                 let mut progress = self.progress();
                 let scan = progress.scans.entry(index.get()).or_default();
@@ -186,25 +181,6 @@ impl Recovery {
         }
     }
 
-    /// Notes the digest of an older peer's records. Such a peer vouches by having the same records
-    /// as this node, so that an upgrade needs no operator.
-    pub(crate) fn on_records(&self, from: NodeId, message: &[u8]) {
-        if let [RECORDS, SUMMARY, summary @ ..] = message
-            && let (Some(digest), Some(index)) =
-                (summary.first_chunk(), self.local.roster.index(&from))
-            && self.awaits_governance()
-        {
-            let is_older =
-                self.peers.peer_version(&from).is_some_and(|version| version < versions::RECOVERY);
-            let mut progress = self.progress();
-            progress.digests.remove(&index.get());
-            if is_older {
-                progress.digests.insert(index.get(), *digest);
-            }
-            progress.has_news = true;
-        }
-    }
-
     /// Ends the stage with the operator's `policy`, or else on the reports of peers.
     async fn conclude(
         &self,
@@ -225,8 +201,8 @@ impl Recovery {
         let mut reports = BTreeMap::new();
         let mut records = Vec::new();
         let mut files = Vec::new();
-        let digests = {
-            let mut progress = self.progress();
+        {
+            let progress = self.progress();
             for (node, scan) in progress.scans.iter().filter(|(node, _)| !lost.contains(node)) {
                 reports.extend(scan.report().map(|report| (*node, Arc::clone(report))));
                 records.extend(scan.records().cloned());
@@ -235,18 +211,10 @@ impl Recovery {
                 records.extend(progress.supplied.records.iter().cloned());
                 files.clone_from(&progress.supplied.attestations);
             }
-            // Replication may still make this node's records equal to theirs.
-            progress.has_news |= !progress.digests.is_empty();
-            progress.digests.clone()
-        };
+        }
 
         let node = self.local.index.get();
-        let evaluate = move |base: &_, provisional: &RecordSet, now| {
-            for (peer, _) in
-                digests.iter().filter(|(_, digest)| **digest == provisional.digest(&now))
-            {
-                reports.insert(*peer, Arc::new(provisional.report(None, (None, usize::MAX), &now)));
-            }
+        let evaluate = move |base: &_, provisional: &_, now| {
             let known = CatchUp {
                 node,
                 base,

@@ -154,7 +154,7 @@ impl Components {
             HostSubmissions::new(folder(&config.store), &local, &governance, &replication, &state);
         let settlements = ClockSettlements::new(folder(&config.store), &local, &audit, &state);
 
-        let frost = FrostSigner::new(&local, &limits, &time, &audit, &peers, &state);
+        let frost = FrostSigner::new(&local, &limits, &time, &audit, &state);
         let ecdsa = EcdsaSigner::new(&local, &time, &audit, &pools, &pairs, &state);
         let signer = BatchSigner::new(&audit, &pools, &frost, &ecdsa, &state);
         let preprocessor = Preprocessor::new(

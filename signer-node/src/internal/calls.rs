@@ -2,9 +2,9 @@
 
 use quorate_proto::internal::link::{self, Answer as LinkAnswer, Call};
 use quorate_proto::v1::{CoordinatorFrame, NodeFrame, RecoveryWait};
-use quorate_proto::versions::Versions;
 
 use crate::Engine;
+use crate::engine::FRAME_VERSION;
 
 /// Describes what a restored or joining node waits for, as a link does.
 #[must_use]
@@ -20,7 +20,7 @@ pub async fn call_batch(engine: &Engine, frames: Vec<CoordinatorFrame>) -> Vec<N
 
 /// Handles one call of the latest version, as a link does.
 pub async fn call(engine: &Engine, call: Call) -> Option<LinkAnswer> {
-    send(engine, link::CoordinatorFrame::new(Versions::OURS.highest(), 1, call)).await
+    send(engine, link::CoordinatorFrame::new(FRAME_VERSION, 1, call)).await
 }
 
 /// Handles one frame, as a link does.

@@ -12,7 +12,6 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_proto::internal::batch::{BatchSize, is_signing_call, timeout_factor};
 use quorate_proto::internal::link::{CoordinatorFrame, NodeFrame};
 use quorate_proto::v1::coordinator_frame;
-use quorate_proto::versions::SIGNING_BATCHES;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -59,9 +58,9 @@ impl<'a> CallReceiver<'a> {
                 let _ = engine.handle(number, frame).await;
                 Ok(())
             }
-            Some(call) if self.version >= SIGNING_BATCHES && is_signing_call(call) => {
+            Some(call) if is_signing_call(call) => {
                 self.size.add(call);
-                let is_last = frame.ends_batch() || self.size.is_full();
+                let is_last = !frame.continues_batch || self.size.is_full();
                 let is_alone = is_last && self.batch.is_empty();
                 self.batch.push(if is_alone { frame } else { detached(frame) });
                 if is_last { self.start_batch().await } else { Ok(()) }

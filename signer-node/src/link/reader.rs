@@ -1,10 +1,7 @@
 //! The streams on which a coordinator requests signed transaction summaries, one for each version.
 //!
 //! A *transaction summary* is the node's own description of a request, which approvers read. The
-//! wire types call it a reading.
-
-use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
+//! wire types call it a reading. A coordinator of 0.1.7 still asks for version 1.
 
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::internal::SummaryVersion;
@@ -27,43 +24,25 @@ pub(super) struct SummaryStream {
 }
 
 impl SummaryStream {
-    /// Opens the stream of one version. Also returns the coordinator's highest version.
-    async fn open(
+    /// Opens the stream of one version; `None` if the coordinator asks for no summaries, like the
+    /// hostile one of `quorate demo`.
+    pub(super) async fn open(
         channel: Channel,
         version: SummaryVersion,
-    ) -> Result<(Self, SummaryVersion), Status> {
+    ) -> Result<Option<Self>, Status> {
         let mut client = NodeReaderClient::new(channel).max_decoding_message_size(limits::SIGN);
         let (answers, outgoing) = mpsc::channel(1);
         let mut request = Request::new(ReceiverStream::new(outgoing));
         summary_version::set(request.metadata_mut(), version);
-        let response = client.offer(request).await?;
-        let highest = summary_version::get(response.metadata());
-        Ok((Self { version, calls: response.into_inner(), answers }, highest))
+        match client.offer(request).await {
+            Ok(response) => Ok(Some(Self { version, calls: response.into_inner(), answers })),
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) => Err(status),
+        }
     }
 }
 
 impl CoordinatorLink {
-    /// Opens the streams of versions 1 and 2, as far as the coordinator's build supports them.
-    pub(super) async fn open_summary_streams(
-        &self,
-        channel: Channel,
-    ) -> Result<[Option<SummaryStream>; 2], DisconnectReason> {
-        let (v1, highest) = match SummaryStream::open(channel.clone(), SummaryVersion::V1).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                self.summary_versions().remove(&self.addr);
-                return Ok([None, None]);
-            }
-            opened => opened?,
-        };
-        self.summary_versions().insert(self.addr.clone(), highest);
-
-        let v2 = match highest {
-            SummaryVersion::V1 => None,
-            SummaryVersion::V2 => Some(SummaryStream::open(channel, highest).await?.0),
-        };
-        Ok([Some(v1), v2])
-    }
-
     /// Answers until the stream ends. Handles one call at a time, so that a coordinator's load
     /// cannot starve signing.
     pub(super) async fn answer_summary_calls(
@@ -82,24 +61,10 @@ impl CoordinatorLink {
                 .inspect_err(
                     |refusal| tracing::info!(reason = ?refusal.to_string(), "transaction summary refused"),
                 );
-            let answer = ReadingAnswer {
-                reading: summary.ok(),
-                all_coordinators_read: self.all_coordinators_read(version),
-            };
+            // Without the flag, a coordinator of 0.1.7 falls back to version 1.
+            let answer = ReadingAnswer { reading: summary.ok(), all_coordinators_read: true };
             answers.send(answer).await.map_err(|_| DisconnectReason::Closed)?;
         }
         Err(DisconnectReason::Closed)
-    }
-
-    /// Returns whether all coordinators support a version. Coordinators count each other's
-    /// approvals, and only the nodes connect to all of them.
-    fn all_coordinators_read(&self, version: SummaryVersion) -> bool {
-        let named = self.coordinators.borrow();
-        let known = self.summary_versions();
-        named.addresses().all(|addr| known.get(addr).is_some_and(|highest| *highest >= version))
-    }
-
-    fn summary_versions(&self) -> MutexGuard<'_, BTreeMap<String, SummaryVersion>> {
-        self.summary_versions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -29,8 +29,7 @@ pub(super) async fn catch_up(engine: &Engine) {
 }
 
 impl CoordinatorLink {
-    /// Answers queries while the link lasts. An older coordinator has no such stream, and its end
-    /// does not affect the link.
+    /// Answers queries while the link lasts. The end of this stream does not affect the link.
     pub(super) async fn report_waits(&self, channel: Channel) -> Infallible {
         let ended = self.answer_recovery_queries(channel).await;
         tracing::debug!(coordinator = self.addr, ?ended, "reports on recovery have ended");

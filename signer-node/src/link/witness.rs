@@ -9,8 +9,8 @@ use quorate_service::record::MESSAGE_BYTES;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use super::CoordinatorLink;
 
@@ -23,10 +23,8 @@ impl CoordinatorLink {
     /// Serves as a witness while the link lasts. A failure of this stream does not affect the link.
     pub(super) async fn witness(&self, channel: Channel) -> Infallible {
         while self.engine.recorder().log().is_some() {
-            match self.answer_witness_calls(channel.clone()).await {
-                Err(status) if status.code() == Code::Unimplemented => break,
-                ended => tracing::debug!(coordinator = self.addr, ?ended, "cosigning has ended"),
-            }
+            let ended = self.answer_witness_calls(channel.clone()).await;
+            tracing::debug!(coordinator = self.addr, ?ended, "cosigning has ended");
             sleep(PAUSE).await;
         }
         core::future::pending().await

@@ -25,7 +25,7 @@ pub fn policy(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(encode_policy_row(&signed, at, decision))
 }
 
-/// Recodes a peer's attestation for a restored node, without the fields of earlier builds.
+/// Recodes a peer's attestation for a restored node.
 pub fn restore_attestation(bytes: &[u8]) -> Option<Vec<u8>> {
     RestoreAttestation::decode(bytes).ok().map(|attestation| attestation.encode())
 }

@@ -91,8 +91,6 @@ pub(crate) struct Cluster {
     pub(crate) salt: AtomicU8,
     /// Intercepts each tunnel frame; the returned frames are relayed.
     pub(crate) relay: Arc<Mutex<Relay>>,
-    /// The frame version that the coordinator negotiates with a starting node.
-    pub(crate) version: u32,
     /// The threads of a starting node.
     pub(crate) workers: usize,
     switch: Arc<Mutex<Vec<Option<Node>>>>,
@@ -180,7 +178,6 @@ impl Cluster {
             opened: Mutex::default(),
             salt: AtomicU8::new(101),
             relay: Arc::new(Mutex::new(Box::new(|piece| vec![piece]))),
-            version: FRAME_VERSION,
             workers: 1,
             switch: Arc::new(Mutex::new(vec![None; count])),
             committee,
@@ -210,8 +207,10 @@ impl Cluster {
 
     pub(crate) fn config(&self, node: usize) -> Config {
         let more = std::fs::read_to_string(self.home(node).join("more.toml")).unwrap_or_default();
+        let limits =
+            std::fs::read_to_string(self.home(node).join("limits.toml")).unwrap_or_default();
         let text = format!(
-            "schema = 1\nindex = {}\n{more}cluster = \"../cluster.toml\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n[limits]\ncall_deadline = \"120s\"\nfree_space = \"0B\"\npool_entries = 2\n\
+            "schema = 1\nindex = {}\n{more}cluster = \"../cluster.toml\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n[limits]\ncall_deadline = \"120s\"\nfree_space = \"0B\"\npool_entries = 2\n{limits}\
              [tls]\nca = \"ca\"\ncrl = \"crl\"\ncert = \"cert\"\nkey = \"key\"\n",
             node + 1
         );
@@ -243,7 +242,7 @@ impl Cluster {
         let (alarms, pools, relay) =
             (Arc::clone(&self.alarms), Arc::clone(&self.pools), Arc::clone(&self.relay));
         let (mut receiver, switch, progress, reshares) = (
-            engine.attach_in(self.version),
+            engine.attach(),
             Arc::clone(&self.switch),
             Arc::clone(&self.progress),
             Arc::clone(&self.reshares),

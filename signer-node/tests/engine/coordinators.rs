@@ -9,13 +9,16 @@ use quorate_core::id::NodeId;
 use quorate_proto::v1::{
     self, CoordinatorFrame, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use quorate_proto::versions::RECORDS;
-use signer_node::engine::{Engine, FRAME_VERSION};
+use quorate_proto::versions::Versions;
+use signer_node::engine::Engine;
 
 use crate::engine::cluster::*;
 
 /// The number of the link to the second coordinator; the first one is the cluster's own.
 const SECOND: u32 = 1;
+
+/// The frame version of that link; the first one has the highest.
+const SECOND_VERSION: u32 = Versions::OURS.lowest();
 
 /// A second coordinator, which relays as a real one does.
 #[derive(Clone, Default)]
@@ -38,12 +41,12 @@ fn refused(piece: &v1::Tunnel) -> Option<v1::Tunnel> {
 impl Second {
     fn link(&self, cluster: &Cluster, node: usize) {
         let engine = cluster.engine(node);
-        let mut frames = engine.attach_link(SECOND, RECORDS);
+        let mut frames = engine.attach_link(SECOND, SECOND_VERSION);
         self.linked.lock().unwrap().insert(engine.node(), engine);
         let coordinator = self.clone();
         tokio::spawn(async move {
             while let Some(frame) = frames.recv().await {
-                assert_eq!(frame.version, RECORDS, "as agreed on this link");
+                assert_eq!(frame.version, SECOND_VERSION, "as agreed on this link");
                 match frame.body.unwrap() {
                     Answer::Tunnel(piece) => coordinator.pass_on(piece).await,
                     body => coordinator.heard.lock().unwrap().push((node, body)),
@@ -62,8 +65,11 @@ impl Second {
             None => (find(&piece.from), refused(&piece)),
         };
         if let (Some(target), Some(piece)) = (target, piece) {
-            let frame =
-                CoordinatorFrame { version: RECORDS, call_id: 0, body: Some(Call::Tunnel(piece)) };
+            let frame = CoordinatorFrame {
+                version: SECOND_VERSION,
+                call_id: 0,
+                body: Some(Call::Tunnel(piece)),
+            };
             target.call_over(SECOND, frame).await;
         }
     }
@@ -100,8 +106,6 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
     });
     cluster.engine(0).detach_link(0);
     (0..3).for_each(|node| second.link(&cluster, node));
-    assert_eq!(cluster.engine(0).version(), RECORDS);
-    assert_eq!(cluster.engine(1).version(), FRAME_VERSION, "the lowest");
 
     cluster.generate("hot", "ed25519").await;
     let first = passed.load(Ordering::SeqCst);

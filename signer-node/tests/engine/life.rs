@@ -252,9 +252,7 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     }
     // Let the two running nodes exchange their messages.
     let other = cluster.id(1);
-    let heard = wait_for(|| {
-        cluster.engine(0).peer_version(&other).filter(|it| *it > quorate_proto::versions::GREETING)
-    });
+    let heard = wait_for(|| cluster.engine(0).peer_version(&other));
     heard.await.expect("they have a session");
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     cluster.advance(61_000);

@@ -10,9 +10,10 @@ use quorate_proto::internal::link;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use quorate_proto::versions::CERTIFICATES;
 use quorate_testkit::edit::EditText as _;
+use signer_node::engine::FRAME_VERSION;
 use signer_node::host;
+use signer_node::internal::decode_answer;
 
 use crate::engine::cluster::*;
 
@@ -233,7 +234,7 @@ async fn a_call_that_names_another_policy_is_refused() {
         let call = link::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
         let frame = link::CoordinatorFrame {
             policy_hash,
-            ..link::CoordinatorFrame::new(CERTIFICATES, 1, call)
+            ..link::CoordinatorFrame::new(FRAME_VERSION, 1, call)
         };
         let answer = signer_node::internal::send(&cluster.engine(0), frame).await;
         assert_eq!(matches!(answer, Some(link::Answer::Refusal(..))), is_refused, "{answer:?}");
@@ -322,20 +323,20 @@ async fn an_operator_submits_records_that_the_coordinator_withholds() {
         ..v1::Records::default()
     };
     let freeze = freeze.encode_to_vec();
-    let open = hand_in(&cluster, 2, host::JUDGED, &freeze, 0o644).await;
+    let open = answer_text(&hand_in(&cluster, 2, host::JUDGED, &freeze, 0o644).await);
     assert!(open.starts_with("refused") && open.contains("chmod 600"), "{open}");
-    let junk = hand_in(&cluster, 2, host::JUDGED, b"not a record", 0o600).await;
+    let junk = answer_text(&hand_in(&cluster, 2, host::JUDGED, b"not a record", 0o600).await);
     assert!(junk.starts_with("refused: not a file of governance records"), "{junk}");
     assert!(!cluster.engine(2).status().freeze.unwrap().frozen);
-    let taken = hand_in(&cluster, 2, host::JUDGED, &freeze, 0o600).await;
+    let taken = answer_text(&hand_in(&cluster, 2, host::JUDGED, &freeze, 0o600).await);
     assert!(taken.starts_with("taken: quorate/freeze/v1 "), "{taken}");
     assert!(cluster.engine(2).status().freeze.unwrap().frozen);
     // A version without a certificate takes effect only if the operator vouches for it.
     let kept = kept.encode_to_vec();
-    let held = hand_in(&cluster, 2, host::JUDGED, &kept, 0o600).await;
+    let held = answer_text(&hand_in(&cluster, 2, host::JUDGED, &kept, 0o600).await);
     assert!(held.contains("not in force yet"), "{held}");
     assert_eq!(version(&cluster, 2), 1);
-    let taken = hand_in(&cluster, 2, host::VOUCHED, &kept, 0o600).await;
+    let taken = answer_text(&hand_in(&cluster, 2, host::VOUCHED, &kept, 0o600).await);
     assert!(!taken.contains("refused"), "{taken}");
     assert_eq!(version(&cluster, 2), 2);
 }
@@ -365,4 +366,10 @@ async fn saved_records_count_after_restored_nodes_attest_none() {
     assert_eq!(version(&cluster, 2), 0);
     cluster.call(2, Call::Records(kept)).await.unwrap();
     assert_eq!(version(&cluster, 2), 1);
+}
+
+/// Returns the lines of an answer as the operator reads them.
+fn answer_text(answer: &str) -> String {
+    let lines: Vec<String> = decode_answer(answer).into_iter().map(|answer| answer.line).collect();
+    lines.join("\n")
 }

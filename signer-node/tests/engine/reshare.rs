@@ -6,6 +6,7 @@ mod crash;
 mod forgery;
 mod hostile;
 mod many;
+mod unproven;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +18,6 @@ use quorate_proto::convert::reshare::{Draft, key_ref, ordered};
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use quorate_proto::versions::POSSESSION_PROOFS;
 
 use crate::engine::cluster::*;
 
@@ -89,11 +89,7 @@ impl Cluster {
         let start = |name: &&str| {
             let package = &self.keys[*name];
             let request = ordered(&plan, name, package, wish.attempt, &self.roster).unwrap();
-            let request = if self.version >= POSSESSION_PROOFS {
-                request.with_possession_proofs()
-            } else {
-                request
-            };
+            let request = request.with_possession_proofs();
             let call = v1::StartReshare {
                 request: request.encode().into(),
                 statements: statements.to_vec(),

@@ -1,6 +1,5 @@
 //! A node answers a stop with success only if it is in force.
 
-use prost::Message as _;
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
 use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
@@ -39,9 +38,9 @@ async fn a_lifted_freeze_fails_on_every_path_but_is_accepted_in_an_export() {
         assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [RecordOutcome::Ended]);
     }
     assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Conflict);
-    // An earlier CLI does not ask for outcomes, and reads the first word.
-    let plain = hand_in(&cluster, 0, JUDGED, &alone(&freeze).encode_to_vec(), 0o600).await;
-    assert!(plain.starts_with("refused: ") && plain.contains("sign a new one"), "{plain}");
+    let answer = hand_in(&cluster, 0, JUDGED, &encode_submission(&alone(&freeze)), 0o600).await;
+    let line = decode_answer(&answer).remove(0).line;
+    assert!(line.starts_with("refused: ") && line.contains("sign a new one"), "{line}");
 
     let export = records(&cluster, 0).await;
     for (node, ending) in [(0, JUDGED), (0, VOUCHED), (1, VOUCHED)] {
@@ -70,7 +69,7 @@ async fn a_second_suspension_succeeds_only_with_a_valid_signature() {
 }
 
 #[test]
-fn an_earlier_nodes_answer_never_confirms_a_stop() {
+fn a_plain_answer_never_confirms_a_stop() {
     let answers = decode_answer("taken: quorate/freeze/v1 00: in force\nrefused: x\nskipped: y\n");
     let found: Vec<RecordOutcome> = answers.iter().map(|it| it.outcome).collect();
     assert_eq!(found, [RecordOutcome::Accepted, RecordOutcome::Refused, RecordOutcome::Skipped]);

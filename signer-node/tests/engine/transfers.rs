@@ -16,8 +16,8 @@ use quorate_policy::internal::transfers::{
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::link::{self, Close, RoundEvidence, transfer_call};
-use quorate_proto::internal::non_signing::{MAX_ATTEMPT_EVIDENCE, NonSigningSubject};
+use quorate_proto::internal::link::{self, Close, RoundEvidence, WaiveRound, transfer_call};
+use quorate_proto::internal::non_signing::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
@@ -113,10 +113,19 @@ impl Cluster {
         transfer: &SignedIntent,
         round: Option<u8>,
     ) -> Result<Vec<u8>, Failure> {
-        let signed_intent = NonSigningSubject { signed: transfer.clone(), round }.encode().into();
+        let signed = transfer.encode().into();
         let sharing = self.key_state(node, "hot").sharing;
-        match self.call(node, Call::Waive(v1::Waive { signed_intent, sharing })).await? {
-            Answer::Waiver(answer) => Ok(answer.waiver.to_vec()),
+        let call = match round {
+            Some(round) => link::Call::Transfer(transfer_call::Kind::WaiveRound(WaiveRound {
+                signed_transfer: signed,
+                round: round.into(),
+                sharing,
+            })),
+            None => link::Call::Body(Call::Waive(v1::Waive { signed_intent: signed, sharing })),
+        };
+        match signer_node::internal::call(&self.engine(node), call).await.unwrap() {
+            link::Answer::Body(Answer::Waiver(answer)) => Ok(answer.waiver.to_vec()),
+            link::Answer::Refusal(failure, _) => Err(*failure),
             other => panic!("{other:?}"),
         }
     }

@@ -1,7 +1,9 @@
 //! Two nodes of different builds: the older one drops unknown messages, and blames nobody.
+//! Without a common version, it drops all messages.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use quorate_core::envelope::{Envelope, Header, Kind as Message};
 use quorate_core::id::{NodeId, SessionId};
@@ -9,6 +11,7 @@ use quorate_core::identity::IdentityKey;
 use quorate_core::session::Recipient;
 use quorate_proto::channel::nested::{Tunnel, TunnelIdentity};
 use quorate_proto::v1::{self, coordinator_frame::Body as Call};
+use signer_node::engine::FRAME_VERSION;
 use signer_node::seal::{Kind, Label};
 use zeroize::Zeroizing;
 
@@ -21,7 +24,14 @@ struct Later {
     peer: [u8; 32],
     /// The messages that it sends at the start of each session.
     says: Vec<Vec<u8>>,
+    /// The messages that it has received.
+    heard: Arc<Mutex<Vec<Vec<u8>>>>,
     live: Option<(Vec<u8>, Tunnel, u64)>,
+}
+
+/// Encodes the announcement of a range of versions.
+fn versions(lowest: u32, highest: u32) -> Vec<u8> {
+    [&[5][..], &lowest.to_be_bytes(), &highest.to_be_bytes()].concat()
 }
 
 impl Later {
@@ -35,6 +45,7 @@ impl Later {
             seed: Zeroizing::new(seed.unwrap().as_slice().try_into().unwrap()),
             peer: *peer.identity.as_bytes(),
             says: Vec::new(),
+            heard: Arc::default(),
             live: None,
         }
     }
@@ -71,7 +82,9 @@ impl Later {
             self.live = Some((piece.connection.to_vec(), tunnel, 0));
         }
         let (connection, tunnel, sent) = self.live.as_mut().unwrap();
-        let data = tunnel.feed(&piece.data).expect("a good session").send;
+        let fed = tunnel.feed(&piece.data).expect("a good session");
+        self.heard.lock().unwrap().extend(fed.messages.iter().map(|message| message.to_vec()));
+        let data = fed.send;
         if data.is_empty() {
             return Vec::new();
         }
@@ -103,8 +116,7 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
         vec![200; 100],
         vec![255; 70_000],
         peer.next_version(&order),
-        // Versions 2 to 15.
-        vec![5, 0, 0, 0, 2, 0, 0, 0, 15],
+        versions(FRAME_VERSION, FRAME_VERSION + 1),
     ];
     cluster.stop(later).await;
     let (me, sessions) = (peer.me, Arc::new(AtomicU64::new(0)));
@@ -121,8 +133,8 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
 
     // A key generation makes the node dial.
     cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
-    let agreed = wait_for(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 15));
-    assert_eq!(agreed.await, Some(15), "it has read the last message");
+    let agreed = wait_for(|| cluster.engine(node).peer_version(&me));
+    assert_eq!(agreed.await, Some(FRAME_VERSION), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");
     assert!(cluster.evidence.lock().unwrap().is_empty());
     assert!(cluster.alarms.lock().unwrap().is_empty());
@@ -132,15 +144,41 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
 }
 
 #[tokio::test]
+async fn a_peer_without_a_common_version_gets_no_answers() {
+    const BARE_PAGE: [u8; 2] = [4, 5];
+    let mut cluster = Cluster::new().await;
+    let mut nodes = [0, 1, 2];
+    nodes.sort_by_key(|node| cluster.id(*node));
+    let [node, later, _] = nodes;
+    let mut peer = Later::of(&cluster, later, node);
+    // The same query for idempotency keys, before and after the announcement.
+    let query = vec![4, 4, 0, 0];
+    peer.says = vec![query.clone(), versions(FRAME_VERSION + 1, FRAME_VERSION + 2), query];
+    cluster.stop(later).await;
+    let me = peer.me;
+    let heard = Arc::clone(&peer.heard);
+    *cluster.relay.lock().unwrap() = Box::new(move |piece| {
+        if piece.to == me.as_bytes().as_slice() { peer.answer(&piece) } else { vec![piece] }
+    });
+
+    cluster.call(node, Call::StartDkg(Cluster::order("hot", "ed25519"))).await.unwrap();
+    let pages = || {
+        let heard = heard.lock().unwrap();
+        heard.iter().filter(|message| message.starts_with(&BARE_PAGE)).count()
+    };
+    wait_for(|| (pages() > 0).then_some(())).await.expect("the first query is answered");
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert_eq!(pages(), 1);
+    assert_eq!(cluster.engine(node).peer_version(&me), None);
+}
+
+#[tokio::test]
 async fn nodes_of_this_build_agree_on_its_highest_version() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     for (node, peer) in [(0, 1), (1, 0), (2, 1)] {
         let peer = cluster.id(peer);
-        let agreed = wait_for(|| {
-            let version = cluster.engine(node).peer_version(&peer);
-            version.filter(|version| *version == 15)
-        });
-        assert_eq!(agreed.await, Some(15));
+        let agreed = wait_for(|| cluster.engine(node).peer_version(&peer));
+        assert_eq!(agreed.await, Some(FRAME_VERSION));
     }
 }

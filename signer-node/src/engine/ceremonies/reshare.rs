@@ -41,7 +41,6 @@ use quorate_proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
     node_frame,
 };
-use quorate_proto::versions::{BATCHES, POSSESSION_PROOFS};
 use rand_core::UnwrapErr;
 
 use self::statement_cache::StatementCache;
@@ -187,7 +186,7 @@ impl Resharer {
         let boot_ms = self.time.boot_ms()?;
         let identity = Arc::clone(&self.local.identity);
         let rng = &mut UnwrapErr(getrandom::SysRng);
-        let start = if approved.is_batched && self.may_batch() {
+        let start = if approved.is_batched && self.limits.reshare_batches {
             Session::start_batched
         } else {
             Session::start
@@ -221,9 +220,6 @@ impl Resharer {
         tracing::info!(
             %key, epoch = approved.position.0, attempt = approved.position.1, "reshare started"
         );
-        if !approved.request.has_possession_proofs() {
-            tracing::warn!(%key, "resharing without proofs of possession; upgrade every host, then refresh the key again");
-        }
         self.audit.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.position));
 
         let drive = Arc::clone(&self.sessions).drive(
@@ -236,45 +232,6 @@ impl Resharer {
         );
         tokio::spawn(Box::pin(drive));
         Ok(answer)
-    }
-
-    fn may_batch(&self) -> bool {
-        self.limits.reshare_batches && self.cluster_supports(BATCHES)
-    }
-
-    /// Returns whether every node that is not retired and every coordinator has announced support
-    /// for this version. Non-participants count too, because the certificate stays in the key's
-    /// chain and they may have to verify it.
-    fn cluster_supports(&self, version: u32) -> bool {
-        self.peers.all_support(&self.local, version)
-    }
-
-    /// Refuses a request that omits proofs of possession without need, and a key's first request
-    /// with proofs while a connected coordinator could not read its certificate. Coordinators do
-    /// not know each other's versions, so the nodes check this.
-    fn check_possession_proofs(&self, request: &Request) -> Result<(), NodeRefusal> {
-        let required = {
-            let state = self.state.lock();
-            let known_key = state.keyring.get(&request.key_id());
-            known_key.is_some_and(|known_key| known_key.lineage.requires_possession_proofs())
-        };
-
-        if request.has_possession_proofs() {
-            if !required && self.peers.version() < POSSESSION_PROOFS {
-                return Err(NodeRefusal::new(
-                    FailureCode::Version,
-                    "a connected coordinator cannot read certificates with proofs of possession",
-                    "upgrade every coordinator, then order the reshare again",
-                ));
-            }
-        } else if required || self.cluster_supports(POSSESSION_PROOFS) {
-            return Err(NodeRefusal::new(
-                FailureCode::Version,
-                "this node requires proofs of possession, and the reshare request has none",
-                "upgrade the coordinators and every node that takes part, then order the reshare again",
-            ));
-        }
-        Ok(())
     }
 
     /// Decodes a request, without revalidating what this node already knows about the key and its
@@ -357,7 +314,14 @@ impl Resharer {
         if call.statements.len() > MAX_STATEMENTS {
             return Err(NodeRefusal::malformed("an order has at most 64 statements"));
         }
-        self.check_possession_proofs(request)?;
+        if !request.has_possession_proofs() {
+            // On this code, a coordinator of 0.1.7 adds the proofs to its next attempt.
+            return Err(NodeRefusal::new(
+                FailureCode::Version,
+                "this node requires proofs of possession, and the reshare request has none",
+                "upgrade the coordinators and every node that takes part, then order the reshare again",
+            ));
+        }
 
         let statements = self
             .statement_cache

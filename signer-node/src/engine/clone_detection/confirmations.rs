@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::id::NodeId;
 use quorate_node_state::keyring::Keyring;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::versions::GREETING;
 use rand_core::Rng as _;
 use tokio::sync::watch;
 
@@ -76,7 +75,7 @@ pub(super) struct Confirmations {
     used: Option<(u64, u64)>,
     /// The number of heartbeats since then.
     unused_heartbeats: u64,
-    /// Peers that have answered and not timed out since. Peers of older builds never answer.
+    /// Peers that have answered and not timed out since.
     answering: BTreeSet<NodeId>,
     /// The time at which each peer last caused a nonce reset.
     dropped_ms: BTreeMap<NodeId, u64>,
@@ -197,7 +196,7 @@ impl PendingConfirmation {
                     "{} of {needed} other nodes have confirmed that this node is no copy",
                     responders.len()
                 ),
-                "start or upgrade the other nodes; see [snapshots] in this node's node.toml",
+                "start the other nodes; see [snapshots] in this node's node.toml",
             )),
             AwaitedPeers::IfTheyAnswer(_) => {
                 Ok(Some(SnapshotCheckOutcome { answered, responders, is_in_time }))
@@ -291,8 +290,9 @@ impl CloneDetector {
     }
 
     fn send_marker(&self, peer: &NodeId, marker: LivenessMarker) {
-        // Builds that announce their versions ignore unknown messages.
-        if self.peers.peer_version(peer).is_some_and(|version| version > GREETING) {
+        // Markers must not queue up for a peer that has not answered. It gets the open ones when it
+        // announces its versions.
+        if self.peers.peer_version(peer).is_some() {
             let nonce_resets = self.detector.nonce_resets;
             self.peers.send_to_peer(peer, &MarkerMessage::Store { marker, nonce_resets }.encode());
         }

@@ -187,15 +187,15 @@ impl Replication {
         };
         let mut state = self.state.lock();
         let now = state.now().ok();
-        let Some(peers) = state.governance.peers_to_compare(boot_ms, now) else {
+        if !state.governance.start_comparison(boot_ms, now) {
             return;
-        };
+        }
         drop(state);
 
         // Newly dialled peers get the summary when their session begins.
         self.dialer.redial();
         let summary = self.dialer.governance_summary();
-        for peer in peers {
+        for peer in self.peers.others() {
             self.peers.send_to_peer(&peer, &summary);
         }
     }

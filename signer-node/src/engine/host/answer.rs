@@ -2,9 +2,6 @@
 //! text for each record. A clock confirmation is answered like one record, in plain text.
 //!
 //! A *stop* is a record that only forbids, such as a freeze or a suspension.
-//!
-//! The CLI and the node may be of different releases. A submission therefore asks for outcomes in a
-//! field that earlier nodes ignore, and a node answers in plain text unless it is asked.
 
 use prost::Message;
 use quorate_proto::v1::Records;
@@ -47,7 +44,7 @@ impl RecordOutcome {
         matches!(self, Self::Ended | Self::Refused)
     }
 
-    /// The first word of the line. Earlier CLIs recognise a failure by it.
+    /// The first word of the line. A plain line has no other sign of its outcome.
     const fn label(self) -> &'static str {
         match self {
             Self::Accepted | Self::InForce => "taken",
@@ -79,23 +76,22 @@ struct SubmissionOptions {
     wants_outcomes: bool,
 }
 
-/// Encodes records as a submission that asks for outcomes.
+/// Encodes records as a submission. It asks for outcomes, without which a node of 0.1.7 answers in
+/// plain text.
 #[must_use]
 pub fn encode_submission(records: &Records) -> Vec<u8> {
     [records.encode_to_vec(), SubmissionOptions { wants_outcomes: true }.encode_to_vec()].concat()
 }
 
-/// Returns the lines of the answer file, in the form that the submission asks for.
-pub(super) fn encode_answer(submission: &[u8], answers: Vec<RecordAnswer>) -> Vec<String> {
-    if !SubmissionOptions::decode(submission).is_ok_and(|options| options.wants_outcomes) {
-        return answers.into_iter().map(|answer| answer.line).collect();
-    }
+/// Encodes the answer to a submission as one line of JSON.
+pub(super) fn encode_answer(answers: &[RecordAnswer]) -> String {
     let pairs =
         answers.iter().map(|answer| Value::from([answer.outcome.as_str(), answer.line.as_str()]));
-    vec![Value::from_iter(pairs).to_string()]
+    Value::from_iter(pairs).to_string()
 }
 
-/// Decodes an answer in either form. An outcome that this build does not know counts as a refusal.
+/// Decodes the answer to a submission or to a clock confirmation. An outcome that this build does
+/// not know counts as a refusal.
 #[must_use]
 pub fn decode_answer(text: &str) -> Vec<RecordAnswer> {
     let Ok(pairs) = serde_json::from_str::<Vec<(String, String)>>(text) else {

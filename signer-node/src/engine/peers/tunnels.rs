@@ -30,8 +30,8 @@ struct PeerSession {
     tunnel: Tunnel,
     sent: u64,
     received: u64,
-    /// The versions that the peer has announced; only version 1 until it does.
-    versions: Versions,
+    /// The versions that the peer has announced; `None` until it does.
+    versions: Option<Versions>,
 }
 
 /// The choice of link for dialling a peer.
@@ -198,10 +198,9 @@ impl Tunnels {
         }
     }
 
-    /// Returns the versions that a peer supports, if there is a session.
+    /// Returns the versions that a peer has announced in the current session.
     pub(crate) fn versions(&self, peer: &NodeId) -> Option<Versions> {
-        let live = self.peers.get(peer)?.live.as_ref()?;
-        Some(live.versions)
+        self.peers.get(peer)?.live.as_ref()?.versions
     }
 
     /// Returns the link that the session with a peer uses.
@@ -213,7 +212,7 @@ impl Tunnels {
     pub(crate) fn note_versions(&mut self, peer: &NodeId, versions: Versions) {
         let live = self.peers.get_mut(peer).and_then(|peer| peer.live.as_mut());
         if let Some(live) = live {
-            live.versions = versions;
+            live.versions = Some(versions);
         }
     }
 
@@ -289,7 +288,7 @@ impl Tunnels {
 
 impl PeerSession {
     fn new(link: u32, connection: [u8; 16], tunnel: Tunnel) -> Self {
-        Self { link, connection, tunnel, sent: 0, received: 0, versions: Versions::said(0, 0) }
+        Self { link, connection, tunnel, sent: 0, received: 0, versions: None }
     }
 
     fn feed(&mut self, frame: &v1::Tunnel) -> Result<Fed, (TunnelError, Vec<u8>)> {

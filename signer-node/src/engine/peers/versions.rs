@@ -15,10 +15,19 @@
 //! meaning, and the format of kind 5 is fixed, so that every build can read it.
 
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-use quorate_proto::versions::Versions;
+use quorate_proto::versions::{TooFarApart, Versions};
 
 /// First byte of a version announcement.
 pub(crate) const VERSIONS: u8 = 5;
+
+/// The ways to upgrade a cluster whose build has no frame version in common with this one.
+pub(crate) const UPGRADE_PATHS: &str =
+    "a cluster older than 0.1.7 upgrades through 0.1.7, or with all hosts stopped";
+
+/// Describes why this node refuses `other`, and which of the two to upgrade.
+pub(crate) fn describe_mismatch(apart: &TooFarApart, other: &str) -> String {
+    format!("{apart}: upgrade {}; {UPGRADE_PATHS}", apart.older("this node", other))
+}
 
 /// Encodes a node's supported versions.
 pub(crate) fn encode_versions(versions: Versions) -> Vec<u8> {
@@ -38,6 +47,16 @@ pub(crate) fn decode_versions(bytes: &[u8]) -> Result<Versions, Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mismatch_names_the_side_to_upgrade_and_the_paths() {
+        let ours = Versions::said(15, 16);
+        for (theirs, side) in [(14, "the coordinator"), (17, "this node")] {
+            let apart = ours.common(Versions::said(theirs, theirs)).unwrap_err();
+            let message = describe_mismatch(&apart, "the coordinator");
+            assert!(message.ends_with(&format!("upgrade {side}; {UPGRADE_PATHS}")), "{message}");
+        }
+    }
 
     #[test]
     fn versions_are_nine_bytes_for_ever() {

@@ -38,7 +38,7 @@ mod tests {
             (31, 32, 16, true, Some(1)),
             (1, 2, 16, false, Some(1)),
             (0, 5, 16, false, Some(5)),
-            // A signer of an older build.
+            // Failed runs have lowered the largest size to one.
             (31, 32, 1, false, Some(1)),
         ];
         for (size, goal, largest, is_idle, expected) in cases {

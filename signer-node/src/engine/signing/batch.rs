@@ -21,6 +21,7 @@ use quorate_proto::v1::{EcdsaFinish, EcdsaOpen, Sign};
 use super::ecdsa::{EcdsaSigner, HeldOpening, HeldResponse, RoundAnswer, SecondRound};
 use super::frost::{ComputedShare, FrostSigner, HeldShare};
 use super::request::{DurableShares, PendingShares, Verdict};
+use crate::engine::active_share::EnvelopeForm;
 use crate::engine::audit::AuditLog;
 use crate::engine::pools::Pools;
 use crate::engine::shared::SharedState;
@@ -152,7 +153,7 @@ impl BatchSigner {
             CallGroup::Open(_) | CallGroup::Finish(_) => 0,
         });
         // The form says whether the FROST shares get one identity signature each, or one for all.
-        let form = self.frost.form(shares.sum());
+        let form = EnvelopeForm::for_count(shares.sum());
 
         let share = |(share, verdict)| (DraftAnswer::Share(share), verdict);
         let round = |(round, verdict)| (DraftAnswer::Round(round), verdict);

@@ -21,9 +21,7 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction;
-use quorate_proto::internal::batch::MAX_CALLS;
 use quorate_proto::v1::{Commitments, FailureCode, Prepare, Share, Sign};
-use quorate_proto::versions::SIGNING_BATCHES;
 use tonic::codegen::Bytes;
 
 use super::request::{
@@ -34,7 +32,6 @@ use crate::engine::active_share::{ActiveShare, CommitmentRequest, EnvelopeForm};
 use crate::engine::audit::AuditLog;
 use crate::engine::audit::shares::ShareLabel;
 use crate::engine::identity::NodeIdentity;
-use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
 use crate::engine::time::HostTime;
 use crate::release::{
@@ -76,7 +73,6 @@ pub(crate) struct FrostSigner {
     limits: Arc<Limits>,
     time: Arc<HostTime>,
     audit: Arc<AuditLog>,
-    peers: Arc<Peers>,
     state: Arc<SharedState>,
 }
 
@@ -86,7 +82,6 @@ impl FrostSigner {
         limits: &Arc<Limits>,
         time: &Arc<HostTime>,
         audit: &Arc<AuditLog>,
-        peers: &Arc<Peers>,
         state: &Arc<SharedState>,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -94,7 +89,6 @@ impl FrostSigner {
             limits: Arc::clone(limits),
             time: Arc::clone(time),
             audit: Arc::clone(audit),
-            peers: Arc::clone(peers),
             state: Arc::clone(state),
         })
     }
@@ -213,17 +207,6 @@ impl FrostSigner {
         }
     }
 
-    /// Returns the form for this many envelopes that leave together. Signers of an older build
-    /// could not read a batch-signed commitment, nor could they check evidence that has a share.
-    pub(super) fn form(&self, count: usize) -> EnvelopeForm {
-        let is_batch = (2..=MAX_CALLS).contains(&count);
-        if is_batch && self.peers.all_support(&self.local, SIGNING_BATCHES) {
-            EnvelopeForm::Batched
-        } else {
-            EnvelopeForm::Single
-        }
-    }
-
     /// Verifies the signers' commitment envelopes, which must be in ascending order of signer.
     fn open_commitments(
         &self,
@@ -286,7 +269,7 @@ impl FrostSigner {
             count,
             limit: self.nonce_limit(),
             nonce_resets,
-            form: self.form(count),
+            form: EnvelopeForm::for_count(count),
         };
         key.commitments(&self.local.identity, &self.local.boot, boot_ms, request, rng)
     }

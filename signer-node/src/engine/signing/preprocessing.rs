@@ -13,7 +13,6 @@ use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_proto::internal::batch::MAX_CALLS;
 use quorate_proto::v1::{FillPool, PoolEntries};
-use quorate_proto::versions::SIGNING_BATCHES;
 
 use crate::config::Limits;
 use crate::engine::dialer::Dialer;
@@ -130,21 +129,13 @@ impl Preprocessor {
             committees.iter().flat_map(|committee| signer_sets(local, committee)).collect();
         self.join_early(&committees);
 
-        // Every coordinator must be able to verify the evidence of a run.
-        let is_verifiable = self.peers.coordinators_support(local, SIGNING_BATCHES);
-        let is_upgraded =
-            |peer: &NodeId| is_verifiable && self.peers.peer_version(peer) >= Some(SIGNING_BATCHES);
-        let bulk_nodes: BTreeSet<NodeId> =
-            local.roster.nodes().filter(|node| *node == local.node || is_upgraded(node)).collect();
-
         let (due, disagreeing) = {
             let pairs = self.pairs.read();
             let mismatched = |pools: &PoolTable, signers: &BTreeSet<NodeId>| {
                 self.mismatched_peers(&pairs, pools, signers)
             };
-            let supports_bulk = |signers: &BTreeSet<NodeId>| signers.is_subset(&bulk_nodes);
             let mut pools = self.pools.lock();
-            pools.plan_runs(local, &committees, all_sets, self.target(), mismatched, supports_bulk)
+            pools.plan_runs(local, &committees, all_sets, self.target(), mismatched)
         };
 
         for peer in disagreeing {

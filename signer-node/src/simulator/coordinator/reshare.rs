@@ -181,10 +181,7 @@ impl Coordinator {
             fresh_pairs: false,
             request_id: RequestId::from_bytes(context.dice.bytes()),
         });
-        let request = request.expect("a valid request");
-        // Half of the keys start without proofs of possession, as they do before an upgrade.
-        let is_upgraded = epoch > 1 || request.key_id().as_bytes()[0].is_multiple_of(2);
-        let request = if is_upgraded { request.with_possession_proofs() } else { request };
+        let request = request.expect("a valid request").with_possession_proofs();
         let digest = CeremonyId::from_bytes(request.digest());
         // A malicious coordinator also requests unapproved reshares.
         if !self.is_malicious || context.dice.chance(750) {

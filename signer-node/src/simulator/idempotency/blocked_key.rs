@@ -11,7 +11,7 @@ use super::{HOUR_MS, START_MS, calls};
 use crate::clock::Now;
 use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 
-const FROM_START: KeyQuery = KeyQuery { bucket: 0, cutoff_ms: None };
+const FROM_START: KeyQuery = KeyQuery { bucket: 0, cutoff_ms: 0 };
 
 #[test]
 fn a_conflicting_copy_blocks_a_request_that_was_announced_earlier() {
@@ -115,11 +115,13 @@ fn a_peer_that_completes_its_own_sync_between_pages_is_asked_again() {
 }
 
 #[test]
-fn a_duplicate_last_page_of_an_older_peer_does_not_count_for_all_its_keys() {
+fn a_duplicate_last_page_does_not_count_for_all_keys_of_its_peer() {
     let (mut node, _, now) = syncing(Fixture::of(1));
     answer_open_query(&mut node, 2, None, true, now);
-    for (next, knows) in [(Some(9), false), (None, true), (None, true)] {
-        calls::receive_key_page(&mut node, 3, &FROM_START.answer((Vec::new(), next), knows), now);
+    answer_open_query(&mut node, 3, Some(9), false, now);
+    let last = node.state.requests.next_query(3).unwrap().answer((Vec::new(), None), true);
+    for _ in 0..2 {
+        calls::receive_key_page(&mut node, 3, &last, now);
     }
     assert!(!node.state.knows_all_keys(now));
 }
@@ -138,7 +140,7 @@ fn a_delayed_page_of_another_query_is_ignored() {
     let (mut node, _, now) = syncing(Fixture::of(1));
     answer_open_query(&mut node, 2, None, true, now);
     let open = node.state.requests.next_query(3).unwrap();
-    let earlier_sync = KeyQuery { cutoff_ms: open.cutoff_ms.map(|ms| ms - 1), ..open };
+    let earlier_sync = KeyQuery { cutoff_ms: open.cutoff_ms - 1, ..open };
     for delayed in [KeyQuery { bucket: 9, ..open }, earlier_sync] {
         calls::receive_key_page(&mut node, 3, &delayed.answer((Vec::new(), None), true), now);
         assert_eq!(node.state.requests.next_query(3), Some(open));
@@ -151,19 +153,15 @@ fn a_page_that_arrives_after_the_sync_blocks_nothing() {
     let fixture = Fixture::of(1);
     let (mut node, mut peers, now) = syncing(fixture);
     let [first, second, late] = &mut peers;
+    let query = node.state.requests.next_query(late.number()).unwrap();
     for peer in [first, second] {
-        calls::receive_key_page(
-            &mut node,
-            peer.number(),
-            &calls::key_page(peer, FROM_START, now),
-            now,
-        );
+        calls::receive_key_page(&mut node, peer.number(), &calls::key_page(peer, query, now), now);
     }
     assert!(node.state.knows_all_keys(now));
 
     let [wanted, other] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
     node.announce(&wanted, now).unwrap();
     late.announce(&other, now).unwrap();
-    calls::receive_key_page(&mut node, late.number(), &calls::key_page(late, FROM_START, now), now);
+    calls::receive_key_page(&mut node, late.number(), &calls::key_page(late, query, now), now);
     node.announce(&wanted, now).unwrap();
 }

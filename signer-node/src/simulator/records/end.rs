@@ -18,7 +18,6 @@ impl World {
             let now_ms = self.now_ms;
             self.host(node).restart(now_ms, true);
         }
-        self.older.clear();
         self.check_clocks_trusted()?;
         let required = self.required_actions();
         self.exchange()?;

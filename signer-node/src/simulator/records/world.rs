@@ -14,7 +14,6 @@ use quorate_policy::{
 };
 use quorate_proto::convert::records::record_names;
 use quorate_proto::v1::{Records, RecordsQuery};
-use quorate_proto::versions::{GREETING, RECORDS, Versions};
 use tonic::codegen::Bytes;
 
 use super::facts::{Facts, RecordContent};
@@ -52,8 +51,6 @@ pub(super) struct World {
     pub(super) wrong: Option<(u16, u64)>,
     /// Nodes whose clock was wrong for a day or more.
     pub(super) wrong_for_long: BTreeSet<u16>,
-    /// Nodes whose build predates governance records.
-    pub(super) older: BTreeSet<u16>,
     /// The records that each node has had since its store was created.
     known: BTreeMap<u16, BTreeSet<RecordId>>,
     coordinators: [Coordinator; 2],
@@ -77,8 +74,6 @@ impl World {
         let everybody: Vec<u16> = (1..=count).collect();
         let liars = dice.below(threshold.into()) as usize;
         let hostile = dice.some(&everybody, liars).into_iter().collect();
-        let older = dice.below(2) as usize;
-        let older = dice.some(&everybody, older).into_iter().collect();
         let host = |index| Host::new(cluster, index, dice.below(2 * MINUTE_MS).cast_signed());
         let hosts = (0..count.into()).map(host).collect();
         let mut world = Self {
@@ -86,7 +81,6 @@ impl World {
             cluster,
             hosts,
             hostile,
-            older,
             asleep: BTreeSet::new(),
             wrong: None,
             wrong_for_long: BTreeSet::new(),
@@ -130,7 +124,7 @@ impl World {
     fn step(&mut self) -> Result<(), String> {
         let awake = self.awake();
         let (one, other) = (*self.dice.pick(&awake), *self.dice.pick(&awake));
-        match self.dice.below(100) {
+        match self.dice.below(97) {
             0..14 => self.decide(),
             14..31 => self.deliver(one),
             31..36 => self.submit_policy_then_skew_clock(one),
@@ -144,12 +138,9 @@ impl World {
             82..87 => self.restart(one),
             87..93 => self.set_clock(one),
             93..95 => self.lose(one),
-            95..97 => {
+            _ => {
                 let which = self.dice.place(2);
                 self.coordinators[which] = Coordinator::default();
-            }
-            _ => {
-                self.older.pop_first();
             }
         }
         self.check()
@@ -345,9 +336,7 @@ impl World {
         let records = vec![(&self.facts.0[&held.id].record).into()];
         let certified = Records { records, testimonies: vec![certificate.encode().into()] };
         for receiver in self.awake() {
-            if self.supports_records(receiver) {
-                self.receive(receiver, &certified);
-            }
+            self.receive(receiver, &certified);
         }
     }
 
@@ -365,10 +354,8 @@ impl World {
             (records.values().map(Into::into).collect(), attestations.clone());
         let awake = self.awake();
         let to = *self.dice.pick(&awake);
-        if self.supports_records(to) {
-            let (records, testimonies) = (self.some_of(records), self.some_of(attestations));
-            self.receive(to, &Records { records, testimonies });
-        }
+        let (records, testimonies) = (self.some_of(records), self.some_of(attestations));
+        self.receive(to, &Records { records, testimonies });
     }
 
     /// Returns all items, or some of them in random order.
@@ -382,17 +369,10 @@ impl World {
         places.map(|place| all[place].clone()).collect()
     }
 
-    /// Returns whether a node's protocol version supports governance records.
-    fn supports_records(&self, node: u16) -> bool {
-        let highest = if self.older.contains(&node) { GREETING } else { RECORDS };
-        let theirs = Versions::said(GREETING, highest);
-        Versions::OURS.common(theirs).is_ok_and(|common| common >= RECORDS)
-    }
-
     /// Returns the data that a node sends to a party that has the records in `have`.
     fn shown_by(&mut self, node: u16, have: &BTreeSet<RecordId>) -> Records {
         // An attestation made while the clock is ahead would mask the node's later ones.
-        if self.has_wrong_clock(node) || !self.supports_records(node) {
+        if self.has_wrong_clock(node) {
             return Records::default();
         }
         let now_ms = self.now_ms;
@@ -453,7 +433,7 @@ impl World {
 
     /// Replicates from `other` to `one` in a peer session, if their summaries differ.
     pub(super) fn meet(&mut self, one: u16, other: u16) {
-        if one == other || !self.supports_records(one) || !self.supports_records(other) {
+        if one == other {
             return;
         }
         let (now_ms, is_hostile) = (self.now_ms, self.hostile.contains(&other));
@@ -464,7 +444,7 @@ impl World {
         let now = host.now(now_ms);
         let governance = &mut host.node.state.governance;
         // The periodic comparison lets the cache of refused records expire.
-        governance.peers_to_compare(host.clocks.reading(now_ms).boot_ms, now);
+        governance.start_comparison(host.clocks.reading(now_ms).boot_ms, now);
         let Some(query) = governance.query_for(peer, &summary, now) else {
             return;
         };

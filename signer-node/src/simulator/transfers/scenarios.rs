@@ -154,7 +154,7 @@ fn a_copied_idempotency_key_does_not_replace_a_failed_write_of_the_conflict_key(
     let [first, second] = [1, 2].map(|coin| attempt(&mut cluster, &transfer, coin));
     cluster.announce(1, &first).unwrap();
     let (peer, now) = cluster.node(1);
-    let page = key_page(peer, KeyQuery { bucket: 0, cutoff_ms: None }, now);
+    let page = key_page(peer, KeyQuery { bucket: 0, cutoff_ms: 0 }, now);
     let keys = decode_bindings(&KeyPage::decode(&page).unwrap().entries).unwrap();
     let (node, now) = cluster.node(0);
     node.commit(merge_keys(&keys, &*node.store).unwrap());

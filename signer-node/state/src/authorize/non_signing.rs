@@ -19,7 +19,6 @@ use quorate_policy::internal::transfers::UnsignedRound;
 use quorate_proto::clock::Now;
 use quorate_proto::internal::NonSigningCommitment;
 use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::compat::MAY_BE_SIGNED;
 use quorate_proto::internal::non_signing::{NonSigningSubject, signer_of};
 use quorate_proto::v1::{self, FailureCode};
 
@@ -119,8 +118,9 @@ impl<S> State<S> {
             (false, true) => Cause::HistoryLost,
             (false, false) => return Ok(()),
         };
+        let message = "a share for this request may have been released";
         let hint = "its reservation counts until it is outside every limit window";
-        Err(NodeRefusal::new(FailureCode::Conflict, MAY_BE_SIGNED, hint).with_cause(cause))
+        Err(NodeRefusal::new(FailureCode::Conflict, message, hint).with_cause(cause))
     }
 
     /// Refuses a commitment for a whole transfer whose idempotency key belongs to another request.

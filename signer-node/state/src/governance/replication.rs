@@ -50,8 +50,6 @@ pub(crate) const MAX_RECORDS: usize = 1_024;
 pub(crate) struct ReplicationState {
     /// The newest attestations of each node.
     attestations: AttestationSet,
-    /// The peers that support record replication.
-    replicating_peers: BTreeSet<NodeId>,
     /// Peers with an unanswered query.
     asked: BTreeSet<NodeId>,
     /// The digest that each peer had when it was last asked.
@@ -154,15 +152,16 @@ impl Governance {
         self.replication.disagreements(&self.book, &now.into())
     }
 
-    /// Returns the peers to compare records with, if a comparison is due or this node's records
-    /// have changed. `boot_ms` is the time since boot, which is known even if `now` is not trusted.
-    pub fn peers_to_compare(&mut self, boot_ms: u64, now: Option<Now>) -> Option<BTreeSet<NodeId>> {
+    /// Starts a comparison with the peers if one is due or this node's records have changed, and
+    /// returns whether it did. `boot_ms` is the time since boot, which is known even if `now` is not
+    /// trusted.
+    pub fn start_comparison(&mut self, boot_ms: u64, now: Option<Now>) -> bool {
         let last = self.replication.compared;
         let digest = self.digest(now);
         if last.is_some_and(|(at_ms, last_digest)| {
             last_digest == digest && boot_ms < at_ms.saturating_add(COMPARE_MS)
         }) {
-            return None;
+            return false;
         }
 
         self.replication.compared = Some((boot_ms, digest));
@@ -170,7 +169,7 @@ impl Governance {
             self.replication.refused.clear();
             self.replication.refused_until_ms = boot_ms.saturating_add(REFUSED_MS);
         }
-        Some(self.replication.replicating_peers.clone())
+        true
     }
 
     /// Encodes the digest of this node's records and its time for a peer.
@@ -178,11 +177,6 @@ impl Governance {
         let clock = now.map_or_else(Vec::new, |now| now.wall_ms.to_be_bytes().to_vec());
         let summary = self.digest(now);
         [&[RECORDS, SUMMARY], summary.as_slice(), &clock].concat()
-    }
-
-    /// Notes that a peer takes part in replication.
-    pub fn note_replicating_peer(&mut self, peer: NodeId) {
-        self.replication.replicating_peers.insert(peer);
     }
 
     /// Returns the query to send to a peer whose summary differs from this node's, or from its own

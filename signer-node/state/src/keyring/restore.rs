@@ -33,7 +33,10 @@ use crate::time::WitnessedTime;
 /// Attestation format 2. Its spending fields are unused and written empty.
 const VERSION: u8 = 2;
 
-/// The unused spending field: an empty list.
+/// The unused spending field of each key: absent.
+const NO_SPENDING: u8 = 0;
+
+/// The unused spending field of the attestation: an empty list.
 const NO_TOTALS: [u8; 4] = [0; 4];
 
 const TAG: &[u8] = b"quorate/attestation/v1";
@@ -81,7 +84,7 @@ impl RestoreAttestation {
                     .u32(attested.position.1)
                     .fixed(&attested.record)
                     .u8(u8::from(attested.confirmed))
-                    .u8(0)
+                    .u8(NO_SPENDING)
                     .finish()
             })
             .collect();
@@ -114,19 +117,17 @@ impl RestoreAttestation {
         for bytes in listed {
             let mut reader = Reader::new("attestation", bytes);
             let key = KeyId::from_bytes(reader.array()?);
-            let flag = |reader: &mut Reader<'_>| match reader.u8()? {
-                0 => Ok(false),
-                1 => Ok(true),
-                _ => Err(BAD),
-            };
-
             let attested = AttestedSharing {
                 position: (reader.u32()?, reader.u32()?),
                 record: reader.array()?,
-                confirmed: flag(&mut reader)?,
+                confirmed: match reader.u8()? {
+                    0 => false,
+                    1 => true,
+                    _ => return Err(BAD),
+                },
             };
-            if flag(&mut reader)? {
-                let _legacy_spending: [u8; 8] = reader.array()?;
+            if reader.u8()? != NO_SPENDING {
+                return Err(BAD);
             }
             reader.finish()?;
             if keys.insert(key, attested).is_some() {
@@ -134,7 +135,9 @@ impl RestoreAttestation {
             }
         }
 
-        let _legacy_spending = reader.bytes()?;
+        if reader.bytes()? != NO_TOTALS {
+            return Err(BAD);
+        }
         reader.finish()?;
         Ok(Self { from, about, challenge, keys })
     }

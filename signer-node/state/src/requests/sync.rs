@@ -60,7 +60,7 @@ impl KeySource {
         if self.is_finished {
             return None;
         }
-        Some(KeyQuery { bucket: self.next_bucket, cutoff_ms: Some(cutoff.as_ms()) })
+        Some(KeyQuery { bucket: self.next_bucket, cutoff_ms: cutoff.as_ms() })
     }
 
     /// Moves past a durable page (invariant 3).
@@ -69,10 +69,7 @@ impl KeySource {
     /// it copied. It can now send a full copy, so it is asked again from the first page, once.
     fn advance(&mut self, page: &KeyPage<'_>) {
         let earlier_pages_lack_keys = self.next_bucket > 0 && !self.knew_all_keys;
-        // Pages of an older release do not name their query. If the copy started again, a duplicate
-        // of the last page would be taken for the whole copy.
-        let can_restart = page.query.is_some() && !self.is_restarted;
-        if page.knows_all_keys && earlier_pages_lack_keys && can_restart {
+        if page.knows_all_keys && earlier_pages_lack_keys && !self.is_restarted {
             *self = Self { is_restarted: true, ..Self::default() };
         } else {
             self.next_bucket = page.next_bucket;
@@ -222,10 +219,8 @@ impl Requests {
             return false;
         };
         let is_cutoff_current = limits.informed_since(now) == self.sync.cutoff;
-        // Pages of an older release do not name their query, so this cannot be checked for them.
-        let answers_query = page.query.is_none_or(|query| query == open_query);
         let makes_progress = page.is_last() || page.next_bucket > open_query.bucket;
-        is_cutoff_current && answers_query && makes_progress
+        is_cutoff_current && page.query == open_query && makes_progress
     }
 
     /// Sets the bindings that are being copied (invariant 2). Until they are replaced, no request

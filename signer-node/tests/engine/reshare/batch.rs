@@ -2,7 +2,6 @@
 
 use prost::bytes::Bytes;
 use quorate_core::reshare::Certificate;
-use quorate_proto::versions::BATCHES;
 
 use super::many::{KEYS, NODES, with_keys};
 use super::*;
@@ -11,32 +10,6 @@ use super::*;
 const OF_BATCH: u8 = 2;
 
 impl Cluster {
-    /// Restarts every node with a coordinator of this version, and waits until the nodes with keys
-    /// know each other's versions.
-    pub(super) async fn speak(&mut self, version: u32) {
-        self.version = version;
-        for node in 0..self.clocks.len() {
-            self.restart(node).await;
-        }
-        self.until_acquainted(&NODES).await;
-    }
-
-    async fn until_acquainted(&self, nodes: &[usize]) {
-        let knows = |node: &usize| {
-            let mut peers = nodes.iter().filter(|peer| *peer != node);
-            peers.all(|peer| self.engine(*node).peer_version(&self.id(*peer)) >= Some(BATCHES))
-        };
-        let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
-        while !nodes.iter().all(knows) {
-            assert!(tokio::time::Instant::now() < end, "versions stay unknown");
-            // A restarted node asks to be dialled at its heartbeat.
-            for node in nodes {
-                self.engine(*node).tick().await.unwrap();
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    }
-
     /// Refreshes all keys; the last certificate of each, which all three nodes have byte for byte.
     async fn refresh_many(&mut self) -> Vec<Vec<u8>> {
         let epoch = self.keys["hot"].epoch().0 + 1;
@@ -75,7 +48,6 @@ impl Cluster {
 #[tokio::test]
 async fn keys_of_a_batch_have_the_same_signatures_and_come_back_from_backups_old_and_new() {
     let (mut cluster, policy) = with_keys(3).await;
-    cluster.speak(BATCHES).await;
     let old = cluster.secrets(1);
     let certificates = cluster.refresh_many().await;
     assert!(certificates.iter().all(|bytes| bytes[0] == OF_BATCH));
@@ -120,7 +92,6 @@ async fn keys_of_a_batch_have_the_same_signatures_and_come_back_from_backups_old
 #[tokio::test]
 async fn a_node_that_crashes_after_its_votes_finishes_from_certificates_and_from_parts() {
     let (mut cluster, policy) = with_keys(3).await;
-    cluster.speak(BATCHES).await;
     for node in NODES {
         cluster.forbid(node, "sharings", "substr(body, 1, 1) = x'03'");
     }
@@ -159,7 +130,6 @@ async fn a_node_that_crashes_after_its_votes_finishes_from_certificates_and_from
 #[tokio::test]
 async fn the_vote_for_a_share_that_was_not_stored_is_under_no_signature() {
     let (mut cluster, policy) = with_keys(3).await;
-    cluster.speak(BATCHES).await;
     let hot = hex::encode(cluster.key_id("hot"));
     cluster.forbid(1, "sharings", &format!("instr(body, x'{hot}') > 0"));
     let calls = cluster.draft_many(&Wish::refresh(&NODES));
@@ -182,29 +152,15 @@ async fn the_vote_for_a_share_that_was_not_stored_is_under_no_signature() {
 }
 
 #[tokio::test]
-async fn certificates_keep_their_first_form_until_everybody_is_known_to_read_the_other() {
-    let (mut cluster, _) = with_keys(4).await;
+async fn certificates_keep_their_first_form_if_one_node_has_batches_disabled() {
+    let (mut cluster, _) = with_keys(3).await;
     let forms = |certificates: Vec<Vec<u8>>| -> BTreeSet<u8> {
         let form = |bytes: &Vec<u8>| Certificate::decode(bytes).unwrap().encode()[0];
         certificates.iter().map(form).collect()
     };
-    // With a key the fourth node has sessions with all others.
-    let all = [0, 1, 2, 3];
-    cluster.generate("all", "ed25519").await;
-    let widen = Wish { members: all.into(), ..Wish::refresh(&NODES) };
-    cluster.reshare("all", &widen).await;
-
-    cluster.speak(BATCHES - 1).await;
-    cluster.until_acquainted(&all).await;
-    assert_eq!(forms(cluster.refresh_many().await), [1].into());
-
-    cluster.speak(BATCHES).await;
-    cluster.until_acquainted(&all).await;
     assert_eq!(forms(cluster.refresh_many().await), [OF_BATCH].into());
 
-    // One node alone has not heard of the node that takes no part.
-    cluster.stop(3).await;
+    std::fs::write(cluster.home(0).join("limits.toml"), "reshare_batches = false\n").unwrap();
     cluster.restart(0).await;
-    cluster.until_acquainted(&NODES).await;
     assert_eq!(forms(cluster.refresh_many().await), [1].into());
 }

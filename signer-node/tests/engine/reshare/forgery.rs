@@ -8,7 +8,6 @@ use quorate_core::reshare::{Certificate, Proposal, Request};
 use quorate_core::roster::Roster;
 use quorate_core::transcript::{self, Tag};
 use quorate_proto::v1::FailureCode;
-use quorate_proto::versions::POSSESSION_PROOFS;
 use signer_node::engine::retained::{self, ShareError, SharingSummary};
 use signer_node::seal::{Kind, Label};
 use signer_node::store::StoreError;
@@ -23,21 +22,20 @@ const FORMER: [usize; 2] = [0, 1];
 /// The nodes that hold the key afterwards.
 const MEMBERS: [usize; 2] = [2, 3];
 
-impl Cluster {
-    /// Restarts every node with a coordinator that reads proofs of possession.
-    async fn upgrade_coordinator(&mut self) {
-        self.version = POSSESSION_PROOFS;
-        for node in 0..self.clocks.len() {
-            self.restart(node).await;
-        }
-    }
+fn replacement() -> Wish {
+    Wish { members: MEMBERS.into(), ..Wish::refresh(&FORMER) }
+}
 
-    /// Moves the key from [`FORMER`] to [`MEMBERS`] in attempt 1 of epoch 1. Returns the records
-    /// before and after.
+impl Cluster {
+    /// Moves the key from [`FORMER`] to [`MEMBERS`] in attempt 1 of epoch 1, without proofs of
+    /// possession. Returns the records before and after.
     async fn replace_holders(&mut self) -> (PublicKeyPackage, PublicKeyPackage) {
         let base = self.keys["hot"].clone();
-        let wish = Wish { members: MEMBERS.into(), ..Wish::refresh(&FORMER) };
-        (base, self.reshare("hot", &wish).await)
+        let certificate = self.prepare_without_proofs(&replacement()).await;
+        for node in FORMER.into_iter().chain(MEMBERS) {
+            self.activate(node, "hot", &certificate).await.unwrap();
+        }
+        (base, self.follow(MEMBERS[0], "hot").await)
     }
 
     /// A certificate for the epoch after `parent`, made without any share. Returns it with the
@@ -163,11 +161,7 @@ async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refr
     }
     cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
 
-    let refresh = Wish::refresh(&MEMBERS);
-    let (unproven, _) = cluster.draft("hot", &refresh);
-    assert_eq!(code(cluster.begin(2, &unproven).await), FailureCode::Version);
-    cluster.upgrade_coordinator().await;
-    cluster.reshare("hot", &refresh).await;
+    cluster.reshare("hot", &Wish::refresh(&MEMBERS)).await;
     for node in MEMBERS {
         cluster.restart(node).await;
         assert_eq!(cluster.place(node, "hot"), (2, 1));
@@ -190,16 +184,10 @@ async fn a_sharing_whose_place_a_forgery_took_first_can_be_resumed() {
 async fn resume_prepared_share(forged_attempt: u32) {
     let (mut cluster, policy) = ready(4).await;
     let base = cluster.keys["hot"].clone();
-    // One member signs the genuine sharing and fails to store its certificate.
-    cluster.forbid(2, "sharings", "substr(body, 1, 1) = x'03'");
-    let wish = Wish { members: MEMBERS.into(), ..Wish::refresh(&FORMER) };
-    cluster.start_wish("hot", &wish).await;
-    cluster.reached(3, "hot", (1, 1)).await;
-    cluster.sessions_ended().await;
-    cluster.allow(2);
-    cluster.restart(2).await;
+    // Both members sign the genuine sharing, and only one gets its certificate.
+    let certificate = cluster.prepare_without_proofs(&replacement()).await;
+    cluster.activate(3, "hot", &certificate).await.unwrap();
     let genuine = cluster.follow(3, "hot").await;
-    let certificate = cluster.chain(3, "hot").await.certificates.remove(0);
     cluster.activate(2, "hot", &cluster.forge(&base, forged_attempt).0).await.unwrap();
     cluster.restart(2).await;
     assert_eq!(cluster.retained(2), [(1, 1)]);
@@ -215,8 +203,8 @@ async fn resume_prepared_share(forged_attempt: u32) {
 #[tokio::test]
 async fn a_key_reshared_with_proofs_refuses_forged_certificates_and_keeps_signing() {
     let (mut cluster, policy) = ready(4).await;
-    cluster.upgrade_coordinator().await;
-    let (base, _) = cluster.replace_holders().await;
+    let base = cluster.keys["hot"].clone();
+    cluster.reshare("hot", &replacement()).await;
     // The same position as the genuine sharing, and a higher one.
     for attempt in [1, 2] {
         let (forged, _) = cluster.forge(&base, attempt);
@@ -264,21 +252,4 @@ async fn only_a_retained_share_can_be_erased() {
     cluster.start(2).await.unwrap();
     assert!(!cluster.stores_share(2, (1, 1)));
     assert_eq!(cluster.retained(2), []);
-}
-
-#[tokio::test]
-async fn the_first_reshare_with_proofs_waits_for_the_coordinators_upgrade() {
-    let (mut cluster, _) = ready(3).await;
-    // This changes the drafts only: the nodes' links keep the older version until they restart.
-    cluster.version = POSSESSION_PROOFS;
-    let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
-    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::Version);
-}
-
-#[tokio::test]
-async fn an_upgraded_cluster_refuses_a_reshare_without_proofs() {
-    let (mut cluster, _) = ready(3).await;
-    let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
-    cluster.speak(POSSESSION_PROOFS).await;
-    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::Version);
 }

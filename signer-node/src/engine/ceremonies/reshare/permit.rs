@@ -114,18 +114,12 @@ impl Resharer {
             };
             let request =
                 ordered(&plan, &known_key.name, active, received.attempt().0, &local.roster);
-            // An order does not say whether proofs are used: the builds in the cluster decide that.
-            let request = if received.has_possession_proofs() {
-                request.map(Request::with_possession_proofs)
-            } else {
-                request
-            };
 
             let signed_at = statements.iter().map(issued_at).min().unwrap_or(WallTime::ZERO);
             (request, ReshareAuthority::Approved { plan, signed_at })
         };
 
-        let rebuilt = rebuilt.map_err(Failure::from)?;
+        let rebuilt = rebuilt.map_err(Failure::from)?.with_possession_proofs();
         if rebuilt.digest() != received.digest() {
             return Err(NodeRefusal::denied(
                 "this node's own record of the key and its own cluster file make another request",

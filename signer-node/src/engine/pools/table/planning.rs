@@ -79,7 +79,6 @@ impl PoolTable {
         mut all: BTreeSet<BTreeSet<NodeId>>,
         target: usize,
         mismatched: impl Fn(&Self, &BTreeSet<NodeId>) -> Vec<NodeId>,
-        supports_bulk: impl Fn(&BTreeSet<NodeId>) -> bool,
     ) -> (Vec<(BTreeSet<NodeId>, u8)>, BTreeSet<NodeId>) {
         let mut counts = BTreeMap::new();
         let mut disagreeing = BTreeSet::new();
@@ -98,9 +97,8 @@ impl PoolTable {
             if size >= goal {
                 pool.wanted = 0;
             } else if leads(local, &signers) {
-                let bulk = bulk_size(opened.max(pool.wanted / 2), pool.reduction);
+                let largest = bulk_size(opened.max(pool.wanted / 2), pool.reduction);
                 let mismatched_peers = mismatched(self, &signers);
-                let largest = if supports_bulk(&signers) { bulk } else { 1 };
                 if !mismatched_peers.is_empty() {
                     disagreeing.extend(mismatched_peers);
                 } else if let Some(count) = run_size(size, goal, largest, is_idle) {

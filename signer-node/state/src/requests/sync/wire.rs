@@ -11,9 +11,7 @@
 //! | 16 | a query: `u16be` bucket, `u64be` cutoff |
 //! | 17 | its page: the query, then as in 5 |
 //!
-//! Peers below frame version 7 know only 4 and 5.
-
-use quorate_proto::versions::ADMINISTRATION;
+//! This build asks only with 16. A node of 0.1.7 asks with 4 until it knows its peer's versions.
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::governance::replication::RECORDS;
@@ -25,19 +23,14 @@ const BARE_PAGE: u8 = 5;
 const QUERY: u8 = 16;
 const PAGE: u8 = 17;
 
-/// Returns whether a message's second byte marks a [`KeyQuery`].
+/// Returns whether a message's second byte marks a [`ReceivedQuery`].
 pub const fn is_key_query(kind: u8) -> bool {
     matches!(kind, BARE_QUERY | QUERY)
 }
 
 /// Returns whether a message's second byte marks a [`KeyPage`].
 pub const fn is_key_page(kind: u8) -> bool {
-    matches!(kind, BARE_PAGE | PAGE)
-}
-
-/// Returns whether a peer of this frame version repeats the query in its page.
-pub fn repeats_query(version: Option<u32>) -> bool {
-    version.is_some_and(|version| version >= ADMINISTRATION)
+    kind == PAGE
 }
 
 /// A query for a page of a peer's idempotency keys.
@@ -45,59 +38,93 @@ pub fn repeats_query(version: Option<u32>) -> bool {
 pub struct KeyQuery {
     /// The first bucket of the page.
     pub bucket: u16,
-    /// The cutoff time of the sync, which identifies it. Absent for an older peer.
-    pub cutoff_ms: Option<u64>,
+    /// The cutoff time of the sync, which identifies it.
+    pub cutoff_ms: u64,
 }
 
 impl KeyQuery {
-    /// Encodes the query for a peer of this frame version.
-    pub fn encode(self, version: Option<u32>) -> Vec<u8> {
-        let writer = Writer::new().u8(RECORDS);
-        match self.cutoff_ms {
-            Some(cutoff_ms) if repeats_query(version) => {
-                writer.u8(QUERY).u16(self.bucket).u64(cutoff_ms).finish()
-            }
-            _ => writer.u8(BARE_QUERY).u16(self.bucket).finish(),
-        }
+    /// Encodes the query.
+    pub fn encode(self) -> Vec<u8> {
+        self.header(QUERY).finish()
     }
 
-    /// Decodes a query of either form.
+    /// Decodes a query.
     pub fn decode(message: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("idempotency key query", message);
-        let [_, kind] = reader.array()?;
-        let bucket = reader.u16()?;
-        let cutoff_ms = if kind == QUERY { Some(reader.u64()?) } else { None };
+        let query = Self::read_header(&mut reader, QUERY)?;
         reader.finish()?;
-        Ok(Self { bucket, cutoff_ms })
+        Ok(query)
     }
 
     /// Encodes the answer from stored rows.
     pub fn answer(self, page: RowPage, knows_all_keys: bool) -> Vec<u8> {
-        let (rows, next_bucket) = page;
-        // The table also holds other rows, whose keys are not 32 bytes long.
-        let entries = rows.iter().filter_map(|(key, body)| {
-            let (request, _) = decode_binding(body).ok()?;
-            (key.len() == 32).then(|| [key.as_slice(), request.as_bytes()].concat())
-        });
-        let entries: Vec<Vec<u8>> = entries.collect();
-
-        let writer = Writer::new().u8(RECORDS);
-        let writer = match self.cutoff_ms {
-            Some(cutoff_ms) => writer.u8(PAGE).u16(self.bucket).u64(cutoff_ms),
-            None => writer.u8(BARE_PAGE),
-        };
-        writer
-            .u8(knows_all_keys.into())
-            .u16(next_bucket.unwrap_or_default())
-            .list(&entries)
-            .finish()
+        encode_page(self.header(PAGE), page, knows_all_keys)
     }
+
+    fn header(self, kind: u8) -> Writer {
+        Writer::new().u8(RECORDS).u8(kind).u16(self.bucket).u64(self.cutoff_ms)
+    }
+
+    fn read_header(reader: &mut Reader<'_>, kind: u8) -> Result<Self, Malformed> {
+        if reader.array()? != [RECORDS, kind] {
+            return Err(Malformed("idempotency key message"));
+        }
+        Ok(Self { bucket: reader.u16()?, cutoff_ms: reader.u64()? })
+    }
+}
+
+/// A query in either of the forms that peers send.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReceivedQuery {
+    /// A query with its cutoff.
+    Full(KeyQuery),
+    /// A query that has only its bucket.
+    Bare(u16),
+}
+
+impl ReceivedQuery {
+    /// Decodes a query.
+    pub fn decode(message: &[u8]) -> Result<Self, Malformed> {
+        match *message {
+            [RECORDS, BARE_QUERY, high, low] => Ok(Self::Bare(u16::from_be_bytes([high, low]))),
+            _ => KeyQuery::decode(message).map(Self::Full),
+        }
+    }
+
+    /// The first bucket of the page.
+    pub const fn bucket(self) -> u16 {
+        match self {
+            Self::Full(KeyQuery { bucket, .. }) | Self::Bare(bucket) => bucket,
+        }
+    }
+
+    /// Encodes the answer from stored rows, in the form of the query.
+    pub fn answer(self, page: RowPage, knows_all_keys: bool) -> Vec<u8> {
+        match self {
+            Self::Full(query) => query.answer(page, knows_all_keys),
+            Self::Bare(_) => {
+                encode_page(Writer::new().u8(RECORDS).u8(BARE_PAGE), page, knows_all_keys)
+            }
+        }
+    }
+}
+
+fn encode_page(header: Writer, page: RowPage, knows_all_keys: bool) -> Vec<u8> {
+    let (rows, next_bucket) = page;
+    // The table also holds other rows, whose keys are not 32 bytes long.
+    let entries = rows.iter().filter_map(|(key, body)| {
+        let (request, _) = decode_binding(body).ok()?;
+        (key.len() == 32).then(|| [key.as_slice(), request.as_bytes()].concat())
+    });
+    let entries: Vec<Vec<u8>> = entries.collect();
+
+    header.u8(knows_all_keys.into()).u16(next_bucket.unwrap_or_default()).list(&entries).finish()
 }
 
 /// A page of a peer's idempotency keys.
 pub struct KeyPage<'a> {
-    /// The query that it answers; an older peer does not say.
-    pub query: Option<KeyQuery>,
+    /// The query that it answers.
+    pub(crate) query: KeyQuery,
     /// Set if the peer knows all keys itself.
     pub(crate) knows_all_keys: bool,
     /// The bucket at which the next page starts; zero on the last page.
@@ -111,13 +138,10 @@ impl<'a> KeyPage<'a> {
         self.next_bucket == 0
     }
 
-    /// Decodes a page of either form.
+    /// Decodes a page.
     pub fn decode(message: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("idempotency key page", message);
-        let query = match reader.array()? {
-            [_, PAGE] => Some(KeyQuery { bucket: reader.u16()?, cutoff_ms: Some(reader.u64()?) }),
-            _ => None,
-        };
+        let query = KeyQuery::read_header(&mut reader, PAGE)?;
         let knows_all_keys = reader.u8()? == 1;
         let next_bucket = reader.u16()?;
         let entries = reader.list()?;
@@ -131,12 +155,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn older_peers_get_the_released_messages() {
-        let query = KeyQuery { bucket: 0x0102, cutoff_ms: Some(9) };
-        assert_eq!(query.encode(Some(ADMINISTRATION - 1)), [4, 4, 1, 2]);
-        assert_eq!(KeyQuery::decode(&query.encode(Some(ADMINISTRATION))), Ok(query));
-        let page = KeyQuery::decode(&[4, 4, 1, 2]).unwrap().answer((Vec::new(), Some(7)), true);
+    fn a_page_repeats_its_query() {
+        let query = KeyQuery { bucket: 0x0102, cutoff_ms: 9 };
+        assert_eq!(query.encode(), [4, 16, 1, 2, 0, 0, 0, 0, 0, 0, 0, 9]);
+
+        let received = ReceivedQuery::decode(&query.encode()).unwrap();
+        let page = received.answer((Vec::new(), Some(7)), true);
+        assert_eq!(page[..15], [4, 17, 1, 2, 0, 0, 0, 0, 0, 0, 0, 9, 1, 0, 7]);
+        assert_eq!(KeyPage::decode(&page).unwrap().query, query);
+    }
+
+    #[test]
+    fn a_bare_query_is_answered_but_a_bare_page_is_not_accepted() {
+        let received = ReceivedQuery::decode(&[4, 4, 1, 2]).unwrap();
+        assert_eq!(received.bucket(), 0x0102);
+
+        let page = received.answer((Vec::new(), Some(7)), true);
         assert_eq!(page[..5], [4, 5, 1, 0, 7]);
-        assert_eq!(KeyPage::decode(&page).unwrap().query, None);
+        assert!(KeyPage::decode(&page).is_err());
     }
 }
