@@ -142,6 +142,14 @@ fn shares_and_the_signer_have_no_runtime_store_clock_or_randomness() {
 }
 
 #[test]
+fn only_opening_a_store_reads_earlier_formats() {
+    for file in sources().iter().filter(|file| file.has("legacy")) {
+        let is_allowed = ["store", "store::open", "store::legacy"].contains(&file.module.as_str());
+        assert!(is_allowed, "{} uses a `legacy` module; convert the data at open", file.module);
+    }
+}
+
+#[test]
 fn no_component_knows_the_engine() {
     for file in sources().iter().filter(|file| file.module != "engine") {
         let forbidden = if file.is_in("engine") { "Engine" } else { "impl Engine" };

@@ -11,8 +11,9 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension as _, config::DbConfig};
 use super::draft::Draft;
 use super::head::Head;
 use super::keyed::Tags;
+use super::layout::{LAYOUT, make_table, make_tags};
+use super::legacy::migrate;
 use super::lock::Lock;
-use super::migrate::{LAYOUT, make_table, make_tags, migrate};
 use super::reader::Reader;
 use super::{
     Change, Row, Store, StoreError, Table, Wraps, disk_failed, log, parent, wraps, writer,

@@ -31,6 +31,7 @@
 //! | ignoring retired nodes | `authorize/retired_nodes.rs` |
 //! | debiting once; checking quota; archiving | `limits/ledger.rs`, `limits/ledger/` |
 //! | reservation proofs; refunds | `limits/proofs.rs` |
+//! | converting the rows of earlier builds | `legacy.rs` |
 //! | how long rows are kept | `retention.rs` |
 //! | keeping wall time and witnessed time apart | `time.rs` |
 //! | keeping the kinds of ids apart | `id.rs` |
@@ -51,6 +52,7 @@ pub mod governance;
 pub mod id;
 pub mod identity;
 pub mod keyring;
+pub mod legacy;
 pub mod limits;
 pub mod load;
 #[cfg(not(quorate_node_only))]

@@ -10,8 +10,6 @@
 
 pub(crate) mod holders;
 pub mod ledger;
-mod legacy;
-pub(crate) mod load;
 pub mod proofs;
 
 use std::collections::{BTreeMap, BTreeSet};

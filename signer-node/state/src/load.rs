@@ -18,9 +18,11 @@ use crate::identity::LocalNode;
 use crate::keyring::Keyring;
 use crate::keyring::record::{SharingRecord, append_sharing_record};
 use crate::keyring::retirement::load_retirements;
+use crate::legacy;
 use crate::limits::LimitState;
 use crate::limits::holders::NodeHistory;
-use crate::limits::load::load_ledger;
+use crate::limits::ledger::Ledger;
+use crate::limits::ledger::row::LedgerRow;
 use crate::requests::Requests;
 use crate::requests::intents::{IntentRecord, Intents};
 use crate::rows::{Change, Lookup, RowError, StoredRows, Table, damaged_row};
@@ -45,8 +47,7 @@ pub fn load_state<S>(
 
     let mut ledger = load_ledger(contents, &keyring)?;
     ledger.open_archive(Arc::clone(&disk))?;
-    // An earlier build told only a key's signers about its spending, so others start without it.
-    if !first_rows.is_empty() && nodes.lacks_history(&governance, &keyring) {
+    if !first_rows.is_empty() && legacy::lacks_spending(&nodes, &governance, &keyring) {
         first_rows
             .push(append_sharing_record(&SharingRecord::Late { before_ms: started_at.as_ms() }));
         ledger.mark_unknown_before(started_at);
@@ -140,12 +141,24 @@ pub fn resume_history(
         }
     }
 
-    // Use the time of the earlier build's last write, because the clock of this start may be wrong.
-    let at_ms = contents.mark().map_or(0, |checkpoint| checkpoint.wall_ms);
-    requests.set_upgrade_time(WallTime::from_ms(at_ms).nonzero());
-    let mut rows = requests.first_history_rows(WallTime::from_ms(at_ms));
-    rows.push(append_sharing_record(&SharingRecord::Upgraded { at_ms }));
-    Ok(rows)
+    Ok(legacy::start_history(requests, contents))
+}
+
+fn load_ledger<S>(contents: &dyn StoredRows, keyring: &Keyring<S>) -> Result<Ledger, RowError> {
+    let mut ledger = Ledger::default();
+    let threshold = legacy::assumed_threshold(keyring);
+    for row in contents.rows(Table::Ledger) {
+        let converted = legacy::convert_ledger_row(&row.key, &row.body, threshold);
+        let decoded = converted.unwrap_or_else(|| LedgerRow::decode(&row.body));
+        ledger.load(row.key.clone(), &decoded.map_err(damaged_row(Table::Ledger, row))?);
+    }
+    legacy::load_inherited_spending(&mut ledger, contents, keyring)?;
+
+    if let Some(origin) = keyring.origin() {
+        // A restored node has no quota in any window until it is cleared to sign.
+        ledger.mark_lost_before(origin.settled.unwrap_or(WitnessedTime::MAX));
+    }
+    Ok(ledger)
 }
 
 fn load_intents(contents: &dyn StoredRows) -> Result<Intents, RowError> {

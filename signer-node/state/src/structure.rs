@@ -41,9 +41,11 @@ fn modules_import_only_lower_layers() {
         "keyring",
         "limits",
         "requests retention",
-        "state",
+        "state legacy",
         "authorize load recode",
     ]);
     // An idempotency key binds a request whoever holds its signing key.
     graph.assert_imports(|user, used| (user, used) != ("requests", "keyring"));
+    // Code that decides knows only the current formats.
+    graph.assert_imports(|user, used| used != "legacy" || user == "load");
 }

@@ -13,7 +13,6 @@ use quorate_policy::internal::QuotaHolderHistory;
 
 use super::LimitState;
 use crate::governance::Governance;
-use crate::keyring::Keyring;
 use crate::keyring::record::{SharingRecord, append_sharing_record};
 use crate::rows::{Change, RowError, StoredRows, Table, damaged_row};
 use crate::time::{MAX_SKEW, TimeSpan, WallTime, WitnessedTime};
@@ -74,12 +73,9 @@ impl NodeHistory {
         Ok((Self { seen, missed_before }, changes))
     }
 
-    /// Returns whether there are wallets whose keys this node does not sign with. Used at the first
-    /// start on a store of an earlier build, which reported spending only to the signers.
-    pub(crate) fn lacks_history<S>(&self, governance: &Governance, keyring: &Keyring<S>) -> bool {
-        let mut keys = governance.keys();
+    /// Returns whether the only entry is dated to the start of the cluster.
+    pub(crate) fn is_as_old_as_cluster(&self) -> bool {
         matches!(self.seen.as_slice(), [(WitnessedTime::ZERO, _)])
-            && keys.any(|key| keyring.share(&key).is_none())
     }
 
     fn at(&self, now: WitnessedTime) -> Option<&BTreeSet<u16>> {

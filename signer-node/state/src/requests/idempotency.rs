@@ -28,7 +28,7 @@ use quorate_proto::internal::cause::Cause;
 use quorate_proto::v1::FailureCode;
 
 use super::Requests;
-use super::intents::{IntentRecord, SeenApproval, SeenIntent};
+use super::intents::{SeenApproval, SeenIntent};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::governance::Governance;
 use crate::id::{IdempotencyKey, RequestDigest};
@@ -56,7 +56,7 @@ pub(crate) struct Quorum {
     pub(crate) is_strict: bool,
 }
 
-pub(super) fn encode_binding(request: &RequestDigest, may_be_signed: bool) -> Vec<u8> {
+pub(crate) fn encode_binding(request: &RequestDigest, may_be_signed: bool) -> Vec<u8> {
     Writer::new().fixed(request.as_bytes()).u8(may_be_signed.into()).finish()
 }
 
@@ -67,16 +67,6 @@ pub(crate) fn decode_binding(body: &[u8]) -> Result<(RequestDigest, bool), Malfo
     let signed = reader.u8()?;
     reader.finish()?;
     Ok((request, signed == 1))
-}
-
-/// Extracts the key and its binding from a row of the intent log. The row does not record whether a
-/// share was released, so this assumes that one was.
-pub fn binding_of_announcement(body: &[u8]) -> Option<(IdempotencyKey, Vec<u8>)> {
-    match IntentRecord::decode(body) {
-        Ok(IntentRecord::Announced(seen)) => Some((seen.key, encode_binding(&seen.intent, true))),
-        Ok(IntentRecord::Withdrawn(_) | IntentRecord::Bound(_) | IntentRecord::Approved(_))
-        | Err(_) => None,
-    }
 }
 
 /// Builds the row that binds an idempotency key to a request.

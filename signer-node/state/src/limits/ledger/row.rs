@@ -27,9 +27,6 @@ use crate::time::{WallTime, WitnessedTime};
 
 const BAD: Malformed = Malformed("ledger row");
 
-/// The key length of rows from builds that reserved whole amounts; see [`LegacyRow`].
-const LEGACY_KEY_LEN: usize = 64;
-
 /// A row of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all rows are reservations; none is kept")]
@@ -83,18 +80,6 @@ pub struct ProofScope {
     pub members: BTreeSet<NodeId>,
 }
 
-/// A row of earlier builds, in which each signer reserved the whole amount.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LegacyRow {
-    pub(crate) intent: RequestDigest,
-    pub(crate) package: [u8; 32],
-    pub(crate) reserved_at: WitnessedTime,
-    pub(crate) expires_at: WallTime,
-    pub(crate) raw: [u8; 32],
-    pub(crate) conflicts: Vec<[u8; 32]>,
-    pub(crate) debits: Vec<Debit>,
-}
-
 impl LedgerRow {
     /// The request or round that the row is about.
     pub fn subject(&self) -> SubjectId {
@@ -138,7 +123,7 @@ impl LedgerRow {
         }
     }
 
-    /// Decodes the body of a row in the current format.
+    /// Decodes the body of a row.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("ledger row", bytes);
         let row = match reader.u8()? {
@@ -155,34 +140,6 @@ impl LedgerRow {
         };
         reader.finish()?;
         Ok(row)
-    }
-
-    /// Decodes a stored row. Rows of earlier builds are recognised by their keys; `threshold` is
-    /// the number of signers to assume for them.
-    pub(crate) fn decode_stored(
-        key: &[u8],
-        body: &[u8],
-        threshold: u16,
-    ) -> Result<Self, Malformed> {
-        if key.len() != LEGACY_KEY_LEN {
-            return Self::decode(body);
-        }
-
-        let legacy = LegacyRow::decode(body)?;
-        Ok(Self::Reserved(Reservation {
-            threshold,
-            intent: legacy.intent,
-            number: 0,
-            package: Some(legacy.package),
-            reserved_at: legacy.reserved_at,
-            expires_at: legacy.expires_at,
-            raw: legacy.raw,
-            conflicts: legacy.conflicts,
-            version: *legacy.intent.as_bytes(),
-            debits: legacy.debits,
-            quota_shares: BTreeMap::new(),
-            proof_scope: None,
-        }))
     }
 }
 
@@ -317,29 +274,12 @@ impl ProofScope {
     }
 }
 
-impl LegacyRow {
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let mut reader = Reader::new("ledger entry", bytes);
-        let legacy = Self {
-            intent: RequestDigest::from_bytes(reader.array()?),
-            package: reader.array()?,
-            reserved_at: WitnessedTime::from_ms(reader.u64()?),
-            expires_at: WallTime::from_ms(reader.u64()?),
-            raw: reader.array()?,
-            conflicts: digests(&mut reader)?,
-            debits: debits(&mut reader)?,
-        };
-        reader.finish()?;
-        Ok(legacy)
-    }
-}
-
-fn digests(reader: &mut Reader<'_>) -> Result<Vec<[u8; 32]>, Malformed> {
+pub(crate) fn digests(reader: &mut Reader<'_>) -> Result<Vec<[u8; 32]>, Malformed> {
     let listed = reader.list()?.into_iter();
     listed.map(|digest| digest.try_into().map_err(|_| BAD)).collect()
 }
 
-fn debits(reader: &mut Reader<'_>) -> Result<Vec<Debit>, Malformed> {
+pub(crate) fn debits(reader: &mut Reader<'_>) -> Result<Vec<Debit>, Malformed> {
     reader.list()?.into_iter().map(decode_debit).collect()
 }
 

@@ -15,10 +15,11 @@ use quorate_proto::clock::Now;
 use quorate_proto::internal::ReservationProof;
 
 use super::check::{LimitCheck, LimitRole};
-use super::row::{LedgerRow, LegacyRow, ProofScope, Reservation};
+use super::row::{LedgerRow, ProofScope, Reservation};
 use super::{ENTRY_RETENTION, Ledger, RefundStatus};
 use crate::codec::Writer;
 use crate::id::RequestDigest;
+use crate::legacy::convert_ledger_row;
 use crate::time::{NowExt as _, WallTime, WitnessedTime};
 
 const DAY_MS: u64 = 86_400_000;
@@ -150,7 +151,7 @@ fn every_row_has_one_encoding() {
     for row in rows {
         let bytes = row.encode();
         assert_eq!(LedgerRow::decode(&bytes).as_ref(), Ok(&row));
-        assert_eq!(LedgerRow::decode_stored(&row.key(), &bytes, 9).as_ref(), Ok(&row));
+        assert_eq!(convert_ledger_row(&row.key(), &bytes, 9), None);
         assert!(keys.insert(row.key()));
         for end in 0..bytes.len() {
             assert!(LedgerRow::decode(&bytes[..end]).is_err());
@@ -179,9 +180,8 @@ fn a_row_of_an_earlier_build_counts_as_the_share_of_one_signer() {
         .list(&[[4; 32]])
         .list(&[debit])
         .finish();
-    assert!(LegacyRow::decode(&body).is_ok());
     let key = [[1; 32], [2; 32]].concat();
-    let row = LedgerRow::decode_stored(&key, &body, 3).unwrap();
+    let row = convert_ledger_row(&key, &body, 3).expect("an earlier format").unwrap();
     let mut ledger = Ledger::default();
     ledger.record(&row);
     assert!(ledger.released(&request(1), &[2; 32]));

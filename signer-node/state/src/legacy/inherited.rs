@@ -18,64 +18,57 @@ use quorate_policy::id::WalletId;
 use quorate_policy::internal::{QuotaReservation, QuotaShare};
 use quorate_policy::ledger::ScopeKey;
 
+use super::ledger::lowest_threshold;
 use crate::codec::{Malformed, Reader};
+use crate::keyring::Keyring;
 use crate::keyring::record::{SharingPosition, SharingRecord};
+use crate::limits::ledger::Ledger;
 use crate::rows::{RowError, StoredRows, Table, damaged_row};
 use crate::time::WitnessedTime;
 
 const BAD: Malformed = Malformed("totals");
 
-/// The inherited spending in a store of an earlier build.
-#[derive(Debug, Default)]
-pub(crate) struct LegacyLimits {
-    /// The inherited spending, as one reservation for each point in time.
-    pub(crate) reservations: Vec<QuotaReservation>,
-    /// The time before which spending was not reported, or not by destination; `None` if all was.
-    pub(crate) unknown_before: Option<WitnessedTime>,
-}
-
 /// The inheritance of one sharing: the time up to which it was spent, and the spending if it was
 /// reported.
 type Inheritance = (WitnessedTime, Option<Vec<QuotaReservation>>);
 
-impl LegacyLimits {
-    /// Loads the inherited spending. `threshold` returns the number of signers of a key.
-    ///
-    /// # Errors
-    /// [`RowError::Damaged`].
-    pub(crate) fn read(
-        contents: &dyn StoredRows,
-        threshold: impl Fn(&KeyId) -> u16,
-    ) -> Result<Self, RowError> {
-        let mut joined: BTreeMap<(KeyId, SharingPosition), Inheritance> = BTreeMap::new();
-        for row in contents.rows(Table::Sharings) {
-            let damaged = damaged_row(Table::Sharings, row);
-            match SharingRecord::decode(&row.body).map_err(&damaged)? {
-                SharingRecord::Joined { key, position, before_ms } => {
-                    joined.insert((key, position), (WitnessedTime::from_ms(before_ms), None));
-                }
-                SharingRecord::Inherited { key, position, totals } => {
-                    let reported = decode(&totals, threshold(&key)).map_err(&damaged)?;
-                    if let Some((_, reservations)) = joined.get_mut(&(key, position)) {
-                        *reservations = reported;
-                    }
-                }
-                _ => {}
+/// Adds the inherited spending to the ledger. Where it was not reported, or not by destination, the
+/// ledger counts it as unknown.
+pub(crate) fn load_inherited_spending<S>(
+    ledger: &mut Ledger,
+    contents: &dyn StoredRows,
+    keyring: &Keyring<S>,
+) -> Result<(), RowError> {
+    let mut joined: BTreeMap<(KeyId, SharingPosition), Inheritance> = BTreeMap::new();
+    for row in contents.rows(Table::Sharings) {
+        let damaged = damaged_row(Table::Sharings, row);
+        match SharingRecord::decode(&row.body).map_err(&damaged)? {
+            SharingRecord::Joined { key, position, before_ms } => {
+                joined.insert((key, position), (WitnessedTime::from_ms(before_ms), None));
             }
-        }
-
-        let mut limits = Self::default();
-        // A key's last inheritance covers all earlier spending.
-        let latest: BTreeMap<KeyId, _> =
-            joined.into_iter().map(|((key, _), inheritance)| (key, inheritance)).collect();
-        for (joined_at, reservations) in latest.into_values() {
-            match reservations {
-                Some(reservations) => limits.reservations.extend(reservations),
-                None => limits.unknown_before = limits.unknown_before.max(Some(joined_at)),
+            SharingRecord::Inherited { key, position, totals } => {
+                let threshold = lowest_threshold(keyring, &key);
+                let reported = decode(&totals, threshold).map_err(&damaged)?;
+                if let Some((_, reservations)) = joined.get_mut(&(key, position)) {
+                    *reservations = reported;
+                }
             }
+            _ => {}
         }
-        Ok(limits)
     }
+
+    let mut inherited = Vec::new();
+    // A key's last inheritance covers all earlier spending.
+    let latest: BTreeMap<KeyId, _> =
+        joined.into_iter().map(|((key, _), inheritance)| (key, inheritance)).collect();
+    for (joined_at, reservations) in latest.into_values() {
+        match reservations {
+            Some(reservations) => inherited.extend(reservations),
+            None => ledger.mark_unknown_before(joined_at),
+        }
+    }
+    ledger.inherit(inherited);
+    Ok(())
 }
 
 /// Decodes the totals of each scope: a list of times with amounts and request counts. Returns

@@ -1,20 +1,18 @@
-//! The database layout and its migrations. They run in order, inside the transaction that opens the
-//! store.
+//! Migrates the database layouts of earlier builds. The migrations run in order, inside the
+//! transaction that opens the store, so no other module meets an earlier layout.
 //!
 //! A *log* is a table of chained rows that is read in full. A *keyed table* spreads its rows over
 //! buckets, each with its own tag (a MAC). The *head* record authenticates both kinds.
 
-use quorate_node_state::requests::idempotency::binding_of_announcement;
+use quorate_node_state::legacy::binding_of_announcement;
 use rusqlite::Connection;
 
 use super::head::{Extent, Head};
 use super::keyed::{self, Tags};
+use super::layout::{LAYOUT, make_table, make_tags};
 use super::open::{damaged, failed, meta, run};
 use super::{StoreError, Table, log};
 use crate::seal::Vault;
-
-/// The layout version; increased with every change of the layout.
-pub(super) const LAYOUT: i64 = 8;
 
 /// Migrates a store from layout `found` to the current one.
 pub(super) fn migrate(
@@ -46,23 +44,6 @@ pub(super) fn migrate(
     }
     let written = connection.pragma_update(None, "user_version", LAYOUT);
     written.map_err(|error| failed(&error))
-}
-
-/// Creates a table in the current layout.
-pub(super) fn make_table(connection: &Connection, table: Table) -> Result<(), StoreError> {
-    let name = table.name();
-    let sql = if table.is_keyed() {
-        format!("CREATE TABLE {name} ({}) STRICT, WITHOUT ROWID", keyed::COLUMNS)
-    } else {
-        format!("CREATE TABLE {name} ({}) STRICT", log::COLUMNS)
-    };
-    run(connection, &sql, ())
-}
-
-/// Creates the table of bucket tags.
-pub(super) fn make_tags(connection: &Connection) -> Result<(), StoreError> {
-    let sql = format!("CREATE TABLE tags ({}) STRICT, WITHOUT ROWID", keyed::TAG_COLUMNS);
-    run(connection, &sql, ())
 }
 
 /// Migrates layout 3, which had only logs, to 4: logs that grow with every payment become keyed
