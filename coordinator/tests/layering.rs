@@ -88,6 +88,15 @@ fn lower_layers_do_not_import_higher_ones() {
     assert!(!web.reaches("address_book", "http") && !web.reaches("address_book", "console"));
 }
 
+#[test]
+fn only_the_listed_steps_read_rows_of_earlier_releases() {
+    let readers =
+        ["store::steps::duplicates", "store::steps::ledger", "store::steps::search::entry"];
+    for file in sources("store").into_iter().filter(|file| file.has("legacy::")) {
+        assert!(readers.contains(&file.module.as_str()), "{} must not use `legacy`", file.module);
+    }
+}
+
 /// `tracing`'s own macros would log under the name of the layer's crate.
 #[test]
 fn every_layer_logs_under_the_released_targets() {

@@ -27,6 +27,7 @@
 //! | quota reservations; refunds | `store/steps/reservations.rs`; `store/steps/refunds.rs` |
 //! | lists and search | `store/steps/pages.rs`, `store/steps/search/` |
 //! | which pages join the books; forks; running sums | `store/steps/books/{append,sums}.rs` |
+//! | rows that only earlier releases wrote | `store/steps/legacy.rs` |
 //! | several coordinators on one database | `store/postgres/`, `store/steps/ownership.rs` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]

@@ -34,6 +34,7 @@ mod earlier;
 pub(super) mod event_table;
 mod hashes;
 mod ledger;
+mod legacy;
 pub(super) mod lifecycle;
 mod ownership;
 pub(super) mod pages;

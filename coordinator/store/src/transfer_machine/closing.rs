@@ -100,8 +100,9 @@ pub enum ClosingOutcome {
         /// Whether one of them says that observers ended a round.
         is_observed: bool,
     },
-    /// Older nodes cannot close a transfer. Instead, all members of the key have given these
-    /// verified commitments that they have signed nothing for it, and never will.
+    /// Nodes cannot close a transfer that expired before their upgrade to closing commitments.
+    /// Instead, all members of the key have given these verified commitments that they have signed
+    /// nothing for it, and never will.
     Waived(Vec<Bytes>),
     /// The transfer is not closed.
     Open(ClosingObstacle),

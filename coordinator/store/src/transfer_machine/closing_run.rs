@@ -1,8 +1,8 @@
 //! Decides what the nodes' answers in one try to close a transfer amount to.
 //!
 //! A transfer is closed by the closing commitments of a quorum, all given in answer to one call.
-//! The *fallback* is for nodes that were upgraded too late for the transfer, or not at all: the
-//! non-signing commitments of all members of the key can still make it void.
+//! The *fallback* is for nodes that were upgraded too late for the transfer: the non-signing
+//! commitments of all members of the key can still make it void.
 //!
 //! A *closing commitment* is a node's signed statement that it will never sign the transfer, and
 //! that every round of attempts which it has acknowledged ended unpaid. The quorum consists of

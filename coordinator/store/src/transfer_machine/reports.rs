@@ -64,7 +64,7 @@ impl NewReport {
 
         match self.unpaid.iter().find(|unpaid| unpaid.transfer_id == entry.transfer_id) {
             Some(named) => named.conflict_key == round.conflict_key,
-            // An older relayer names no key. It means the round's, unless a restored store has
+            // An entry that names no key means the round's, unless a restored store has
             // copied that key from the nodes, and the relayer may have chosen another.
             None => !round.is_recalled,
         }

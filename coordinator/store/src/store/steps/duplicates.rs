@@ -2,7 +2,7 @@
 //!
 //! `spent` maps the digest of the raw bytes to the first request for them. Unsigned Ethereum bytes
 //! do not contain their sender, so such a request also gets a row under a digest that covers it.
-//! Earlier builds read and write only the first kind of row.
+//! Earlier releases wrote only the first kind of row.
 
 use quorate_policy::{
     conflict::{ConflictKey, account_nonce},
@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 
 use super::{
-    Database, RequestId, StoreError, exists, ledger::View, params, read_cache::BoundQuery,
+    Database, RequestId, StoreError, ledger::View, legacy, params, read_cache::BoundQuery,
 };
 
 const INSERT: &str = "INSERT INTO spent (raw_hash, request) VALUES (?, ?)";
@@ -78,12 +78,5 @@ fn has_same_sender(
     if let Some(mut row) = recorded {
         return Ok(row.take::<[u8; 32]>(0)? == *nonce);
     }
-    // An earlier build stored `other` and then a replacement, which took over its row in `held`.
-    // It can be this sender's only if the wallet is the same or this sender has used the nonce.
-    exists(
-        db,
-        "SELECT 1 FROM request WHERE id = ?2 AND wallet = (SELECT wallet FROM request WHERE id = ?1) \
-         UNION SELECT 1 FROM held WHERE name = ?3 AND request <> ?1",
-        params![own.as_bytes(), other.as_bytes(), nonce],
-    )
+    legacy::may_have_same_sender(db, own, other, nonce)
 }

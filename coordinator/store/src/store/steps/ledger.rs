@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 
 use super::{
-    Database, Deferred, RequestId, Row, StoreError, duplicates, params,
+    Database, Deferred, RequestId, Row, StoreError, duplicates, legacy, params,
     read_cache::{BoundQuery, ReadCache},
     to_sql,
 };
@@ -144,26 +144,10 @@ impl<'c> View<'c> {
 /// Returns the part of a debit that is added to a running total. An unlimited allowance counts as
 /// 2^256 - 1, after which no other debit would fit, so at most 2^192 - 1 is recorded. The nodes
 /// count the whole amount.
-fn recorded(amount: Amount) -> Amount {
+pub(super) fn recorded(amount: Amount) -> Amount {
     let mut cap = [0xff; 32];
     cap.iter_mut().take(8).for_each(|byte| *byte = 0);
     amount.min(Amount::from_be_bytes(cap))
-}
-
-/// Caps the debits that an older build recorded in full, and returns the scope's new total.
-fn cap_old_debits(db: &dyn Database, scope: &str) -> Result<Amount, StoreError> {
-    let mut total = Amount::ZERO;
-    for mut row in
-        db.rows("SELECT seq, amount FROM debit WHERE scope = ? ORDER BY seq", params![scope])?
-    {
-        let (seq, amount): (i64, _) = (row.take(0)?, recorded(Amount::from_be_bytes(row.take(1)?)));
-        total = total.saturating_add(amount);
-        db.change(
-            "UPDATE debit SET amount = ?, total = ? WHERE scope = ? AND seq = ?",
-            params![amount.to_be_bytes(), total.to_be_bytes(), scope, seq],
-        )?;
-    }
-    Ok(total)
 }
 
 const BACKWARDS: StoreError = StoreError::Damaged("a running total of the ledger decreases");
@@ -248,7 +232,7 @@ impl<'db> NewDebits<'db> {
             let last = last.wait()?;
             let total = match last.total.checked_add(amount) {
                 Some(total) => total,
-                None => cap_old_debits(db, &scope)?.saturating_add(amount),
+                None => legacy::cap_debits(db, &scope)?.saturating_add(amount),
             };
 
             db.change(

@@ -8,10 +8,7 @@ use quorate_policy::{
     conflict::exclusive_keys,
     document::Document,
     intent::{Intent, SignedIntent},
-    internal::{
-        deposit::resolve_sender,
-        summary::{Summary, decode_intent},
-    },
+    internal::{deposit::resolve_sender, summary::decode_intent},
     transaction::{Transaction, Transfer},
 };
 use quorate_proto::v1;
@@ -20,7 +17,7 @@ use crate::store::{
     RequestId, StoreError,
     search::{KeyFinder, terms},
     sql::{AsParam, Database, Row, Value, params},
-    steps::{conflicts, hashes},
+    steps::{conflicts, hashes, legacy},
 };
 
 /// Maximum requests, intent bytes and transfers per batch. Payments wait while a batch is written.
@@ -193,9 +190,8 @@ impl<'a> Gatherer<'a> {
     fn decode(&self, intent: &Intent, policy: &Bytes) -> Option<Transaction> {
         let document = self.policies.get(policy)?.as_ref()?;
         let keys = (self.keys)(&resolve_sender(document, intent).ok()?.wallet.key_id)?;
-        // An older build may have signed a payment that this one refuses.
-        let signed_earlier = || Some(Summary::v1(document, intent, &*keys)?.transaction);
-        decode_intent(document, intent, &*keys).ok().or_else(signed_earlier)
+        let decoded = decode_intent(document, intent, &*keys).ok();
+        decoded.or_else(|| legacy::decode_payment(document, intent, &*keys))
     }
 }
 

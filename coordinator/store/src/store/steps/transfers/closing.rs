@@ -1,8 +1,8 @@
 //! Reads and writes the table `transfer_closing`: the nodes' answers, and the schedule of tries.
 //!
 //! *Closing* asks the nodes to commit never to sign a transfer that has been denied, cancelled or
-//! has expired. It is repeated with a back-off. Older nodes give *non-signing commitments* instead,
-//! which are stored as `waivers`.
+//! has expired. It is repeated with a back-off. Nodes that were upgraded too late for the transfer
+//! give *non-signing commitments* instead, which are stored as `waivers`.
 
 use prost::{Message as _, bytes::Bytes};
 use serde::Deserialize;
