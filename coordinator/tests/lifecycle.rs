@@ -7,4 +7,5 @@ mod limits;
 mod pairs;
 mod reshare;
 mod retired_nodes;
+mod summaries;
 mod world;

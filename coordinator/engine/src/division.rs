@@ -45,7 +45,7 @@ pub(crate) struct Nodes {
     pub(crate) offline: BTreeSet<u16>,
     /// Quota holders and members that are connected and do not answer.
     pub(crate) silent: BTreeSet<u16>,
-    /// Reachable nodes that reserve quota only while signing and issue no reservation proofs.
+    /// Nodes that have failed to give a reservation proof for this request, and are not asked again.
     pub(crate) mute: BTreeSet<u16>,
     /// Nodes that reported insufficient quota without saying how much remains.
     pub(crate) full: BTreeSet<u16>,

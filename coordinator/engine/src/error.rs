@@ -101,10 +101,8 @@ mod tests {
     use super::*;
     use quorate_coordinator_store::state::State;
 
-    /// Released clients find the holder only in these sentences, and would otherwise report a
-    /// repeated payment as a conflict.
     #[test]
-    fn a_taken_key_names_its_holder_in_the_metadata_and_in_the_released_sentence() {
+    fn a_taken_key_names_its_holder_in_the_metadata_and_in_the_message() {
         let (existing, id) = (RequestId::from_bytes([0xab; 32]), "ab".repeat(32));
         for (error, sentence) in [
             (
@@ -120,7 +118,6 @@ mod tests {
         ] {
             let status = tonic::Status::from(SubmitError::from(error));
             assert_eq!(Failure::from(&status).message, sentence);
-            assert_eq!(quorate_proto::convert::holder_of_key(&sentence), Some(id.as_str()));
             let holder = status.metadata().get_bin("quorate-key-holder-bin").unwrap();
             assert_eq!(holder.to_bytes().unwrap().as_ref(), [0xab; 32]);
         }

@@ -1,6 +1,6 @@
 //! Validates a submitted intent before anything is stored, and builds its policy evaluation.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{cell::RefCell, fmt, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{
@@ -16,7 +16,7 @@ use quorate_policy::{
     internal::{
         SummaryVersion,
         deposit::{resolve_sender, wallet_id},
-        summary::{Summaries, decode_intent, details},
+        summary::{Summaries, Summary, decode_intent, details},
         transfers::{
             FirstSeen, PayloadKind, acknowledgement_quorum, authenticate, evaluate_with,
             has_approval_delay, obligations, time_key_of,
@@ -374,27 +374,29 @@ fn no_division() -> v1::Reason {
     }
 }
 
-impl Intake {
-    /// Renders its details in the cluster's version. Older coordinators compare approvals with the
-    /// stored lines.
-    pub(crate) fn in_version(mut self, policy: &Installed, version: SummaryVersion) -> Self {
-        if version == SummaryVersion::V1
-            && let Ok(summaries) = self.summaries(policy)
-        {
-            self.lines = summaries.get(version).lines.details().to_vec();
-        }
-        self
-    }
+fn undecodable(error: &impl fmt::Display) -> Failure {
+    refuse(FailureCode::Denied, error.to_string(), "do not approve it; tell its initiator")
+}
 
-    /// Renders the coordinator's own summaries of the request.
+impl Intake {
+    /// Renders the coordinator's own summary of the request.
     ///
     /// # Errors
     /// `DENIED` for a transaction that does not decode.
-    pub(crate) fn summaries(&self, policy: &Installed) -> Result<Summaries, Failure> {
+    pub(crate) fn summary(&self, policy: &Installed) -> Result<Summary, Failure> {
         let keys = PackageKeys(&self.key.package);
-        Summaries::new(policy.document(), self.signed.intent(), &keys).map_err(|error| {
-            refuse(FailureCode::Denied, error.to_string(), "do not approve it; tell its initiator")
-        })
+        Summary::v2(policy.document(), self.signed.intent(), &keys)
+            .map_err(|error| undecodable(&error))
+    }
+
+    /// Renders every version of the summary whose approvals count.
+    ///
+    /// # Errors
+    /// Those of [`Self::summary`].
+    pub(crate) fn accepted_summaries(&self, policy: &Installed) -> Result<Summaries, Failure> {
+        let keys = PackageKeys(&self.key.package);
+        Summaries::new(policy.document(), self.signed.intent(), &keys)
+            .map_err(|error| undecodable(&error))
     }
 
     /// Returns the row to store.

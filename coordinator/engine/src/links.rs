@@ -16,7 +16,7 @@ use quorate_core::{
 };
 use quorate_proto::{
     v1::node_frame,
-    versions::{self, TooFarApart, Versions},
+    versions::{TooFarApart, Versions},
 };
 use tokio::sync::{Semaphore, mpsc};
 
@@ -32,6 +32,7 @@ mod silence;
 mod streams;
 mod witnesses;
 
+pub(crate) use handshake::version_refusal;
 pub(crate) use link::{CallError, Link};
 pub(crate) use recovery::RecoveryStreams;
 pub use service::LinkService;
@@ -61,8 +62,6 @@ pub struct Links {
     roster: Arc<Roster>,
     config: config::Links,
     live: RwLock<BTreeMap<u16, Arc<Link>>>,
-    /// The frame version of each node's latest link, which outlasts the link.
-    last_versions: RwLock<BTreeMap<u16, u32>>,
     /// Nodes whose last handshake was refused because the two builds share no frame version.
     apart: RwLock<BTreeMap<u16, TooFarApart>>,
     /// Nodes that the policy in force has retired.
@@ -88,7 +87,6 @@ impl Links {
             roster,
             config,
             live,
-            last_versions: RwLock::default(),
             apart: RwLock::default(),
             retired: RwLock::default(),
             reports,
@@ -153,30 +151,8 @@ impl Links {
         self.get(index).map(|link| link.versions()).or_else(apart)
     }
 
-    /// Returns whether every member had at least this frame version when it last connected.
-    pub(crate) fn all_support(&self, needed: u32) -> bool {
-        let known = self.last_versions.read().unwrap_or_else(PoisonError::into_inner);
-        self.members().all(|index| known.get(&index.get()).is_some_and(|it| *it >= needed))
-    }
-
-    /// Describes what a node's build cannot do, and the next step.
-    pub(crate) fn behind(&self, index: u16) -> Option<(String, String)> {
-        if let Some(apart) = self.incompatibility(index) {
-            let what =
-                format!("it supports frame {} and the coordinator {}", apart.theirs, apart.ours);
-            let node = format!("node {index}");
-            let older = apart.older("the coordinator", &node);
-            return Some((what, format!("upgrade {older}")));
-        }
-        let off: Vec<&str> = versions::off_at(self.get(index)?.version()).collect();
-        (!off.is_empty()).then(|| {
-            let what = format!("its build is older and lacks {}", off.join("; "));
-            let next = "`quorate cluster upgrade-check` says when to upgrade it";
-            (what, next.to_owned())
-        })
-    }
-
-    fn incompatibility(&self, index: u16) -> Option<TooFarApart> {
+    /// Returns why a node's last handshake was refused, if it had no version in common.
+    pub(crate) fn incompatibility(&self, index: u16) -> Option<TooFarApart> {
         let apart = self.apart.read().unwrap_or_else(PoisonError::into_inner);
         apart.get(&index).copied()
     }
@@ -192,9 +168,6 @@ impl Links {
 
     /// Registers an authenticated link, and closes the node's older link, if any.
     fn register(&self, link: &Arc<Link>) {
-        let mut versions = self.last_versions.write().unwrap_or_else(PoisonError::into_inner);
-        versions.insert(link.index(), link.version());
-        drop(versions);
         let old = {
             let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
             live.insert(link.index(), Arc::clone(link))

@@ -19,10 +19,7 @@ use quorate_coordinator_store::{
     log,
     store::{FailedSet, RequestId, bookings::Plan},
 };
-use quorate_core::{
-    envelope,
-    id::{KeyId, Purpose},
-};
+use quorate_core::id::{KeyId, Purpose};
 use quorate_policy::{
     evaluate::Approved,
     keepers::Keepers,
@@ -340,8 +337,7 @@ impl Signing {
     pub(crate) async fn sign(self: &Arc<Self>, job: &SigningJob) -> Outcome {
         let tasks: Vec<(u32, &Task)> = (0..).zip(job.approved.tasks()).collect();
         // A retry takes small groups in case a large one was too much for a node.
-        let is_large =
-            tasks.len() > SMALL_GROUP && !job.is_retry && self.all_take_batches(&job.key);
+        let is_large = tasks.len() > SMALL_GROUP && !job.is_retry;
         let mut ended = Vec::with_capacity(tasks.len());
         let (mut rest, mut patience) = (tasks.as_slice(), self.config.answer_timeout);
         while !rest.is_empty() {
@@ -359,10 +355,6 @@ impl Signing {
             }
         }
         merge(ended)
-    }
-
-    fn all_take_batches(&self, key: &Key) -> bool {
-        self.members(key).iter().all(|link| link.takes_batches())
     }
 
     /// Runs tasks concurrently with the same signers. Their nonces are gathered first and their
@@ -471,8 +463,6 @@ impl Signing {
         link: &Link,
     ) -> Result<pools::PooledCommitment, CallError> {
         let envelope = self.fetch(key, link, 1).await?.into_iter().next();
-        // Signers of an older build cannot read a batch-signed one.
-        let envelope = envelope.filter(|bytes| bytes.first() == Some(&envelope::VERSION));
         let ready = envelope.and_then(|bytes| pools::open(self.links.roster(), key, link, bytes));
         ready.ok_or(CallError::WrongKind)
     }

@@ -19,10 +19,16 @@ use quorate_core::{
     testing::{Signers, rng},
     verify,
 };
-use quorate_policy::intent::SignedIntent;
-use quorate_proto::v1::{
-    self, Failure, FailureCode, NodeFrame, RequestState, coordinator_frame::Body as Call,
-    node_frame::Body as Answer,
+use quorate_policy::{
+    approval::Decision, document::Document, intent::SignedIntent, internal::summary::Summaries,
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    internal::link::{self, NodeFrame},
+    v1::{
+        self, Failure, FailureCode, RequestState, coordinator_frame::Body as Call,
+        node_frame::Body as Answer,
+    },
 };
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
@@ -31,8 +37,8 @@ use tokio::sync::mpsc;
 mod blame;
 
 use super::{
-    cluster::{Cluster, Running, start_again, start_with, submission},
-    node::{greet, wait_connected},
+    cluster::{Cluster, Running, start_again, start_with, submission, vote},
+    node::{VERSION, answer_query, greet, unsolicited, wait_connected},
     quota::{LIMIT, QuotaLedger},
 };
 
@@ -138,6 +144,7 @@ impl Actor {
                 ..Default::default()
             }),
             Call::InstallPolicy(_) => Answer::PolicyState(v1::PolicyState::default()),
+            Call::RecordsQuery(_) => no(FailureCode::Unavailable, Vec::new()),
             Call::FillPool(_) if script == Script::Silent => return None,
             Call::FillPool(_) if script == Script::LacksPresignatures => {
                 no(FailureCode::Unavailable, Vec::new())
@@ -310,11 +317,16 @@ async fn connect(
                 if matches!(frame.body, Some(Call::RoomQuery(_))) {
                     asked.store(true, Ordering::Relaxed);
                 }
-                let answer = frame.body.and_then(|body| actor.answer(body));
-                let Some(answer) = answer.filter(|_| frame.call_id != 0) else {
+                let call_id = frame.call_id;
+                let answer = match frame.into_call().expect("a known call") {
+                    link::Call::Body(body) => actor.answer(body).map(link::Answer::Body),
+                    link::Call::Query(query) => Some(answer_query(&query)),
+                    link::Call::Transfer(_) => None,
+                };
+                let Some(answer) = answer.filter(|_| call_id != 0) else {
                     continue;
                 };
-                let answer = NodeFrame { version: 1, call_id: frame.call_id, body: Some(answer) };
+                let answer = NodeFrame::new(VERSION, call_id, answer);
                 if out.send(answer).await.is_err() {
                     return;
                 }
@@ -413,6 +425,29 @@ async fn two_of_three_sign_for_ethereum_and_the_answer_survives_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_gets_version_2_of_the_summary_and_an_approval_of_version_1_counts() {
+    let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
+    let policy = cluster.install_policy(&running).await;
+    let _nodes = connect(&cluster, &running, &peers(&cluster), [Script::Honest; 3]).await;
+    let intent = cluster.intent(1, 5_000_000);
+    let document = Document::parse(cluster.policy().as_bytes()).expect("a policy");
+    let keys = PackageKeys(cluster.shares[0].public());
+    let summaries = Summaries::new(&document, &intent, &keys).expect("decodes");
+    let version_1 = summaries.v1.expect("version 1 counts").lines;
+    assert_ne!(version_1.details(), summaries.v2.lines.details());
+
+    let mut client = cluster.client(&running).await;
+    let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
+    assert_eq!(status.state(), RequestState::Announced);
+    assert_eq!(status.intent_lines, summaries.v2.lines.details());
+
+    let signed_statement = vote("alice", &intent, &policy, Decision::Approve, version_1.details());
+    let approval = v1::ApproveRequest { request_id: status.request_id, signed_statement };
+    let approved = client.approve(approval).await.expect("counts").into_inner();
+    assert_ne!(approved.state(), RequestState::Announced, "{approved:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
@@ -500,9 +535,8 @@ async fn an_accusation_separates_two_nodes_and_both_still_sign_with_others() {
         session: vec![7; 32].into(),
         at_ms: now_ms(),
     };
-    let say = |body| NodeFrame { version: 1, call_id: 0, body: Some(body) };
     for _ in 0..40 {
-        nodes[0].say.send(say(Answer::PairAlarm(alarm.clone()))).await.expect("open");
+        nodes[0].say.send(unsolicited(Answer::PairAlarm(alarm.clone()))).await.expect("open");
     }
     wait_alarm(&cluster).await;
     for node in &nodes {

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use prost::bytes::Bytes;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{
     frost::{self, Package, Pool, SignatureShare, SigningRequest, Tweak, wire},
@@ -20,11 +21,17 @@ use quorate_core::{
 use quorate_policy::{intent::SignedIntent, internal::transfers::transaction_of};
 use quorate_proto::{
     channel::identity::Role,
-    link::{Receipt, hello_digest},
-    v1::{
-        self, CoordinatorFrame, Failure, FailureCode, NodeFrame, coordinator_frame, node_frame,
-        node_link_client::NodeLinkClient,
+    internal::{
+        cause::Cause,
+        link::{
+            Answer, Ballot, Call, CoordinatorFrame, CopyPage, NodeFrame, TransferHistory,
+            node_link_client::NodeLinkClient, node_query, node_reply, transfer_call,
+        },
+        non_signing::NonSigningSubject,
     },
+    link::{Receipt, hello_digest},
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+    versions::{GREETING, Versions},
 };
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
@@ -38,12 +45,15 @@ use super::{
     quota::QuotaLedger,
 };
 
+/// The protocol version of every scripted node's link.
+pub(crate) const VERSION: u32 = Versions::OURS.highest();
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Script {
     Honest,
     /// Honest, and reports that it follows the policy with this hash.
     ReportsPolicy([u8; 32]),
-    /// Honest, and answers a freeze as an older build does after its unfreeze.
+    /// Honest, and refuses a freeze because it has been lifted.
     Thawed,
     /// Sends shares that are wrong.
     Lies,
@@ -57,8 +67,8 @@ pub(crate) enum Script {
     Stalls,
     /// Honest, but takes a second for each share.
     Slow,
-    /// Honest, and holds quota of the policy's limit. The other behaviours model builds without
-    /// quota accounting.
+    /// Honest, and holds quota of the policy's limit. The other behaviours refuse calls about
+    /// quota.
     Keeps,
     /// The same, but refuses every signature.
     KeepsAndRefuses(FailureCode),
@@ -115,6 +125,10 @@ struct Actor {
     share: Arc<KeyShare>,
     roster: Roster,
     boot_id: [u8; 16],
+    /// The digest of the governance records that the coordinator had when the node connected.
+    records: Bytes,
+    /// The latest signing call that presented its request.
+    presented: v1::Sign,
     generation: Arc<Mutex<Option<Generation>>>,
     pool: Pool,
     script: Arc<Mutex<Script>>,
@@ -139,7 +153,7 @@ pub(crate) fn roster(cluster: &Cluster) -> Roster {
     Roster::new(members).expect("valid")
 }
 
-/// Builds the hello of node `index`, as a build that names no version.
+/// Builds the hello of node `index`.
 pub(crate) fn hello(cluster: &Cluster, index: u16, boot_id: [u8; 16]) -> v1::Hello {
     let identity = &cluster.identities[usize::from(index) - 1];
     v1::Hello {
@@ -148,7 +162,8 @@ pub(crate) fn hello(cluster: &Cluster, index: u16, boot_id: [u8; 16]) -> v1::Hel
         index: index.into(),
         boot_id: boot_id.to_vec().into(),
         software: "test".into(),
-        ..v1::Hello::default()
+        lowest_version: VERSION,
+        highest_version: VERSION,
     }
 }
 
@@ -178,7 +193,7 @@ pub(crate) async fn greet_with(
     let boot_id: [u8; 16] = hello.boot_id.as_ref().try_into().expect("16 bytes");
     let mut client = NodeLinkClient::new(cluster.channel(Role::Node(index), running).await);
     let (out, outgoing) = mpsc::channel(256);
-    let frame = |body| NodeFrame { version: 1, call_id: 0, body: Some(body) };
+    let frame = |body| NodeFrame::new(GREETING, 0, Answer::Body(body));
     out.send(frame(node_frame::Body::Hello(hello))).await.expect("open");
     let mut stream = client.link(ReceiverStream::new(outgoing)).await?.into_inner();
     let first = stream.message().await?.expect("a challenge");
@@ -225,6 +240,8 @@ impl Node {
         let mut boot_id = [0; 16];
         getrandom::fill(&mut boot_id).expect("random");
         let identity = Arc::clone(&cluster.identities[position]);
+        let info = cluster.client(running).await.get_cluster(v1::ClusterQuery {}).await;
+        let records = info.expect("answers").into_inner().records;
         let (out, stream) =
             greet(cluster, running, index, &identity, boot_id).await.expect("greets");
         let script = Arc::new(Mutex::new(script));
@@ -235,6 +252,8 @@ impl Node {
             share: Arc::clone(&cluster.shares[position]),
             roster: roster(cluster),
             boot_id,
+            records,
+            presented: v1::Sign::default(),
             generation,
             pool: Pool::new(),
             script: Arc::clone(&script),
@@ -291,9 +310,29 @@ pub(crate) async fn wait_connected(cluster: &Cluster, running: &Running, count: 
     }
 }
 
-/// The answer of an older build to a call that it does not know.
-fn unknown_call() -> node_frame::Body {
-    node_frame::Body::Failure(Failure::new(FailureCode::Malformed, "a frame without a known body"))
+/// Builds a frame that answers no call.
+pub(crate) fn unsolicited(body: node_frame::Body) -> NodeFrame {
+    NodeFrame::new(VERSION, 0, Answer::Body(body))
+}
+
+pub(crate) fn refuse(code: FailureCode, cause: Cause) -> Answer {
+    Answer::Refusal(Box::new(Failure::new(code, "scripted refusal")), cause)
+}
+
+/// Answers a query as a node that holds no policy version and no copies of transfers.
+pub(crate) fn answer_query(query: &node_query::Kind) -> Answer {
+    Answer::Reply(match query {
+        node_query::Kind::Ballot(_) => node_reply::Kind::Ballot(Ballot::default()),
+        node_query::Kind::History(_) => {
+            node_reply::Kind::History(TransferHistory { is_complete: true, ..Default::default() })
+        }
+        node_query::Kind::Copies(_) => {
+            node_reply::Kind::Copies(CopyPage { is_complete: true, ..Default::default() })
+        }
+        node_query::Kind::Capacity(_) | node_query::Kind::Backups(_) => {
+            return refuse(FailureCode::Unavailable, Cause::Unspecified);
+        }
+    })
 }
 
 /// The same share in an envelope whose version this build does not know.
@@ -322,31 +361,86 @@ pub(crate) fn receipt(identity: &IdentityKey, signed_intent: &[u8]) -> v1::Recei
 impl Actor {
     async fn run(mut self, out: mpsc::Sender<NodeFrame>, mut stream: Streaming<CoordinatorFrame>) {
         while let Ok(Some(frame)) = stream.message().await {
-            let Some(body) = frame.body else { continue };
-            let is_slow = *self.script.lock().expect("lock") == Script::Slow;
-            if is_slow && matches!(body, coordinator_frame::Body::Sign(_)) {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
-            let asks_for_proof =
-                matches!(&body, coordinator_frame::Body::Announce(call) if !call.parts.is_empty());
-            while asks_for_proof && *self.script.lock().expect("lock") == Script::KeepsAndHangs {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            if let Some(body) = self.answer(body) {
-                let answer = NodeFrame { version: 1, call_id: frame.call_id, body: Some(body) };
-                if frame.call_id != 0 && out.send(answer).await.is_err() {
-                    return;
+            let call_id = frame.call_id;
+            let answer = match frame.into_call().expect("a known call") {
+                Call::Query(query) => Some(answer_query(&query)),
+                Call::Transfer(call) => Some(self.answer_about_transfer(&call)),
+                Call::Body(coordinator_frame::Body::Waive(call)) => {
+                    let signed = SignedIntent::decode(&call.signed_intent).expect("decodes");
+                    Some(self.waive(&NonSigningSubject { signed, round: None }))
                 }
+                Call::Body(body) => {
+                    self.delay(&body).await;
+                    self.answer(body).map(Answer::Body)
+                }
+            };
+
+            if let Some(answer) = answer
+                && call_id != 0
+                && out.send(NodeFrame::new(VERSION, call_id, answer)).await.is_err()
+            {
+                return;
             }
         }
+    }
+
+    fn script(&self) -> Script {
+        *self.script.lock().expect("lock")
+    }
+
+    /// Waits for as long as the script delays a call.
+    async fn delay(&self, body: &coordinator_frame::Body) {
+        if self.script() == Script::Slow && matches!(body, coordinator_frame::Body::Sign(_)) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        let asks_for_proof =
+            matches!(body, coordinator_frame::Body::Announce(call) if !call.parts.is_empty());
+        while asks_for_proof && self.script() == Script::KeepsAndHangs {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Answers as a node that was upgraded too late to close the transfer.
+    fn answer_about_transfer(&self, call: &transfer_call::Kind) -> Answer {
+        match call {
+            transfer_call::Kind::Close(_) => refuse(FailureCode::Conflict, Cause::PredatesUpgrade),
+            transfer_call::Kind::WaiveRound(call) => {
+                let subject = NonSigningSubject::of_round(&call.signed_transfer, call.round);
+                self.waive(&subject.expect("a round"))
+            }
+        }
+    }
+
+    fn waive(&self, subject: &NonSigningSubject) -> Answer {
+        if !self.script().keeps() {
+            return refuse(FailureCode::Unavailable, Cause::Unspecified);
+        }
+        let mut books = self.books.lock().expect("lock");
+        match books.waive(&self.identity, self.share.public(), subject) {
+            Ok(commitment) => {
+                Answer::Body(node_frame::Body::Waiver(v1::Waiver { waiver: commitment.into() }))
+            }
+            Err(failure) => Answer::Refusal(Box::new(failure), Cause::MayBeSigned),
+        }
+    }
+
+    /// Restores the request, which a later call of the same batch omits.
+    fn with_request(&mut self, sign: v1::Sign) -> v1::Sign {
+        if sign.signed_intent.is_empty() {
+            let v1::Sign { commitments, attempt, task, .. } = sign;
+            return v1::Sign { commitments, attempt, task, ..self.presented.clone() };
+        }
+        self.presented.clone_from(&sign);
+        sign
     }
 
     fn answer(&mut self, body: coordinator_frame::Body) -> Option<node_frame::Body> {
         use coordinator_frame::Body as Call;
         use node_frame::Body as Answer;
-        let script = *self.script.lock().expect("lock");
+        let script = self.script();
         match body {
-            Call::StatusQuery(_) => Some(Answer::Status(self.status())),
+            Call::StatusQuery(_) | Call::Records(_) => Some(Answer::Status(self.status())),
+            Call::RecordsQuery(_) => Some(Answer::Records(v1::Records::default())),
             Call::InstallPolicy(_) => Some(Answer::PolicyState(v1::PolicyState::default())),
             Call::StartDkg(start) => Some(Answer::DkgProgress(self.generate(&start))),
             Call::DkgCertificate(certificate) => {
@@ -358,9 +452,11 @@ impl Actor {
                 generation.stopped |= generation.request_id == Some(stop.key_id.to_vec());
                 Some(Answer::ReshareProgress(v1::ReshareProgress::default()))
             }
+            Call::Order(_) if script == Script::Thawed => {
+                Some(Answer::Failure(Failure::new(FailureCode::Conflict, "it has been lifted")))
+            }
             Call::Order(_) => {
-                let frozen = script != Script::Thawed;
-                Some(Answer::FreezeState(v1::FreezeState { frozen, ..Default::default() }))
+                Some(Answer::FreezeState(v1::FreezeState { frozen: true, ..Default::default() }))
             }
             Call::Announce(announce) => {
                 self.announced.fetch_add(1, Ordering::Relaxed);
@@ -379,22 +475,13 @@ impl Actor {
                 }
                 Some(Answer::Receipt(receipt))
             }
-            Call::Records(_) => Some(unknown_call()),
-            Call::RoomQuery(_) | Call::Waive(_) | Call::GiveBack(_) if !script.keeps() => {
-                Some(unknown_call())
+            Call::RoomQuery(_) | Call::GiveBack(_) if !script.keeps() => {
+                Some(Answer::Failure(Failure::new(FailureCode::Unavailable, "scripted refusal")))
             }
             Call::RoomQuery(query) => {
                 let mut books = self.books.lock().expect("lock");
                 books.has_told = true;
                 Some(Answer::Booked(books.quota_usage(&query)))
-            }
-            Call::Waive(waive) => {
-                let mut books = self.books.lock().expect("lock");
-                let waived = books.waive(&self.identity, self.share.public(), &waive);
-                Some(match waived {
-                    Ok(commitment) => Answer::Waiver(v1::Waiver { waiver: commitment.into() }),
-                    Err(failure) => Answer::Failure(failure),
-                })
             }
             Call::GiveBack(call) => {
                 let mut books = self.books.lock().expect("lock");
@@ -409,6 +496,7 @@ impl Actor {
                 sharing: None,
             })),
             Call::Sign(sign) => {
+                let sign = self.with_request(sign);
                 self.asked.fetch_add(1, Ordering::Relaxed);
                 match script {
                     Script::Silent | Script::Stalls => None,
@@ -509,7 +597,7 @@ impl Actor {
                 ..Default::default()
             });
         }
-        let policy = match *self.script.lock().expect("lock") {
+        let policy = match self.script() {
             Script::ReportsPolicy(hash) => {
                 Some(v1::PolicyState { hash: hash.to_vec().into(), ..Default::default() })
             }
@@ -518,13 +606,14 @@ impl Actor {
         v1::NodeStatus {
             index: self.index.into(),
             policy,
+            records: self.records.clone(),
             clock_ms: now_ms(),
             keys,
             ..Default::default()
         }
     }
 
-    fn commitments(&mut self, count: usize) -> Vec<prost::bytes::Bytes> {
+    fn commitments(&mut self, count: usize) -> Vec<Bytes> {
         let made = self
             .pool
             .generate(&self.share, count, &mut UnwrapErr(getrandom::SysRng))

@@ -1,4 +1,4 @@
-//! Passkey assertions: their signature counters, and nodes whose build cannot read them.
+//! Passkey assertions and their signature counters.
 
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::cluster::now_ms;
@@ -18,8 +18,7 @@ use quorate_testkit::edit::EditText as _;
 
 use super::{
     cluster::{Cluster, Running, sign, start, start_again, submission},
-    node::{Script, connect_all, greet_with, hello},
-    versions::connected,
+    node::{Script, connect_all},
 };
 
 fn device(secret: u8, origin: &str) -> SoftwareAuthenticator {
@@ -144,61 +143,4 @@ async fn a95_a_stale_counter_permits_nothing_but_can_still_stop_payments() {
     }
     let resume = Statement::Unfreeze(Unfreeze { common: fresh() });
     client.unfreeze(order(&phone, &resume, 7)).await.expect("resumes");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_policy_with_a_passkey_is_refused_while_a_node_is_older() {
-    let (cluster, running) = start("");
-    let text = policy(&cluster);
-    let link = async |highest_version| {
-        let hello = v1::Hello { highest_version, ..hello(&cluster, 1, [7; 16]) };
-        let link =
-            greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
-        connected(&cluster, &running, true).await;
-        link
-    };
-    let signatures = |text: &str, version| vec![sign(&consent(text, version, common("erin")))];
-    let propose = async |text: &str, version| {
-        let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
-        outcome(
-            operator
-                .propose_policy(v1::InstallPolicy {
-                    document: text.to_owned().into(),
-                    signatures: signatures(text, version),
-                })
-                .await,
-        )
-    };
-    let older = link(2).await;
-    refused(
-        install(&cluster, &running, &text, signatures(&text, 1)).await,
-        FailureCode::Version,
-        "the build of node 1 cannot read",
-    );
-    drop(older);
-    connected(&cluster, &running, false).await;
-    let upgraded = link(3).await;
-    propose(&text, 1).await.expect("every node reads it");
-    drop(upgraded);
-    connected(&cluster, &running, false).await;
-    install(&cluster, &running, &text, signatures(&text, 1)).await.expect("installed");
-
-    let older = link(2).await;
-    let next = format!("version = 2\nprev_hash = \"{}\"", PolicyHash::of(text.as_bytes()));
-    let next = text.edit("version = 1", &next);
-    propose(&next, 2).await.expect("later changes are not held up");
-
-    let strict = next + "[[group]]\nid = \"treasury\"\npasskeys = false\n";
-    drop(older);
-    connected(&cluster, &running, false).await;
-    let older = link(4).await;
-    refused(
-        propose(&strict, 2).await,
-        FailureCode::Version,
-        "the build of node 1 cannot read a policy with `passkeys`",
-    );
-    drop(older);
-    connected(&cluster, &running, false).await;
-    let _upgraded = link(5).await;
-    propose(&strict, 2).await.expect("every node reads it");
 }

@@ -17,9 +17,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     channel::identity::Role,
-    internal::SPENDING_CONTROLS,
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
-    versions::{ADMINISTRATION, CLOSING, DECODING},
 };
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
@@ -29,8 +27,7 @@ use super::{
     cluster::{
         Cluster, LOOKS, Running, cancellation, freeze, sign, start, start_again, submission, vote,
     },
-    node::{Script, connect_all, greet_with, hello},
-    versions::connected,
+    node::{Script, connect_all},
 };
 
 const HOUR_MS: u64 = 3_600_000;
@@ -226,58 +223,6 @@ async fn only_valid_signatures_of_the_quorum_are_stored() {
     refused(misplaced, FailureCode::NotAuthorised, "another change");
     let waiting = service.waiting("").await.changes;
     assert_eq!(Vec::from_iter(waiting.iter().map(|it| it.signed.join(" "))), ["erin"]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_that_an_older_node_cannot_read_is_refused_when_it_is_opened() {
-    let (cluster, running) = start("");
-    let (service, text) = (Proposals::at(&cluster, &running).await, first_policy(&cluster));
-    let (first, list) = text.split_at(text.find("[[address_list]]").expect("a list"));
-    service.open(first, "erin").await.expect("installed");
-    let hello = v1::Hello { highest_version: ADMINISTRATION - 1, ..hello(&cluster, 1, [7; 16]) };
-    let older =
-        greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
-    connected(&cluster, &running, true).await;
-
-    let readable = with_limit(first, 30_000_000);
-    let next = format!("{readable}{list}");
-    refused(service.open(&next, "erin").await, FailureCode::Version, "node 1 cannot read");
-    assert!(service.waiting("").await.changes.is_empty());
-    service.open(&readable, "erin").await.expect("other changes are not held up");
-    drop(older);
-    connected(&cluster, &running, false).await;
-    assert_eq!(service.open(&next, "erin").await.expect("opened").effective_ms, 0);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_with_newer_syntax_is_refused_while_an_older_node_is_connected() {
-    let (cluster, running, service, first) = founded().await;
-    let bitcoin = format!(
-        "[[wallet]]\nid = 'btc'\nkey_id = '{}'\nchain = 'bitcoin:mainnet'\nkinds = ['transfer']\n\
-         max_fee = '9000'\nmax_change_index = 19\n[[wallet]]\n",
-        "08".repeat(32)
-    );
-    let budget = "[[budget]]\nid = 'daily'\ncount = 3\nwindow = '24h'\n[[wallet]]\n";
-    let schema = ("schema = 1", "schema = 3");
-    for (version, edits) in [
-        (DECODING, vec![("[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n")]),
-        (CLOSING, vec![schema]),
-        (SPENDING_CONTROLS, vec![schema, ("[[wallet]]\n", bitcoin.as_str())]),
-        (SPENDING_CONTROLS, vec![schema, ("[[wallet]]\n", budget)]),
-    ] {
-        let hello = v1::Hello { highest_version: version - 1, ..hello(&cluster, 1, [7; 16]) };
-        let older =
-            greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
-        connected(&cluster, &running, true).await;
-        let mut next = with_limit(&first, 30_000_000);
-        for (old, new) in edits {
-            next = next.replace(old, new);
-        }
-        refused(service.open(&next, "erin").await, FailureCode::Version, "node 1 cannot read");
-        drop(older);
-        connected(&cluster, &running, false).await;
-        service.open(&next, "erin").await.expect("opened");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

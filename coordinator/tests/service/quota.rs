@@ -144,9 +144,9 @@ impl QuotaLedger {
         &mut self,
         identity: &IdentityKey,
         key: &PublicKeyPackage,
-        waive: &v1::Waive,
+        subject: &NonSigningSubject,
     ) -> Result<Vec<u8>, Failure> {
-        let id = NonSigningSubject::decode(&waive.signed_intent).expect("decodes").id();
+        let id = subject.id();
         if self.signed.contains(&id) {
             let message = "a share for this request may have been released";
             return Err(Failure::new(FailureCode::Conflict, message));

@@ -28,7 +28,7 @@ async fn a_freeze_fails_without_nodes_and_its_repetition_names_those_that_lack_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_freeze_that_older_nodes_have_lifted_has_ended() {
+async fn a_freeze_that_a_threshold_of_nodes_has_lifted_has_ended() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let _nodes =

@@ -5,24 +5,23 @@ use std::{path::Path, sync::atomic::Ordering, time::Duration};
 use ed25519_dalek::Signer as _;
 use prost::{Message as _, bytes::Bytes};
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_cluster_testkit::people::{common, person_key};
+use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{
     approval::Decision,
     chain::Address,
     document::PolicyHash,
     intent::{Intent, SignedIntent},
     internal::transfers::{
-        Attempt, Claim, Marker, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation,
+        Attempt, Claim, Marker, Observation, RetryIntent, RoundEnd, SignedObservation,
         SolanaOptions, TransferIntent, report_hash, round_id, solana_attempt,
     },
-    statement::{PolicyConsent, Statement},
 };
 use quorate_proto::{
     channel::identity::Role,
     internal::closings::{TransferClosing, closings_client::ClosingsClient},
     v1::{
-        self, Failure, FailureCode, RequestState, operator_client::OperatorClient,
-        quorate_client::QuorateClient, transfers_client::TransfersClient,
+        self, Failure, FailureCode, RequestState, quorate_client::QuorateClient,
+        transfers_client::TransfersClient,
     },
 };
 use quorate_testkit::edit::EditText as _;
@@ -33,7 +32,7 @@ use tonic::transport::Channel;
 
 use super::{
     cluster::{
-        Cluster, Running, cancellation, freeze, sign, signed, start, start_again, submission, vote,
+        Cluster, Running, cancellation, freeze, signed, start, start_again, submission, vote,
     },
     node::{Script, connect_all, wait_connected},
 };
@@ -412,12 +411,9 @@ async fn rounds_end_by_non_signing_commitments_a_retry_or_observers() {
     };
     assert_eq!(code(client.send(retry.clone()).await), Some(FailureCode::Conflict));
     assert_eq!(client.report(&transfer, "unpaid").await.state, "unknown");
-    // These nodes are too old for a retry that names its conflict key.
     let closing = client.closing(&transfer).await;
-    assert_eq!((&*closing.unknown_reason, &*closing.conflict_key), ("reported_unpaid", ""));
-    let keyed = RetryIntent::new(decode(&transfer), 1, RoundKey::Coin { txid: [9; 32], vout: 0 });
-    let keyed = Intent { raw_tx: keyed.encode(), ..retry.clone() };
-    assert_eq!(code(client.send(keyed).await), Some(FailureCode::Version));
+    assert_eq!(closing.unknown_reason, "reported_unpaid");
+    assert!(closing.conflict_key.starts_with("marker:"), "{closing:?}");
     let transfer = client.send(retry.clone()).await.expect("accepted");
     assert_eq!(transfer.retry_id, signed(retry).digest()[..]);
     client.approve(&transfer.retry_id).await;
@@ -488,7 +484,7 @@ fn event_names(cluster: &Cluster, status: &v1::TransferStatus) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_of_an_older_build_make_a_transfer_void_only_all_together() {
+async fn nodes_that_were_upgraded_too_late_make_a_transfer_void_only_all_together() {
     let (cluster, running) = start("");
     let policy = cluster.install(&running, policy(&cluster), 1).await;
     let client = Client::new(&cluster, &running, policy).await;
@@ -549,22 +545,6 @@ async fn a_strict_rule_needs_more_acknowledgements() {
     wait_connected(&cluster, &running, 2).await;
     assert_eq!(code(client.attempt(&transfer, 1).await), Some(FailureCode::Unavailable));
     assert_eq!(client.get(&transfer).await, transfer);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_relayer_is_refused_while_a_node_has_an_older_build() {
-    let (cluster, running) = start("");
-    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
-    let text = policy(&cluster);
-    let policy = *PolicyHash::of(text.as_bytes()).as_bytes();
-    let consent =
-        PolicyConsent { common: common("erin"), policy_id: "main".into(), version: 1, policy };
-    let signatures = vec![sign(&Statement::Policy(consent))];
-    let install = v1::InstallPolicy { document: text.into(), signatures };
-    let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
-    let failure = Failure::from(&operator.install_policy(install).await.expect_err("too old"));
-    assert_eq!(failure.code(), FailureCode::Version);
-    assert!(failure.message.contains("[[relayer]]"), "{}", failure.message);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

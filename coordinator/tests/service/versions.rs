@@ -2,14 +2,16 @@
 //! that this build does not know.
 
 use coordinator::store::Store as _;
-use quorate_proto::v1::{
-    self, Failure, FailureCode, NodeFrame, RequestState, node_frame::Body as Answer,
+use quorate_proto::{
+    internal::link::NodeFrame,
+    v1::{self, Failure, FailureCode, RequestState, node_frame},
+    versions::Versions,
 };
 use quorate_testkit::wait::Deadline;
 
 use super::{
     cluster::{Cluster, Running, start, submission},
-    node::{Script, connect_all, greet_with, hello},
+    node::{Script, VERSION, connect_all, greet_with, hello, unsolicited},
 };
 
 const QUICK: &str = "[signing]\nretry_first = \"50ms\"\n[links]\nheartbeat = \"100ms\"\n";
@@ -21,11 +23,7 @@ async fn first_node(cluster: &Cluster, running: &Running) -> v1::NodeInfo {
 }
 
 /// Waits until the coordinator knows whether the first node is connected.
-pub(crate) async fn connected(
-    cluster: &Cluster,
-    running: &Running,
-    expected: bool,
-) -> v1::NodeInfo {
+async fn connected(cluster: &Cluster, running: &Running, expected: bool) -> v1::NodeInfo {
     let deadline = Deadline::start();
     loop {
         let node = first_node(cluster, running).await;
@@ -39,80 +37,66 @@ pub(crate) async fn connected(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_uses_the_highest_common_version() {
     let (cluster, running) = start(QUICK);
-    // The node's versions, the version chosen, and the message for the operator.
-    for (said, chosen, shown) in [
-        ((0, 0), 1, (1, 1)),
-        ((1, 2), 2, (1, 2)),
-        ((1, 3), 3, (1, 3)),
-        ((1, 4), 4, (1, 4)),
-        ((1, 5), 5, (1, 5)),
-        ((1, 7), 7, (1, 7)),
-        ((1, 8), 8, (1, 8)),
-        ((1, 9), 9, (1, 9)),
-        ((1, 10), 10, (1, 10)),
-        ((1, 11), 11, (1, 11)),
-        ((1, 12), 12, (1, 12)),
-        ((1, 13), 13, (1, 13)),
-        ((1, 14), 14, (1, 14)),
-        ((2, 16), 15, (2, 16)),
-    ] {
-        let hello = v1::Hello {
-            lowest_version: said.0,
-            highest_version: said.1,
-            ..hello(&cluster, 1, [7; 16])
-        };
+    // The node's versions, and the version chosen. A node of 0.1.7 announces the first range.
+    for (said, chosen) in [((1, 15), 15), ((15, VERSION), VERSION), ((15, VERSION + 1), VERSION)] {
+        let hello = hello_with(&cluster, said);
         let (challenge, out, mut stream) =
             greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
         assert_eq!(challenge.version, chosen);
         let asked = stream.message().await.expect("open").expect("a frame");
         assert_eq!(asked.version, chosen, "after the handshake");
         let node = connected(&cluster, &running, true).await;
-        assert_eq!((node.lowest_version, node.highest_version), shown);
-        assert_eq!(node.behind.is_empty(), chosen == 15, "{:?}", node.behind);
+        assert_eq!((node.lowest_version, node.highest_version), said);
+        assert!(node.behind.is_empty(), "{:?}", node.behind);
+
         // A frame of another version than the agreed one ends the link.
-        let frame = NodeFrame {
-            version: chosen % 15 + 1,
-            call_id: 0,
-            body: Some(Answer::Status(v1::NodeStatus::default())),
-        };
-        out.send(frame).await.expect("open");
+        let status = unsolicited(node_frame::Body::Status(v1::NodeStatus::default()));
+        out.send(NodeFrame { version: chosen + 1, ..status }).await.expect("open");
         connected(&cluster, &running, false).await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
+fn hello_with(cluster: &Cluster, (lowest_version, highest_version): (u32, u32)) -> v1::Hello {
+    v1::Hello { lowest_version, highest_version, ..hello(cluster, 1, [7; 16]) }
+}
+
+/// Checks that a node with these versions is refused with `hint`, which the status shows until the
+/// node returns with a common version.
+async fn assert_refused((lowest, highest): (u32, u32), hint: &str) {
     let (cluster, running) = start(QUICK);
-    let handshake = |versions: (u32, u32)| {
-        let hello = v1::Hello {
-            lowest_version: versions.0,
-            highest_version: versions.1,
-            ..hello(&cluster, 1, [7; 16])
-        };
-        greet_with(&cluster, &running, &cluster.identities[0], hello)
+    let handshake = |versions| {
+        greet_with(&cluster, &running, &cluster.identities[0], hello_with(&cluster, versions))
     };
-    let refused = handshake((16, 17)).await.expect_err("too new");
+    let message = format!(
+        "node 1 supports protocol versions {lowest} to {highest}, and the coordinator {}",
+        Versions::OURS
+    );
+
+    let refused = handshake((lowest, highest)).await.expect_err("no common version");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
-    assert_eq!(
-        failure.message,
-        "node 1 supports frame versions 16 to 17, this coordinator versions 1 to 15"
-    );
-    assert_eq!(failure.hint, "upgrade the coordinator");
+    assert_eq!(failure.message, message);
+    assert_eq!(failure.hint, hint);
+
     let node = first_node(&cluster, &running).await;
     assert!(!node.connected);
-    assert_eq!((node.lowest_version, node.highest_version), (16, 17));
-    assert_eq!(
-        node.behind,
-        [
-            "it supports frame versions 16 to 17 and the coordinator versions 1 to 15",
-            "upgrade the coordinator"
-        ]
-    );
-    // The node comes back with a build that has a version in common.
+    assert_eq!((node.lowest_version, node.highest_version), (lowest, highest));
+    assert_eq!(node.behind, [message.as_str(), hint]);
+
     let _link = handshake((1, 15)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
     assert_eq!((node.highest_version, node.behind), (15, Vec::new()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
+    assert_refused((VERSION + 1, VERSION + 2), "upgrade the coordinator").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_below_version_15_is_refused_with_both_upgrade_paths() {
+    let hint = "upgrade node 1; a cluster older than 0.1.7 upgrades through 0.1.7, or with all hosts stopped";
+    assert_refused((1, 14), hint).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

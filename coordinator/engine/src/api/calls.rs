@@ -11,8 +11,7 @@ use quorate_coordinator_store::store::{
 };
 use quorate_policy::{
     governance::{Installed, MAX_STATEMENTS},
-    internal::SummaryVersion,
-    reading::{Lines, Readings},
+    reading::Readings,
     statement::StatementKind,
 };
 use quorate_proto::{
@@ -126,17 +125,8 @@ impl Calls {
     }
 
     #[must_use]
-    pub fn summaries(
-        &self,
-        id: RequestId,
-        highest: SummaryVersion,
-    ) -> BoxFuture<'_, Result<Readings, Failure>> {
-        Box::pin(async move { self.api.engine.requests.summaries(id, highest).await })
-    }
-
-    #[must_use]
-    pub fn lines_v2(&self, id: RequestId) -> BoxFuture<'_, Result<Lines, Failure>> {
-        Box::pin(async move { self.api.engine.requests.lines_v2(id).await })
+    pub fn summaries(&self, id: RequestId) -> BoxFuture<'_, Result<Readings, Failure>> {
+        Box::pin(async move { self.api.engine.requests.summaries(id).await })
     }
 
     #[must_use]

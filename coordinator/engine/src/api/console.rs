@@ -110,11 +110,6 @@ impl Calls {
         address::at(wallet.chain, keys.scheme()?, &keys.public_key_at(path)?).ok()
     }
 
-    /// Refuses unless every node counts batch approvals.
-    pub fn check_batch_support(&self) -> Result<(), Failure> {
-        self.api.engine.governance.check_batch_support()
-    }
-
     /// Returns the text that an approver signs to vote on a request.
     #[must_use]
     pub fn vote_text<'a>(

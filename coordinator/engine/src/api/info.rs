@@ -21,7 +21,10 @@ use quorate_proto::{
 use tonic::{Request, Response, Status};
 
 use super::Api;
-use crate::{clock, links::Link};
+use crate::{
+    clock,
+    links::{Link, version_refusal},
+};
 
 #[tonic::async_trait]
 impl Readiness for Api {
@@ -140,8 +143,8 @@ impl Api {
         info
     }
 
-    /// Describes what a node lacks, through missed updates or an older build. The last item is the
-    /// next step.
+    /// Describes what a node lacks, through missed updates or its build. The last item is the next
+    /// step.
     fn behind(&self, index: u16) -> Vec<String> {
         let links = &self.engine.links;
         if let Some(family) = self.missing_family(index) {
@@ -156,11 +159,12 @@ impl Api {
         let status = status.filter(|status| status.catching_up.is_empty());
         let mut behind =
             status.map_or_else(Vec::new, |status| self.engine.governance.differences(&status));
-        if let Some((what, next)) = links.behind(index) {
+        if let Some(apart) = links.incompatibility(index) {
+            let refusal = version_refusal(index, apart);
             if behind.is_empty() {
-                behind.push(next);
+                behind.push(refusal.hint);
             }
-            behind.insert(0, what);
+            behind.insert(0, refusal.message);
         }
         behind
     }

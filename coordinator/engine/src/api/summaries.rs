@@ -1,10 +1,7 @@
 //! The gRPC service `Readings`: the nodes' signed transaction summaries, for approvers to verify.
 
 use quorate_policy::reading::Verdict;
-use quorate_proto::{
-    internal::summary_version,
-    v1::{self, readings_server::Readings},
-};
+use quorate_proto::v1::{self, readings_server::Readings};
 use tonic::{Request, Response, Status};
 
 use super::{Api, quorate::request_id};
@@ -16,9 +13,8 @@ impl Readings for Api {
         request: Request<v1::RequestQuery>,
     ) -> Result<Response<v1::ReadingList>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let highest = summary_version::get(request.metadata());
         let id = request_id(&request.into_inner().request_id)?;
-        let readings = calls.summaries(id, highest).await?;
+        let readings = calls.summaries(id).await?;
         let signed = readings.nodes().iter().filter_map(|it| it.signed.as_ref());
         let signed = signed.map(|signed| v1::SignedReading {
             text: signed.text(),

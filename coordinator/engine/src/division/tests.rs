@@ -176,12 +176,12 @@ fn small_requests_need_no_proofs_and_large_ones_use_all_quotas() {
 #[test]
 fn without_reservation_proofs_only_the_signers_quota_is_available() {
     let books = FakeBooks::default();
-    let old = Nodes { mute: set(&[1, 2, 3]), ..nodes(&[1, 2, 3]) };
-    assert_eq!(weigh(&books, &old, &metered(20, 30)), Weighed::Fits);
-    let plan = with(&books, &old, |planner| planner.divide(&[metered(20, 30)], &[]).unwrap());
+    let mute = Nodes { mute: set(&[1, 2, 3]), ..nodes(&[1, 2, 3]) };
+    assert_eq!(weigh(&books, &mute, &metered(20, 30)), Weighed::Fits);
+    let plan = with(&books, &mute, |planner| planner.divide(&[metered(20, 30)], &[]).unwrap());
     assert!(!plan.vouched);
     assert_eq!(
-        weigh(&books, &old, &metered(21, 30)),
+        weigh(&books, &mute, &metered(21, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; nodes 1, 2 and 3 issue no reservation proofs, so at most 20 would pass now; this asks 21",
             "ask for at most 20"
@@ -246,8 +246,8 @@ fn a_replacement_of_any_amount_strands_no_quota() {
 #[test]
 fn a_replacement_keeps_its_signers_if_quotas_stay_balanced_or_proofs_are_unavailable() {
     let books = FakeBooks { earlier: BTreeMap::from([(2, 90), (3, 90)]), ..FakeBooks::default() };
-    let old_build = Nodes { mute: set(&[1]), ..nodes(&[1, 2, 3]) };
-    for (nodes, asked) in [(nodes(&[1, 2, 3]), 190), (old_build, 360)] {
+    let one_mute = Nodes { mute: set(&[1]), ..nodes(&[1, 2, 3]) };
+    for (nodes, asked) in [(nodes(&[1, 2, 3]), 190), (one_mute, 360)] {
         let plan = replace(&books, &nodes, asked);
         assert_eq!((set(&plan.signers[..2]), plan.vouched), (set(&[2, 3]), false));
     }

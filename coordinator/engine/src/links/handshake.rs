@@ -9,7 +9,7 @@ use quorate_proto::{
     internal::link::{Call, CoordinatorFrame, NodeFrame},
     link::hello_digest,
     v1::{Challenge, Failure, FailureCode, coordinator_frame, node_frame},
-    versions::{GREETING, Versions},
+    versions::{GREETING, TooFarApart, Versions},
 };
 use tonic::{Status, Streaming};
 
@@ -60,15 +60,21 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<NodeFrame, Status> {
 fn agree(links: &Links, index: u16, theirs: Versions) -> Result<u32, Status> {
     let common = Versions::OURS.common(theirs);
     links.record_incompatibility(index, common.err());
-    common.map_err(|apart| {
-        let message = format!(
-            "node {index} supports frame {}, this coordinator {}",
-            apart.theirs, apart.ours
-        );
-        let node = format!("node {index}");
-        let hint = format!("upgrade {}", apart.older("the coordinator", &node));
-        refuse(FailureCode::Version, &message, &hint)
-    })
+    common.map_err(|apart| version_refusal(index, apart).into())
+}
+
+/// Builds the refusal of a node without a common version. Its hint says which side to upgrade.
+pub(crate) fn version_refusal(index: u16, apart: TooFarApart) -> Failure {
+    let TooFarApart { ours, theirs } = apart;
+    let message = format!("node {index} supports protocol {theirs}, and the coordinator {ours}");
+    let hint = if ours.highest() < theirs.lowest() {
+        "upgrade the coordinator".to_owned()
+    } else {
+        format!(
+            "upgrade node {index}; a cluster older than 0.1.7 upgrades through 0.1.7, or with all hosts stopped"
+        )
+    };
+    Failure::new(FailureCode::Version, message).hint(hint)
 }
 
 /// Runs the handshake. The caller applies the timeout.

@@ -25,7 +25,7 @@ use quorate_proto::{
         non_signing::NonSigningSubject,
     },
     v1::{self, coordinator_frame, node_frame},
-    versions::{CERTIFICATES, CLOSING, SIGNING_BATCHES, Versions},
+    versions::Versions,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -94,8 +94,6 @@ pub struct Link {
     offset_ms: AtomicI64,
     /// The time until which the node is deprioritised, in Unix milliseconds.
     deprioritised_until_ms: AtomicU64,
-    /// Whether the node's build cannot report or prove quota reservations.
-    mute: AtomicBool,
     silence: Mutex<Silence>,
     /// Whether a call has timed out since the last [`LinkEvent::Responsive`].
     has_missed_call: AtomicBool,
@@ -178,7 +176,6 @@ impl Link {
             least_rtt_us: AtomicU64::new(u64::MAX),
             offset_ms: AtomicI64::new(0),
             deprioritised_until_ms: AtomicU64::new(0),
-            mute: AtomicBool::new(false),
             silence: Mutex::default(),
             has_missed_call: AtomicBool::new(false),
         }
@@ -219,7 +216,7 @@ impl Link {
         self.versions
     }
 
-    /// The negotiated frame version, which determines the features that the node supports.
+    /// The negotiated frame version.
     pub(crate) const fn version(&self) -> u32 {
         self.version
     }
@@ -249,7 +246,7 @@ impl Link {
         self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The node's latest capacity; `None` for an older build, and before its first answer.
+    /// The node's latest capacity; `None` before its first answer.
     pub(crate) fn capacity(&self) -> Option<SigningCapacity> {
         *self.capacity.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -265,12 +262,6 @@ impl Link {
         };
         *self.capacity.lock().unwrap_or_else(PoisonError::into_inner) = Some(capacity);
         Ok(capacity)
-    }
-
-    /// Returns whether the node reports a digest of its status with its capacity. Heartbeats then
-    /// query the capacity.
-    pub(crate) fn reports_status_digest(&self) -> bool {
-        self.capacity().is_some_and(|capacity| capacity.status_digest != 0)
     }
 
     /// Applies `look` to a key's state in the latest status.
@@ -324,16 +315,6 @@ impl Link {
 
     fn silence(&self) -> MutexGuard<'_, Silence> {
         self.silence.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns whether the node has shown that it can neither report nor prove quota reservations.
-    pub(crate) fn lacks_quota_reports(&self) -> bool {
-        self.mute.load(Ordering::Relaxed)
-    }
-
-    /// Records that the node cannot report quota reservations, for the lifetime of this link.
-    pub(crate) fn mark_without_quota_reports(&self) {
-        self.mute.store(true, Ordering::Relaxed);
     }
 
     /// Ends the link.
@@ -428,13 +409,12 @@ impl Link {
     /// Asks for a closing commitment, which the caller must verify.
     ///
     /// # Errors
-    /// Those of [`Self::call`]. An older node is not asked, and counts as refusing with `VERSION`.
+    /// Those of [`Self::call`].
     pub(crate) async fn close_transfer(
         &self,
         close: Close,
         deadline: Duration,
     ) -> Result<Bytes, CallError> {
-        self.check_version(CLOSING, "the node's build cannot close transfers")?;
         let pending = self.start(Call::Transfer(transfer_call::Kind::Close(close)))?;
         match pending.any_answer(from_now(deadline)).await? {
             Answer::Closing(closing) => Ok(closing.commitment),
@@ -445,25 +425,16 @@ impl Link {
     /// Sends a query. The caller must check the kind of the reply.
     ///
     /// # Errors
-    /// Those of [`Self::close_transfer`].
+    /// Those of [`Self::call`].
     pub(crate) async fn query(
         &self,
         query: node_query::Kind,
         deadline: Duration,
     ) -> Result<node_reply::Kind, CallError> {
-        self.check_version(CERTIFICATES, "the node's build cannot answer this query")?;
         match self.start(Call::Query(query))?.any_answer(from_now(deadline)).await? {
             Answer::Reply(reply) => Ok(reply),
             _ => Err(CallError::WrongKind),
         }
-    }
-
-    fn check_version(&self, needed: u32, message: &str) -> Result<(), CallError> {
-        if self.version >= needed {
-            return Ok(());
-        }
-        let failure = v1::Failure::new(v1::FailureCode::Version, message).hint("upgrade it");
-        Err(CallError::Refused(Box::new(failure), Cause::Unspecified))
     }
 
     /// Sends a call that is not part of a batch.
@@ -486,11 +457,6 @@ impl Link {
         PendingCall { link: self, call_id, receiver }
     }
 
-    /// Returns whether the node takes signing calls in batches.
-    pub(crate) const fn takes_batches(&self) -> bool {
-        self.version >= SIGNING_BATCHES
-    }
-
     /// Like [`Self::call`], for a call that can be part of a batch. It may wait to be sent for as
     /// long as a full batch may take, and the deadline counts from then. A node with another
     /// `policy` in force refuses it.
@@ -503,9 +469,6 @@ impl Link {
         policy: PolicyHash,
         deadline: Duration,
     ) -> Result<node_frame::Body, CallError> {
-        if !self.takes_batches() {
-            return self.call_or_mark_silent(body, deadline).await;
-        }
         tokio::select! {
             biased;
             answer = self.batches.call(SigningCall { body, policy }, deadline) => answer,
@@ -516,7 +479,7 @@ impl Link {
     /// Returns whether a signing call that has waited for `late_after` waits because the node is
     /// slow, and not merely for its turn.
     pub(crate) fn is_late(&self, late_after: Duration) -> bool {
-        !self.takes_batches() || self.batches.is_overdue(late_after)
+        self.batches.is_overdue(late_after)
     }
 
     /// Makes the signing calls that are made until the guard is dropped leave together.
@@ -538,12 +501,8 @@ impl Link {
         let count = calls.len();
         let send = |(number, SigningCall { body, policy })| {
             let mut frame = self.frame_for(Call::Body(body));
-            if self.version >= CERTIFICATES {
-                frame.policy_hash = Bytes::copy_from_slice(policy.as_bytes());
-            }
-            if number < count {
-                frame.continue_batch();
-            }
+            frame.policy_hash = Bytes::copy_from_slice(policy.as_bytes());
+            frame.continues_batch = number < count;
             let call = self.expect_answer(frame.call_id);
             self.enqueue(frame).map(|()| call)
         };
@@ -570,7 +529,7 @@ impl Link {
         &self,
         deadline: Duration,
     ) -> Result<Option<v1::NodeStatus>, CallError> {
-        if !self.reports_status_digest() {
+        if self.capacity().is_none() {
             return Ok(None);
         }
         let capacity = match self.ask_capacity(deadline).await {

@@ -73,7 +73,8 @@ async fn run(
     let authenticated = match tokio::time::timeout(links.config.hello_timeout, handshake).await {
         Ok(Ok(authenticated)) => authenticated,
         Ok(Err(status)) => {
-            log::warn!(certificate, reason = status.message(), "link refused");
+            let hint = Failure::from(&status).hint;
+            log::warn!(certificate, reason = status.message(), hint, "link refused");
             // The refusal is only for the node's log, so its delivery does not matter.
             let _unread = out.try_send(Err(status));
             return;

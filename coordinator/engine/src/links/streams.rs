@@ -35,9 +35,10 @@ struct QueuedCall<C, A> {
 
 type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<QueuedCall<C, A>>>;
 
-/// Serves `NodeReader`. A node opens one stream for each version of transaction summaries.
+/// Serves `NodeReader`, whose streams each carry one version of transaction summaries.
 #[derive(Clone, Debug)]
 pub struct SummaryStreams {
+    /// Never called. A node of 0.1.7 opens this stream first, and drops its link if it ends.
     v1: Streams<ReadingCall, ReadingAnswer>,
     v2: Streams<ReadingCall, ReadingAnswer>,
 }
@@ -50,11 +51,9 @@ impl SummaryStreams {
         }
     }
 
-    pub(crate) const fn of(&self, version: SummaryVersion) -> &Streams<ReadingCall, ReadingAnswer> {
-        match version {
-            SummaryVersion::V1 => &self.v1,
-            SummaryVersion::V2 => &self.v2,
-        }
+    /// Asks the node of a link for version 2 of a summary, like [`Streams::ask`].
+    pub(crate) async fn ask(&self, link: &Link, call: ReadingCall) -> Option<ReadingAnswer> {
+        self.v2.ask(link, call).await
     }
 }
 
@@ -71,8 +70,8 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
         Self { streams: Arc::default(), tasks, stopping }
     }
 
-    /// Calls the node of a link. Returns `None` at once for an older build. The caller applies the
-    /// timeout.
+    /// Calls the node of a link. Returns `None` at once if it has no stream. The caller applies
+    /// the timeout.
     pub(crate) async fn ask(&self, link: &Link, call: C) -> Option<A> {
         let (answer, answered) = oneshot::channel();
         let stream = self.streams().get(&link.connection())?.clone();
@@ -128,8 +127,11 @@ impl NodeReader for SummaryStreams {
         &self,
         request: Request<Streaming<ReadingAnswer>>,
     ) -> Result<Response<Self::OfferStream>, Status> {
-        let version = summary_version::get(request.metadata());
-        let mut response = self.of(version).serve(request, "readings")?;
+        let streams = match summary_version::get(request.metadata()) {
+            SummaryVersion::V1 => &self.v1,
+            SummaryVersion::V2 => &self.v2,
+        };
+        let mut response = streams.serve(request, "readings")?;
         // Tells the node that it can open the stream of version 2.
         summary_version::set(response.metadata_mut(), SummaryVersion::V2);
         Ok(response)

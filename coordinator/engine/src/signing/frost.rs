@@ -194,8 +194,7 @@ impl<'a> Run<'a> {
             return Ok(());
         };
         self.states.insert(index, SignerState::Offered);
-        let all_read_batches = self.links.values().all(|link| link.takes_batches());
-        let ready = self.signing.pools.take(&self.job.key, &link, all_read_batches);
+        let ready = self.signing.pools.take(&self.job.key, &link);
         self.signing.refill(&self.job.key, &link);
         if let Some(ready) = ready {
             return self.give(robust, index, ready);

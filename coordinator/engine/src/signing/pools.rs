@@ -8,7 +8,6 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_core::{
-    envelope,
     frost::{Commitment, wire},
     id::KeyId,
     lineage::Sharing,
@@ -97,20 +96,10 @@ impl Pools {
         work(pool)
     }
 
-    /// Takes the oldest commitment. Batch-signed ones are dropped unless every signer can read them.
-    pub(super) fn take(
-        &self,
-        key: &Key,
-        link: &Link,
-        all_read_batches: bool,
-    ) -> Option<PooledCommitment> {
+    /// Takes the oldest commitment.
+    pub(super) fn take(&self, key: &Key, link: &Link) -> Option<PooledCommitment> {
         self.want(key);
-        self.with(key, link, |pool| {
-            if !all_read_batches {
-                pool.ready.retain(|ready| ready.envelope.first() == Some(&envelope::VERSION));
-            }
-            pool.ready.pop_front()
-        })
+        self.with(key, link, |pool| pool.ready.pop_front())
     }
 
     /// Returns the number of a node's commitments for a key.

@@ -165,12 +165,6 @@ impl Signing {
         };
 
         let acknowledgement = self.announce_with_retries(link, announce).await?;
-        if acknowledgement.voucher.is_empty() {
-            // Older builds give no reservation proofs.
-            link.mark_without_quota_reports();
-            return Ok(None);
-        }
-
         let holds = self.is_valid_proof(job, link, &acknowledgement.voucher);
         if !holds {
             log::warn!(request = %job.id, node = link.index(), "dropped an invalid reservation proof");

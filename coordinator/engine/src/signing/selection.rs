@@ -94,7 +94,7 @@ impl Signing {
             up,
             offline,
             silent,
-            mute: links.iter().filter(|link| link.lacks_quota_reports()).map(number).collect(),
+            mute: BTreeSet::new(),
             full: links
                 .iter()
                 .map(number)

@@ -31,11 +31,7 @@ fn two_faced(committee: &Committee, index: u16, session: u8) -> Vec<u8> {
 }
 
 fn say(evidence: Vec<u8>) -> NodeFrame {
-    NodeFrame {
-        version: 1,
-        call_id: 0,
-        body: Some(Answer::Evidence(v1::Evidence { evidence: evidence.into() })),
-    }
+    unsolicited(Answer::Evidence(v1::Evidence { evidence: evidence.into() }))
 }
 
 fn shown(node: &Node) -> Vec<Vec<u8>> {
@@ -134,7 +130,7 @@ async fn evidence_from_a_node_is_verified_stored_once_and_sent_to_the_others() {
     }
     // Evidence is verified concurrently, which is faster than storing the node's next message.
     let alarm = v1::PairAlarm { peer: 2, ..Default::default() };
-    let alarm = NodeFrame { version: 1, call_id: 0, body: Some(Answer::PairAlarm(alarm)) };
+    let alarm = unsolicited(Answer::PairAlarm(alarm));
     nodes[0].say.send(alarm).await.expect("open");
     wait_alarm(&cluster).await;
     let late = two_faced(committee, 3, 1);

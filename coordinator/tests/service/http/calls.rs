@@ -313,7 +313,6 @@ async fn calls_are_counted_for_each_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_openapi_document_matches_the_docs_and_the_access_rules() {
     let served = serve("tls = \"none\"");
-    // No node is connected here. The scripted ones are too old for a policy with deposit addresses.
     let policy = served.cluster.policy().edit("max_fee =", "children = \"m/1/5-7\"\nmax_fee =");
     served.cluster.install(&served.running, policy, 1).await;
     list_deposit_addresses(&served).await;

@@ -20,8 +20,8 @@ use quorate_proto::{
         non_signing::NonSigningSubject,
     },
     link::hello_digest,
-    v1::{self, Failure, FailureCode, RequestState, coordinator_frame, node_frame},
-    versions::{CLOSING, GREETING},
+    v1::{self, FailureCode, RequestState, coordinator_frame, node_frame},
+    versions::GREETING,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -29,7 +29,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{Client, code, event_names, policy};
 use crate::service::{
     cluster::{Cluster, Running, start},
-    node::{hello, receipt, wait_connected},
+    node::{answer_query, hello, receipt, refuse, wait_connected},
     quota::QuotaLedger,
 };
 
@@ -54,10 +54,6 @@ struct ClosingNode {
     identity: Arc<IdentityKey>,
     share: Arc<KeyShare>,
     behaviour: Behaviour,
-}
-
-fn refuse(code: FailureCode, cause: Cause) -> Answer {
-    Answer::Refusal(Box::new(Failure::new(code, "scripted refusal")), cause)
 }
 
 impl ClosingNode {
@@ -88,11 +84,11 @@ impl ClosingNode {
             (Call::Transfer(Kind::WaiveRound(call)), _) => {
                 let signed = SignedIntent::decode(&call.signed_transfer).ok()?;
                 let subject = NonSigningSubject { signed, round: call.round.try_into().ok() };
-                let call = v1::Waive { signed_intent: subject.encode().into(), sharing: None };
                 let commitment =
-                    QuotaLedger::default().waive(&self.identity, self.share.public(), &call);
+                    QuotaLedger::default().waive(&self.identity, self.share.public(), &subject);
                 node_frame::Body::Waiver(v1::Waiver { waiver: commitment.ok()?.into() })
             }
+            (Call::Query(query), _) => return Some(answer_query(&query)),
             _ => return Some(refuse(FailureCode::Malformed, Cause::Unspecified)),
         };
         Some(Answer::Body(body))
@@ -126,11 +122,7 @@ async fn connect(cluster: &Cluster, running: &Running, behaviours: [Behaviour; 3
     let keys = cluster.identities.iter().cloned().zip(cluster.shares.iter().cloned());
     for ((index, behaviour), (identity, share)) in (1..).zip(behaviours).zip(keys) {
         let node = ClosingNode { index, identity, share, behaviour };
-        let hello = v1::Hello {
-            lowest_version: CLOSING,
-            highest_version: CLOSING,
-            ..hello(cluster, index, [1; 16])
-        };
+        let hello = hello(cluster, index, [1; 16]);
         let (out, outgoing) = mpsc::channel(256);
         let hello = NodeFrame::new(GREETING, 0, Answer::Body(node_frame::Body::Hello(hello)));
         out.send(hello).await.expect("open");

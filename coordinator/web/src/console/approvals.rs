@@ -48,7 +48,6 @@ pub(super) fn request_ids(field: &str, texts: &[String]) -> Result<Vec<RequestId
 
 pub(super) async fn draft_texts(visit: Visit, draft: DraftRequest) -> Outcome {
     let (calls, me) = (&visit.calls, &visit.me);
-    calls.check_batch_support()?;
     let ids = request_ids("requests", &draft.requests)?.into_iter();
     let texts = ids.map(|id| calls.vote_text(id, &me.person, &me.credential, Decision::Approve));
     let texts = try_join_all(texts).await?;

@@ -237,28 +237,4 @@ impl Governance {
         self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
         Ok(record)
     }
-
-    /// Sends the current freeze state to a node whose build has no governance records.
-    pub(super) async fn send_freeze_state(&self, link: &Arc<Link>) {
-        let theirs = link.status().and_then(|status| status.freeze.clone()).unwrap_or_default();
-        let records = self.policies.records();
-        let phase = records.phase(&Moment::of_wall(clock::now_ms()));
-        let latest = |kind: StatementKind| {
-            let orders = records.records().filter_map(|(_, record, at)| match record {
-                Record::Order(statements) if record.kind() == kind => Some((at, statements)),
-                _ => None,
-            });
-            let latest = orders.max_by_key(|(at, _)| at.wall_ms);
-            let statements = latest.map(|(_, statements)| statements.iter());
-            let statements = statements.into_iter().flatten();
-            statements.map(|one| one.encode().into()).collect::<Vec<Bytes>>()
-        };
-        if !theirs.frozen && phase != Phase::Running {
-            send_action(link, latest(StatementKind::Freeze)).await;
-        }
-        let lifted = !matches!(phase, Phase::Frozen { .. });
-        if lifted && theirs.lifts_ms == 0 && (theirs.frozen || phase != Phase::Running) {
-            send_action(link, latest(StatementKind::Unfreeze)).await;
-        }
-    }
 }

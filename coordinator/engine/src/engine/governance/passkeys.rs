@@ -12,10 +12,7 @@ use quorate_policy::{
     passkey::{Assertion, Passkey},
     statement::{SignedStatement, Statement},
 };
-use quorate_proto::{
-    v1::{Failure, FailureCode},
-    versions,
-};
+use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;
 use crate::clock;
@@ -46,19 +43,6 @@ impl Governance {
             Some((passkey, assertion)) => self.record_sign_count(&passkey, &assertion).await,
             None => Ok(()),
         }
-    }
-
-    /// Checks that every node counts batch approvals. An older one would ignore them.
-    ///
-    /// # Errors
-    /// `VERSION`.
-    pub(crate) fn check_batch_support(&self) -> Result<(), Failure> {
-        if self.links.all_support(versions::TRANSFERS) {
-            return Ok(());
-        }
-        let message = "not every node is known to support batch approvals";
-        Err(Failure::new(FailureCode::Version, message)
-            .hint("approve each request separately, or upgrade and connect every node"))
     }
 
     /// Records the counters of the statements signed by an enrolled passkey. Does not check whether

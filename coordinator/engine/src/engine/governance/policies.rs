@@ -27,7 +27,7 @@ use super::{Governance, decode_statement, freeze, stops::stop_failure};
 use crate::{
     clock,
     engine::deadlines::Wake,
-    links::{CallError, Link},
+    links::CallError,
     tasks::{join_all, spawn_blocking},
 };
 
@@ -342,11 +342,9 @@ impl Governance {
         Ok(info)
     }
 
-    /// Sends a document to every connected node that may have it, and returns their answers.
+    /// Sends a document to every connected node, and returns their answers.
     async fn broadcast_policy(&self, request: &v1::InstallPolicy) -> Vec<v1::NodePolicy> {
-        let mut links = self.links.all();
-        links.retain(|link| self.withheld_from(link) != Some(RecordId::of_text(&request.document)));
-        let asked = links.into_iter().map(|link| {
+        let asked = self.links.all().into_iter().map(|link| {
             let frame = coordinator_frame::Body::InstallPolicy(request.clone());
             async move { (link.index(), link.call(frame, INSTALL_TIMEOUT).await) }
         });
@@ -368,28 +366,5 @@ impl Governance {
             v1::NodePolicy { index: u32::from(index), state, failure }
         });
         results.collect()
-    }
-
-    /// Sends the missing documents, oldest first, to a node whose build has no governance records.
-    pub(super) async fn send_policies(&self, link: &Arc<Link>) {
-        let known = link.status().and_then(|status| status.policy.clone()).unwrap_or_default();
-        let newest_version = known.version.max(known.pending_version);
-        let rows = self.policies.state().rows.clone();
-        let mut skipped = self.book().vetoed();
-        skipped.extend(self.withheld_from(link));
-        let is_skipped =
-            |row: &PolicyRow| skipped.iter().any(|id| row.hash.as_ref() == id.as_bytes());
-
-        for row in rows.into_iter().filter(|row| row.version > newest_version && !is_skipped(row)) {
-            let install = v1::InstallPolicy { document: row.document, signatures: row.signatures };
-            match link.call(coordinator_frame::Body::InstallPolicy(install), INSTALL_TIMEOUT).await
-            {
-                Ok(_) => {}
-                Err(error) => {
-                    log::warn!(node = link.index(), version = row.version, %error, "failed to send a policy to the node");
-                    break;
-                }
-            }
-        }
     }
 }

@@ -20,7 +20,6 @@ use quorate_policy::{
 use quorate_proto::{
     convert::records::{attestations, certificates},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
-    versions,
 };
 
 use super::{Governance, freeze, policies};
@@ -51,17 +50,6 @@ pub(super) struct ReplicationState {
 }
 
 pub(super) type SharedReplicationState = std::sync::Mutex<ReplicationState>;
-
-/// Returns whether a node supports governance records. Older builds report no digest.
-fn supports_records(status: &v1::NodeStatus) -> bool {
-    !status.records.is_empty()
-}
-
-/// Returns whether a node's build can read a record.
-fn can_read(link: &Link, record: &Record) -> bool {
-    (record.restriction().is_none() || link.version() >= versions::DEFENCE)
-        && (record.address_kind().is_none() || link.version() >= versions::ADMINISTRATION)
-}
 
 /// Returns the accepted records in the order of replication. Vetoed ones are left out: a node that
 /// received one without its veto might apply it.
@@ -105,11 +93,6 @@ impl Governance {
         let Some(status) = link.status() else {
             return;
         };
-        if !supports_records(&status) {
-            self.send_policies(link).await;
-            self.send_freeze_state(link).await;
-            return;
-        }
 
         let mut theirs = status.records.clone();
         if theirs.as_ref() == self.policies.digest() {
@@ -143,7 +126,7 @@ impl Governance {
     /// be pending, or too few nodes may attest them.
     async fn send_fresh_records(&self, link: &Link) {
         let (own, now_ms) = (self.policies.records(), clock::now_ms());
-        let (said, withheld) = (self.attestation_of(link.index()), self.withheld_from(link));
+        let said = self.attestation_of(link.index());
         // A node takes a veto even after its signatures have expired.
         let veto = own.held(&Moment::of_wall(now_ms)).filter(|it| it.change == Change::Tighten);
 
@@ -155,8 +138,6 @@ impl Governance {
                 // A key retirement is delivered as a key operation.
                 && record.kind() != StatementKind::Retire
                 && is_fresh
-                && withheld != Some(*id)
-                && can_read(link, record)
         };
         let due: Vec<_> = replicated(&own).filter(is_due).collect();
 
@@ -194,15 +175,14 @@ impl Governance {
     /// Fetches a complete attestation from a node that has the same records. Nodes that are behind
     /// need it, because they trust only other nodes.
     async fn fetch_attestation(self: &Arc<Self>, link: &Arc<Link>) {
-        let can = link.status().is_some_and(|status| supports_records(&status));
-        if !can || self.has_attested(link.index()) {
+        if self.has_attested(link.index()) {
             return;
         }
 
         let summary = self.records_digest();
         let late = self.links.all().into_iter().filter(|other| {
             let status = other.status();
-            status.is_some_and(|status| supports_records(&status) && status.records != summary)
+            status.is_some_and(|status| status.records != summary)
         });
 
         // Nodes that are behind may have connected before this one.
@@ -258,19 +238,16 @@ impl Governance {
 
     /// Returns the next records that a node lacks, with the certificates of the versions.
     fn missing_records(&self, link: &Link) -> v1::Records {
-        let (said, withheld) = (self.attestation_of(link.index()), self.withheld_from(link));
-        let lacks = |id: &RecordId| {
-            withheld != Some(*id) && !said.as_ref().is_some_and(|said| said.mentions(id))
-        };
+        let said = self.attestation_of(link.index());
+        let lacks = |id: &RecordId| !said.as_ref().is_some_and(|said| said.mentions(id));
         // Additions that the node cannot accept yet would fill every message.
         let plausible = self.attestations().plausible(&self.book());
         let confirmed = plausible.confirmed_additions(self.cluster.threshold, lacks);
         let confirmed: BTreeSet<RecordId> = confirmed.into_iter().collect();
         let own = self.policies.records();
         let missing = replicated(&own).filter(|(id, record)| match record.address_kind() {
-            None => lacks(id),
-            Some(RecordKind::Removal) => can_read(link, record) && lacks(id),
-            Some(RecordKind::Addition) => can_read(link, record) && confirmed.contains(id),
+            None | Some(RecordKind::Removal) => lacks(id),
+            Some(RecordKind::Addition) => confirmed.contains(id),
         });
         // A freeze must not wait for the history before it.
         let unlifted: BTreeSet<RecordId> = own.unlifted_freezes().collect();
@@ -278,12 +255,10 @@ impl Governance {
             missing.partition(|(id, _)| unlifted.contains(id));
         let mut bundle = self.bundle(freezes.into_iter().chain(others));
 
-        if link.version() >= versions::CERTIFICATES {
-            let documents = bundle.records.iter().map(|record| &record.document[..]);
-            let owed = own.certificates(documents, &Moment::of_wall(clock::now_ms()));
-            let owed = owed.into_iter().take(MAX_CERTIFICATES);
-            bundle.testimonies.extend(owed.map(|it| Bytes::from(it.encode())));
-        }
+        let documents = bundle.records.iter().map(|record| &record.document[..]);
+        let owed = own.certificates(documents, &Moment::of_wall(clock::now_ms()));
+        let owed = owed.into_iter().take(MAX_CERTIFICATES);
+        bundle.testimonies.extend(owed.map(|it| Bytes::from(it.encode())));
         bundle
     }
 
@@ -468,9 +443,7 @@ impl Governance {
         }
 
         for ours in self.suspended() {
-            if status.suspended.iter().all(|theirs| theirs.record != ours.record)
-                && supports_records(status)
-            {
+            if status.suspended.iter().all(|theirs| theirs.record != ours.record) {
                 behind.push(format!("it lacks a suspension of {}", ours.person));
             }
         }

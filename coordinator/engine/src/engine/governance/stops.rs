@@ -3,18 +3,13 @@
 //! A stop succeeds only if it has not ended and fewer than a threshold of nodes lack it, so that
 //! they cannot sign without a node that enforces it. A failure undoes nothing.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use quorate_coordinator_store::log;
 use quorate_policy::{
     internal::StopError,
     records::{Moment, Record},
-    statement::StatementKind,
 };
-use quorate_proto::{
-    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
-    versions,
-};
+use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 use super::{
     Governance,
@@ -26,9 +21,6 @@ use crate::{
     links::{CallError, Link},
     tasks::join_all,
 };
-
-/// The time that a stop waits for the records of a node with an older build.
-const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the numbers of the nodes that lack a record.
 pub(super) fn lacking(nodes: &[v1::NodePolicy]) -> Vec<u32> {
@@ -61,14 +53,9 @@ async fn send_stop(link: &Link, record: &Record) -> v1::NodePolicy {
         }
     };
 
-    let is_freeze = record.kind() == StatementKind::Freeze;
     let (state, failure) = match answer.await {
         Ok(node_frame::Body::PolicyState(state)) => (Some(state), None),
-        // An older build does not refuse an ended freeze, but its state shows it.
-        Ok(node_frame::Body::FreezeState(state)) => {
-            let has_ended = is_freeze && (!state.frozen || state.lifts_ms != 0);
-            (None, has_ended.then(|| stop_failure(StopError::Unfrozen)))
-        }
+        Ok(node_frame::Body::FreezeState(_)) => (None, None),
         Ok(_) => {
             (None, Some(Failure::new(FailureCode::Malformed, CallError::WrongKind.to_string())))
         }
@@ -113,7 +100,7 @@ impl Governance {
     /// # Errors
     /// `CONFLICT` if the stop has ended; `UNAVAILABLE` if a threshold of nodes lack it.
     pub(super) async fn deliver_stop(
-        self: &Arc<Self>,
+        &self,
         record: Record,
     ) -> Result<Vec<v1::NodePolicy>, Failure> {
         let record = Arc::new(record);
@@ -122,13 +109,7 @@ impl Governance {
             self.check_stop(&record).await?;
         }
         let links = self.links.all();
-        let answers = links.iter().map(|link| async {
-            let answer = send_stop(link, &record).await;
-            if answer.failure.is_none() && link.version() <= versions::SIGNING_BATCHES {
-                self.compare_records(link).await;
-            }
-            answer
-        });
+        let answers = links.iter().map(|link| send_stop(link, &record));
         let nodes = self.with_absent_nodes(join_all(answers).await);
         self.check_stop(&record).await.map_err(|it| it.reasons(undelivered(&nodes)))?;
         check_coverage(&nodes, usize::from(self.cluster.threshold))?;
@@ -139,26 +120,6 @@ impl Governance {
         let (book, record) = (self.book(), Arc::clone(record));
         let now = Moment::of_wall(clock::now_ms());
         off_runtime(move || book.check_stop(&record, &now).map_err(stop_failure)).await
-    }
-
-    /// Fetches the records that only a node has. An older build answers an ended stop with success,
-    /// so the coordinator needs the record that ended it.
-    async fn compare_records(self: &Arc<Self>, link: &Arc<Link>) {
-        let (governance, link) = (Arc::clone(self), Arc::clone(link));
-        // A task of its own, because an exchange must not be cancelled while it stores records.
-        let comparison = tokio::spawn(async move {
-            let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
-            if let Ok(node_frame::Body::Status(status)) = link.call(query, ACTION_TIMEOUT).await
-                && !status.records.is_empty()
-                && status.records != governance.records_digest()
-            {
-                link.note_status(status);
-                governance.sync_records(&link).await;
-            }
-        });
-        if tokio::time::timeout(COMPARISON_TIMEOUT, comparison).await.is_err() {
-            log::warn!("a node's governance records did not arrive in time to check a stop");
-        }
     }
 
     /// Adds a failure for each node that is neither retired nor among the answers, and sorts them.

@@ -6,7 +6,6 @@
 //!    veto.
 //! 2. **No node is asked to vote for a loosening while the coordinator holds a tightening.**
 //! 3. **One round runs at a time**, and the votes of a failed round are discarded.
-//! 4. **A node whose build activates versions on a timer gets none that lacks its certificate.**
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +23,6 @@ use quorate_policy::{
 use quorate_proto::{
     internal::link::{Ballot, BallotQuery, node_query, node_reply},
     v1::{self, Failure, FailureCode},
-    versions::CERTIFICATES,
 };
 use tokio::{sync::oneshot, task::JoinHandle};
 
@@ -94,26 +92,6 @@ impl Governance {
         self.book().voters(&now())
     }
 
-    /// Returns the version that a node must not get yet (invariant 4).
-    pub(super) fn withheld_from(&self, link: &Link) -> Option<RecordId> {
-        self.held().filter(|_| link.version() < CERTIFICATES).map(|held| held.id)
-    }
-
-    /// Refuses a new version if the nodes that are able to vote are no quorum.
-    pub(super) fn check_voters_are_upgraded(&self) -> Result<(), Failure> {
-        let Voters { nodes, quorum } = self.voters();
-        let is_older =
-            |node: &&u16| self.links.get(**node).is_some_and(|it| it.version() < CERTIFICATES);
-        let older: Vec<String> =
-            nodes.iter().filter(is_older).map(|it| format!("node {it}")).collect();
-        if older.is_empty() || nodes.len().saturating_sub(older.len()) >= quorum {
-            return Ok(());
-        }
-        let message = format!("the build of {} cannot vote for a policy version", older.join(", "));
-        Err(Failure::new(FailureCode::Version, message)
-            .hint("upgrade the nodes first; freezes, suspensions and restrictions work meanwhile"))
-    }
-
     /// Runs rounds until shutdown, whenever a party holds a version or lags behind.
     pub(in crate::engine) async fn certify_periodically(self: Arc<Self>) {
         loop {
@@ -159,15 +137,11 @@ impl Governance {
                 continue;
             }
 
-            // An older build accepts a version only on the attestations of the others.
-            let is_older = link.version() < CERTIFICATES;
-            let attesters = links.iter().filter(|other| is_older && !differs(other));
-            let order: Vec<Arc<Link>> = attesters.chain([link]).cloned().collect();
-            let (governance, (done, ended)) = (Arc::clone(self), oneshot::channel::<()>());
+            let governance = Arc::clone(self);
+            let node = Arc::clone(link);
+            let (done, ended) = oneshot::channel::<()>();
             let task = tokio::spawn(async move {
-                for link in &order {
-                    governance.stopping.run_until_cancelled(governance.sync_records(link)).await;
-                }
+                governance.stopping.run_until_cancelled(governance.sync_records(&node)).await;
                 drop(done);
             });
             exchanges.insert(link.index(), Exchange { digests, started: Instant::now(), task });
@@ -200,8 +174,7 @@ impl Governance {
             log::warn!(%version, reason = failure.message, "failed to store a certificate; will retry");
             return false;
         }
-        let able = links.iter().filter(|link| link.version() >= CERTIFICATES);
-        let deliveries = join_all(able.map(|link| give_records(link, certified.clone())));
+        let deliveries = join_all(links.iter().map(|link| give_records(link, certified.clone())));
         drop(tokio::time::timeout(EXCHANGE_WAIT, deliveries).await);
         true
     }

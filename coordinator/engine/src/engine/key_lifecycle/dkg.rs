@@ -511,8 +511,7 @@ impl KeyLifecycle {
         }
     }
 
-    /// Stops a generation's session on one node. `StopReshare` names it by its request id, which an
-    /// older node refuses.
+    /// Stops a generation's session on one node. `StopReshare` names it by its request id.
     fn stop_on(&self, link: Arc<Link>, row: &KeyRow) {
         let key_id = Bytes::copy_from_slice(&row.request_id);
         let stop = v1::StopReshare { key_id, epoch: 0, attempt: 0 };

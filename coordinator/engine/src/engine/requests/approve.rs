@@ -16,7 +16,7 @@ use quorate_policy::{
     evaluate::{Code, late_blockhash},
     governance::Installed,
     intent::SignedIntent,
-    internal::{SummaryVersion, passkeys::is_batched, transfers::PayloadKind},
+    internal::transfers::PayloadKind,
     statement::{SignedStatement, Statement},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
@@ -57,14 +57,14 @@ impl Requests {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
 
-        let (decision, approved) = match statement.statement() {
+        let (decision, is_approval) = match statement.statement() {
             Statement::Approval(vote) => {
-                let approved = self.check_vote(&policy, &record, &statement, vote, now_ms)?;
-                (vote.decision.as_str(), approved)
+                self.check_vote(&policy, &record, &statement, vote, now_ms)?;
+                (vote.decision.as_str(), vote.decision == Decision::Approve)
             }
             Statement::LateBlockhash(_) => {
                 self.check_blockhash(&policy, &record, &statement, now_ms)?;
-                (BLOCKHASH, None)
+                (BLOCKHASH, false)
             }
             _ => {
                 return Err(refuse(
@@ -81,11 +81,8 @@ impl Requests {
         if record.state != State::Announced {
             return Err(from_store(StoreError::WrongState { found: record.state }));
         }
-        if is_batched(&statement) {
-            self.governance.check_batch_support()?;
-        }
-        if let Some(version) = approved {
-            summaries::check_agreement(&self.summaries(id, version).await?)?;
+        if is_approval {
+            summaries::check_agreement(&self.summaries(id).await?)?;
         }
 
         let approval = NewApproval {
@@ -110,7 +107,8 @@ impl Requests {
         self.status_after_closing(&self.apply_decision(decided, None)).await
     }
 
-    /// Returns the version of the summary that an approval covers; `None` for a rejection.
+    /// Checks that a vote is authorised, current and about this request. An approval may cover
+    /// either version of the summary, because clients of 0.1.7 still sign version 1.
     fn check_vote(
         &self,
         policy: &Installed,
@@ -118,7 +116,7 @@ impl Requests {
         statement: &SignedStatement,
         vote: &Approval,
         now_ms: u64,
-    ) -> Result<Option<SummaryVersion>, Failure> {
+    ) -> Result<(), Failure> {
         let intent = SignedIntent::decode(&record.status.signed_intent)
             .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
         let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
@@ -130,24 +128,16 @@ impl Requests {
 
         // A rejection counts whatever lines its signer saw.
         vote.check(intent, hash, &vote.lines).map_err(|mismatch| stale(mismatch, REVIEW_AGAIN))?;
-        let approved = match vote.decision {
-            Decision::Reject => None,
-            Decision::Approve => {
-                let summaries = self.parse_stored(record)?.0.summaries(policy)?;
-                let hint = if summaries.v1.is_some() { REVIEW_AGAIN } else { UPGRADE_CLIENT };
-                Some(
-                    summaries
-                        .check(vote, intent, hash)
-                        .map_err(|mismatch| stale(mismatch, hint))?,
-                )
-            }
-        };
+        if vote.decision == Decision::Approve {
+            let summaries = self.parse_stored(record)?.0.accepted_summaries(policy)?;
+            let hint = if summaries.v1.is_some() { REVIEW_AGAIN } else { UPGRADE_CLIENT };
+            summaries.check(vote, intent, hash).map_err(|mismatch| stale(mismatch, hint))?;
+        }
 
         verify_statement(policy, statement)?;
         vote.common
             .check_time(now_ms, SKEW_MS)
-            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
-        Ok(approved)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))
     }
 
     /// Checks that a blockhash is signed by the initiator, is the request's first, and is not

@@ -10,15 +10,10 @@ use quorate_policy::{
     meter::{Meter, standing},
     part::Part,
 };
-use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::Requests;
-use crate::{
-    clock,
-    links::{CallError, Link},
-    signing::counter_to_wire,
-    tasks::join_all,
-};
+use crate::{clock, links::Link, signing::counter_to_wire, tasks::join_all};
 
 /// Maximum limit counters per query, to keep the answer below its size limit.
 const MAX_COUNTERS: usize = 64;
@@ -86,11 +81,6 @@ impl Requests {
                 }
                 Ok(_) => None,
                 Err(error) => {
-                    // Older builds cannot parse this query.
-                    if matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::Malformed)
-                    {
-                        link.mark_without_quota_reports();
-                    }
                     log::info!(node = link.index(), %error, "failed to query the node's quota reservations");
                     return false;
                 }
@@ -108,7 +98,7 @@ impl Requests {
                 // A restored node has no quota until it is cleared to sign. Were its share counted,
                 // a request would be reserved and fail instead of waiting for approval.
                 _ if has_budgets => clock::now_ms(),
-                // A build without budgets may also answer so while it has no policy yet.
+                // Without budgets no approval depends on its quota, so the estimate stays.
                 _ => return false,
             };
 

@@ -44,7 +44,7 @@ impl Requests {
         let cluster_id = self.cluster.cluster_id.as_str();
         let mut intake =
             match intake::read(cluster_id, &policy, self.key_lifecycle.keys(), bytes.clone()) {
-                Ok(intake) => intake.in_version(&policy, self.summary_version(&policy)),
+                Ok(intake) => intake,
                 // The same bytes always get the same answer, even if the policy would now refuse
                 // them.
                 Err(failure) => {
@@ -155,13 +155,12 @@ impl Requests {
     ) -> Result<v1::RequestStatus, Failure> {
         let now_ms = clock::now_ms();
         let policy = self.governance.policy_at(now_ms)?;
-        let intake = intake::read(
+        let mut intake = intake::read(
             self.cluster.cluster_id.as_str(),
             &policy,
             self.key_lifecycle.keys(),
             bytes,
         )?;
-        let mut intake = intake.in_version(&policy, self.summary_version(&policy));
         self.load_embedded(&mut intake).await?;
         let queue = self.queue_access(&policy, &intake).map(QueueAccess::for_dry_run);
         let evaluator =

@@ -18,17 +18,11 @@ use quorate_policy::{
     approval::{Approval, Decision},
     document::PolicyHash,
     governance::Installed,
-    internal::{
-        SummaryVersion, outlast_delay, policy_needs_decoding, summary::version_of,
-        transfers::has_approval_delay,
-    },
+    internal::{outlast_delay, transfers::has_approval_delay},
     reading::{Lines, Readings, SignedReading},
     statement::Statement,
 };
-use quorate_proto::{
-    v1::{self, Failure, FailureCode},
-    versions,
-};
+use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 
 use super::Requests;
@@ -47,19 +41,16 @@ struct NodeSummary {
     boot_id: [u8; 16],
     /// The digest of the node's governance records. Its address book labels depend on them.
     records: Option<Bytes>,
-    all_coordinators_read: bool,
 }
 
 fn records_digest(link: &Link) -> Option<Bytes> {
     link.status().map(|status| status.records.clone())
 }
 
-/// The coordinator's and the nodes' summaries of one request under one policy, in one version.
+/// The coordinator's and the nodes' summaries of one request under one policy.
 struct RequestSummaries {
     id: RequestId,
     policy: PolicyHash,
-    /// The version that was asked for. The lines have version 2 if only that one counts.
-    preferred: SummaryVersion,
     lines: Lines,
     given: Mutex<BTreeMap<u16, NodeSummary>>,
 }
@@ -67,13 +58,6 @@ struct RequestSummaries {
 impl RequestSummaries {
     fn given(&self) -> MutexGuard<'_, BTreeMap<u16, NodeSummary>> {
         self.given.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns whether the nodes that answered all know of a coordinator that may not support this
-    /// version. One node cannot hold the cluster back alone.
-    fn has_older_coordinator(&self) -> bool {
-        let given = self.given();
-        !given.is_empty() && given.values().all(|given| !given.all_coordinators_read)
     }
 
     /// Returns whether the node's cached summary is still current.
@@ -92,16 +76,9 @@ impl RequestSummaries {
 pub(super) struct SummaryCache(Mutex<VecDeque<Arc<RequestSummaries>>>);
 
 impl SummaryCache {
-    fn of(
-        &self,
-        intake: &Intake,
-        policy: &Installed,
-        preferred: SummaryVersion,
-    ) -> Result<Arc<RequestSummaries>, Failure> {
+    fn of(&self, intake: &Intake, policy: &Installed) -> Result<Arc<RequestSummaries>, Failure> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_it = |it: &&Arc<RequestSummaries>| {
-            it.id == intake.id && it.policy == *policy.hash() && it.preferred == preferred
-        };
+        let is_it = |it: &&Arc<RequestSummaries>| it.id == intake.id && it.policy == *policy.hash();
         if let Some(summaries) = lock().iter().find(is_it) {
             return Ok(Arc::clone(summaries));
         }
@@ -109,8 +86,7 @@ impl SummaryCache {
         let fresh = Arc::new(RequestSummaries {
             id: intake.id,
             policy: *policy.hash(),
-            preferred,
-            lines: intake.summaries(policy)?.get(preferred).lines.clone(),
+            lines: intake.summary(policy)?.lines,
             given: Mutex::default(),
         });
 
@@ -143,39 +119,14 @@ pub(super) fn check_agreement(readings: &Readings) -> Result<(), Failure> {
 }
 
 impl Requests {
-    /// Returns the highest version of summaries whose approvals count at every node.
-    pub(super) fn summary_version(&self, policy: &Installed) -> SummaryVersion {
-        // Older builds cannot read such a policy, so they count no approvals under it.
-        if self.links.all_support(versions::DECODING) || policy_needs_decoding(policy.document()) {
-            SummaryVersion::V2
-        } else {
-            SummaryVersion::V1
-        }
-    }
-
-    /// Returns the lines of version 2, to show beside a summary of version 1.
-    ///
-    /// # Errors
-    /// Those of [`Self::summaries`].
-    pub(crate) async fn lines_v2(&self, id: RequestId) -> Result<Lines, Failure> {
-        let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
-        Ok(self.summary_cache.of(&intake, &policy, SummaryVersion::V2)?.lines.clone())
-    }
-
     /// Returns the coordinator's and each node's summary of a request, under the current policy.
-    /// Their version is the highest that the caller and the cluster support, or version 2 if only
-    /// that one counts for the request.
     ///
     /// # Errors
     /// `UNKNOWN`; those of [`crate::intake::read`] if this policy would not accept the request;
     /// `DENIED` if it does not decode.
-    pub(crate) async fn summaries(
-        &self,
-        id: RequestId,
-        highest: SummaryVersion,
-    ) -> Result<Readings, Failure> {
+    pub(crate) async fn summaries(&self, id: RequestId) -> Result<Readings, Failure> {
         let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
-        self.collect_summaries(&intake, &policy, highest).await
+        self.collect_summaries(&intake, &policy).await
     }
 
     /// Returns the text that an approver signs to vote on a request.
@@ -205,7 +156,7 @@ impl Requests {
             return Err(failure.hint("name an enrolled credential"));
         }
 
-        let readings = self.collect_summaries(&intake, &policy, SummaryVersion::V2).await?;
+        let readings = self.collect_summaries(&intake, &policy).await?;
         if decision == Decision::Approve {
             check_agreement(&readings)?;
         }
@@ -223,34 +174,16 @@ impl Requests {
         Ok(String::from_utf8_lossy(&Statement::Approval(vote).render()).into_owned())
     }
 
-    /// Asks the connected nodes whose summary is not cached.
-    async fn fetch_summaries(
-        &self,
-        intake: &Intake,
-        policy: &Installed,
-        preferred: SummaryVersion,
-    ) -> Result<Arc<RequestSummaries>, Failure> {
-        let summaries = self.summary_cache.of(intake, policy, preferred)?;
-        let links = self.links.all();
-        let unasked = links.iter().filter(|link| !summaries.has_answer(link));
-        join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
-        Ok(summaries)
-    }
-
+    /// Asks the connected nodes whose summary is not cached, and compares all summaries.
     async fn collect_summaries(
         &self,
         intake: &Intake,
         policy: &Installed,
-        highest: SummaryVersion,
     ) -> Result<Readings, Failure> {
-        let preferred = highest.min(self.summary_version(policy));
-        let mut summaries = self.fetch_summaries(intake, policy, preferred).await?;
-        if preferred == SummaryVersion::V2
-            && summaries.has_older_coordinator()
-            && !policy_needs_decoding(policy.document())
-        {
-            summaries = self.fetch_summaries(intake, policy, SummaryVersion::V1).await?;
-        }
+        let summaries = self.summary_cache.of(intake, policy)?;
+        let links = self.links.all();
+        let unasked = links.iter().filter(|link| !summaries.has_answer(link));
+        join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
 
         let mut given: Vec<NodeSummary> = summaries.given().values().cloned().collect();
         // If too few nodes answer to outvote a lying one, operators can exclude it by draining and
@@ -261,15 +194,6 @@ impl Requests {
         });
 
         let cluster = policy.document().without_retired_nodes(&self.cluster);
-        let all_are_known = given.len() == cluster.nodes.len()
-            && given.iter().all(|given| given.all_coordinators_read);
-        // Older builds refuse a policy that names assets or passkeys, so they count no approvals
-        // under one.
-        let headlines_count = all_are_known
-            || version_of(&summaries.lines) == SummaryVersion::V2
-            || !policy.document().assets().is_empty()
-            || policy.document().needs_passkey_support();
-
         let signed: Vec<SignedReading> = given.into_iter().map(|given| given.signed).collect();
         Ok(Readings::compare(
             &cluster,
@@ -277,14 +201,13 @@ impl Requests {
             summaries.lines.clone(),
             &signed,
             |node| self.signing.is_drained(node),
-            headlines_count,
+            true,
         ))
     }
 
     /// Fetches and caches a node's summary. Raises one alert if it differs.
     async fn fetch_summary(&self, link: &Link, intake: &Intake, summaries: &RequestSummaries) {
-        let version = version_of(&summaries.lines);
-        let Some(given) = self.request_summary(link, intake, version).await else {
+        let Some(given) = self.request_summary(link, intake).await else {
             return;
         };
         let signed = given.signed.clone();
@@ -299,19 +222,13 @@ impl Requests {
         }
     }
 
-    async fn request_summary(
-        &self,
-        link: &Link,
-        intake: &Intake,
-        version: SummaryVersion,
-    ) -> Option<NodeSummary> {
+    async fn request_summary(&self, link: &Link, intake: &Intake) -> Option<NodeSummary> {
         let records = records_digest(link);
         let call = v1::ReadingCall {
             signed_intent: intake.bytes.clone(),
             key: Some(self.signing.record_of(&intake.key)),
         };
-        let answer =
-            tokio::time::timeout(SUMMARY_TIMEOUT, self.summary_streams.of(version).ask(link, call));
+        let answer = tokio::time::timeout(SUMMARY_TIMEOUT, self.summary_streams.ask(link, call));
         let answer = answer.await.ok()??;
         let v1::SignedReading { text, signature } = answer.reading?;
 
@@ -323,12 +240,7 @@ impl Requests {
             return None;
         };
 
-        Some(NodeSummary {
-            signed,
-            boot_id: *link.boot_id(),
-            records,
-            all_coordinators_read: answer.all_coordinators_read,
-        })
+        Some(NodeSummary { signed, boot_id: *link.boot_id(), records })
     }
 
     /// Records the node's signed summary in the event table, where anyone with the cluster file can

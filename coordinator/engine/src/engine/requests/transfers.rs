@@ -266,7 +266,6 @@ impl Requests {
         if intake.kind == Some(PayloadKind::Attempt) && !self.can_sign_attempt(intake).await {
             return Err(attempt_unavailable());
         }
-        self.check_retry_support(&intake.signed)?;
         check_recipient(policy, intake)
     }
 

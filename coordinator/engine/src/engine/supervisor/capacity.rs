@@ -91,11 +91,11 @@ impl HolderCapacity<'_> {
 }
 
 impl Supervisor {
-    /// Asks the nodes for their capacity at intervals until the service stops, unless their
-    /// heartbeats do.
+    /// Asks each node for its capacity at intervals until it has answered once. From then on its
+    /// heartbeats ask.
     pub(super) async fn follow_capacities(self: Arc<Self>) {
         let ask = async |link: Arc<Link>| {
-            if !link.reports_status_digest() {
+            if link.capacity().is_none() {
                 let _asked_again = link.ask_capacity(self.config.links.heartbeat_timeout).await;
             }
         };
@@ -128,7 +128,7 @@ impl Supervisor {
             }
         }
 
-        // The history is the only source for a node whose build reports no capacity.
+        // The history is the only source for a node that has not reported its capacity yet.
         let (history, now_ms) = (self.governance.quota_holders(), clock::now_ms());
         let capacity = |node: &u16| {
             let quota_since_ms = history.since(*node, now_ms)?;

@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_policy::internal::transfers::relayers;
 use quorate_proto::internal::{
-    BACKUP_STATEMENTS,
     fitness::{FailedCheck, FitnessEvidence, NodeStatement},
     link::{BackupQuery, BackupStatement, node_query, node_reply},
     verdict::name_nodes,
@@ -66,7 +65,7 @@ impl Supervisor {
         let keys = self.key_lifecycle.keys().all().len();
         self.statement_queue.wait_for_turn(keys).await;
 
-        let links = self.links.all().into_iter().filter(|link| link.version() >= BACKUP_STATEMENTS);
+        let links = self.links.all().into_iter();
         let statements = join_all(links.map(|link| statement(link, challenge.clone())));
         let statements = statements.await.into_iter().flatten().collect();
 

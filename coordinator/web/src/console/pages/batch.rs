@@ -36,7 +36,6 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let query = form_urlencoded::parse(visit.guest.uri.query().unwrap_or_default().as_bytes());
     let selected = query.filter(|(name, _)| name == "id").map(|(_, id)| id.into_owned());
     let ids = approvals::request_ids("id", &Vec::from_iter(selected))?;
-    calls.check_batch_support()?;
 
     let load = |id| {
         let visit = &*visit;

@@ -209,7 +209,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     }
     page.count = page.count.saturating_add(page.mine.len());
 
-    let may_batch = mine.len() > 1 && visit.calls.check_batch_support().is_ok();
+    let may_batch = mine.len() > 1;
     let (mine, others) =
         (most_urgent(&visit, mine, MINE).await?, most_urgent(&visit, others, OTHERS).await?);
     if mine.len() > 1 {

@@ -9,9 +9,8 @@ use quorate_policy::{
     evaluate::Code,
     intent::{Intent, SignedIntent},
     internal::{
-        SummaryVersion, format_amount,
+        format_amount,
         recipients::Payee,
-        summary::version_of,
         transfers::{Payload, RetryIntent, TransferIntent},
     },
     message::is_message,
@@ -75,20 +74,15 @@ fn quotes(line: &str, text: &str) -> bool {
     spaced(line).contains(&spaced(text))
 }
 
-async fn reading(visit: &Visit, record: &Record) -> Result<SignedSummary, Problem> {
-    let (t, calls) = (visit.guest.t, &visit.calls);
-    Ok(match calls.summaries(record.id, SummaryVersion::V2).await {
-        Ok(readings) if version_of(readings.lines()) == SummaryVersion::V1 => {
-            let lines_v2 = calls.lines_v2(record.id).await?.all().to_vec();
-            SignedSummary { lines_v2, ..SignedSummary::new(t, &readings) }
-        }
-        Ok(readings) => SignedSummary::new(t, &readings),
+async fn reading(visit: &Visit, record: &Record) -> SignedSummary {
+    match visit.calls.summaries(record.id).await {
+        Ok(readings) => SignedSummary::new(visit.guest.t, &readings),
         // It does not decode, or its wallet or initiator is no longer in the policy.
         Err(_) => SignedSummary {
             details: record.status.intent_lines.clone(),
             ..SignedSummary::default()
         },
-    })
+    }
 }
 
 /// Missing approvals without named approvers are a demand of the risk gate.
@@ -115,7 +109,8 @@ impl Review {
     pub(super) async fn load(visit: &Visit, record: &Record) -> Result<Self, Problem> {
         let (t, document) = (visit.guest.t, visit.document());
         let signed = SignedIntent::decode(&record.status.signed_intent).map_err(internal)?;
-        let (reading, payment) = (reading(visit, record).await?, visit.payment(record).await?);
+        let reading = reading(visit, record).await;
+        let payment = visit.payment(record).await?;
         let intent = signed.intent();
         let (chain, payload) =
             (Chain::parse(&intent.chain).ok(), Payload::decode(&intent.raw_tx).ok().flatten());
@@ -154,8 +149,7 @@ impl Review {
         // A semicolon in a headline starts a warning that the details explain.
         let is_plain = decoded.is_some_and(|(chain, it)| is_plain_payment(chain, intent, &it))
             && matches!(reading.headlines.as_slice(), [only] if !only.contains(';'))
-            && matches!(payload, None | Some(Payload::Transfer(_)))
-            && reading.lines_v2.is_empty();
+            && matches!(payload, None | Some(Payload::Transfer(_)));
         let labels = Labels::new(document).with_address_book(clock::now_ms());
         let paid = payment.as_ref().filter(|_| is_plain).and_then(|it| it.transfers.first());
         let recipient = chain.zip(paid).map(|(chain, it)| {

@@ -16,8 +16,6 @@ pub(super) struct SignedSummary {
     pub(super) alert: Option<String>,
     pub(super) headlines: Vec<String>,
     pub(super) details: Vec<String>,
-    /// Version 2 of the summary, if an approval has to cover version 1.
-    pub(super) lines_v2: Vec<String>,
     /// The recipients' address book entries that a threshold of nodes signed.
     pub(super) labels: Vec<EntryLabel>,
     pub(super) nodes: Vec<Node>,
@@ -66,7 +64,6 @@ impl SignedSummary {
             }),
             headlines: readings.lines().headlines().to_vec(),
             details: readings.lines().details().to_vec(),
-            lines_v2: Vec::new(),
             labels: readings.labels().to_vec(),
             nodes: nodes.collect(),
             allows_approval: readings.allow_approval(),

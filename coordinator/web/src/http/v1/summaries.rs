@@ -1,10 +1,7 @@
 //! The nodes' signed transaction summaries (`readings` in the API).
 
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::{
-    internal::{SummaryVersion, summary::version_of},
-    reading,
-};
+use quorate_policy::reading;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -12,7 +9,7 @@ use super::{Call, Form, Hex, ID, Parameter, Problem, Route};
 
 const MAX_VERSION: Parameter = Parameter {
     name: "max_version",
-    about: "The highest summary version that the caller supports; 1 by default.",
+    about: "Has no effect: summaries always have version 2.",
     form: Form::Number(1, 2),
 };
 
@@ -39,7 +36,7 @@ struct Readings {
     /// False where a node differs and is not outvoted.
     allow_approval: bool,
     nodes: Vec<NodeReading>,
-    /// The summary version. Older coordinators omit it and use version 1.
+    /// The summary version: 2. A coordinator of 0.1.7 may also answer with 1.
     #[schema(required = false)]
     version: u32,
 }
@@ -71,11 +68,9 @@ impl From<&reading::NodeReading> for NodeReading {
 }
 
 async fn read(call: Call) -> Result<Readings, Problem> {
-    let highest = match call.number::<u8>(&MAX_VERSION)? {
-        Some(2) => SummaryVersion::V2,
-        _ => SummaryVersion::V1,
-    };
-    let readings = call.calls.summaries(RequestId::from_bytes(call.id()?), highest).await?;
+    // Clients of 0.1.7 send this parameter, so it is validated although it selects nothing.
+    call.number::<u8>(&MAX_VERSION)?;
+    let readings = call.calls.summaries(RequestId::from_bytes(call.id()?)).await?;
     Ok(Readings {
         summary: readings.summary(),
         headlines: readings.lines().headlines().to_vec(),
@@ -84,9 +79,6 @@ async fn read(call: Call) -> Result<Readings, Problem> {
         policy_hash: Hex::of(readings.policy().as_bytes()),
         allow_approval: readings.allow_approval(),
         nodes: readings.nodes().iter().map(NodeReading::from).collect(),
-        version: match version_of(readings.lines()) {
-            SummaryVersion::V1 => 1,
-            SummaryVersion::V2 => 2,
-        },
+        version: 2,
     })
 }

@@ -117,10 +117,10 @@ struct TransferClosing {
     key_holder: Option<Hex>,
     /// The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
     /// `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
-    /// attempt or a connected node is too old.
+    /// attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     conflict_key: Option<String>,
-    /// For a `void` from nodes of an older build: the non-signing commitments of all members.
+    /// For a `void` without closing commitments: the non-signing commitments of all members.
     waivers: Vec<Hex>,
 }
 

@@ -6,18 +6,12 @@ use std::{collections::BTreeSet, sync::Arc};
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::log;
 use quorate_policy::{
-    document::{
-        Document,
-        restriction::{self, Restriction},
-    },
+    document::restriction::{self, Restriction},
     governance::{Installed, SignedDocument},
-    internal::{OptionalFamilies, StopError, policy_needs_decoding, restriction_needs_decoding},
+    internal::{OptionalFamilies, StopError},
     records::{Moment, Record, RecordId, RestrictionError, Room},
 };
-use quorate_proto::{
-    v1::{self, Failure, FailureCode},
-    versions,
-};
+use quorate_proto::v1::{self, Failure, FailureCode};
 use quorate_service::metrics::{Figure, Scrape};
 
 use super::{off_runtime, refused, signed_document};
@@ -59,7 +53,7 @@ impl Governance {
     /// Stores a restriction durably and sends it to every connected node.
     ///
     /// # Errors
-    /// Any refusal by the governance rules; `VERSION` if a node's build cannot enforce it; or as
+    /// Any refusal by the governance rules; `VERSION` if a node lacks one of its chains; or as
     /// [`Self::deliver_stop`]. A restriction that is already in force is sent again.
     pub(crate) async fn restrict(
         self: &Arc<Self>,
@@ -98,9 +92,6 @@ impl Governance {
             return Ok(());
         }
 
-        if !self.uses_restrictions(now_ms) {
-            self.check_links(versions::DEFENCE, "restrictions")?;
-        }
         let now = Moment::of_wall(now_ms);
         if let Some(added) =
             after.restrictions(&now).find(|accepted| accepted.restriction.record == *id)
@@ -109,18 +100,6 @@ impl Governance {
             let needed = OptionalFamilies::of_restriction(&added.restriction);
             let in_force = after.in_force(&now).map(Installed::document);
             self.check_chain_support(&needed, in_force, &BTreeSet::new())?;
-            if added.restriction.needs_administration_support()
-                && !in_force.is_some_and(Document::needs_administration_support)
-            {
-                let what = "a restriction whose reason or source is not ASCII";
-                self.check_links(versions::ADMINISTRATION, what)?;
-            }
-            if restriction_needs_decoding(&added.restriction)
-                && !in_force.is_some_and(policy_needs_decoding)
-            {
-                let what = "a restriction with syntax of frame version 8";
-                self.check_links(versions::DECODING, what)?;
-            }
         }
 
         self.record_sign_counts(&signed.signatures).await?;
@@ -129,15 +108,6 @@ impl Governance {
         log::warn!(record = %id, by, "restriction accepted");
         self.deadlines.add(now_ms, Wake::AllRequests);
         Ok(())
-    }
-
-    /// Returns whether anything is in force that only builds with restrictions support.
-    pub(super) fn uses_restrictions(&self, now_ms: u64) -> bool {
-        let records = &self.policies.state().records;
-        let now = Moment::of_wall(now_ms);
-        let policy = records.in_force(&now);
-        policy.is_some_and(|policy| policy.document().needs_defence_support())
-            || records.restrictions(&now).next().is_some()
     }
 
     pub(in crate::engine) fn report_restrictions(&self, scrape: &mut Scrape) {

@@ -10,8 +10,6 @@ use quorate_policy::{
     internal::{
         OptionalFamilies, check_tightening,
         networks::{NetworkConflict, check_networks},
-        policy_needs_closing, policy_needs_decoding, spending_control_in,
-        transfers::policy_needs_transfers,
     },
     records::{self, Moment, Record},
     time::format_utc,
@@ -19,9 +17,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
-    internal::SPENDING_CONTROLS,
     v1::{self, Failure, FailureCode},
-    versions,
 };
 
 use super::{info, no_policy, policy_row, refused, signed_document};
@@ -89,10 +85,8 @@ impl Governance {
         self.check_networks(before.as_ref(), installed.document())?;
         if before.is_none() {
             self.check_none_is_restored(&hash)?;
-        } else {
-            self.check_voters_are_upgraded()?;
         }
-        self.check_builds(before.as_ref(), installed.document(), now_ms)?;
+        self.check_support(before.as_ref(), installed.document())?;
 
         let row = policy_row(&signed, installed.document().version(), now_ms);
         let mut info = info(&row, installed.effective_ms(), false);
@@ -136,55 +130,14 @@ impl Governance {
             .hint("`quorate node status` shows what the node waits for; the coordinator then takes the policy from the nodes"))
     }
 
-    /// Refuses a document that a connected node cannot read, since that node would keep using the
-    /// previous one. Once such a document is in force the check is skipped: it would prevent
-    /// nothing, and a node must not be able to block every change by claiming an old build.
-    pub(in crate::engine::governance) fn check_builds(
+    /// Refuses a document that names a chain family which a node lacks, or a first risk gate for
+    /// which this coordinator has no address.
+    pub(in crate::engine::governance) fn check_support(
         &self,
         before: Option<&Installed>,
         after: &Document,
-        now_ms: u64,
     ) -> Result<(), Failure> {
         let before = before.map(Installed::document);
-
-        let is_new =
-            |document: &Document| document.needs_passkey_support() || !document.assets().is_empty();
-        if is_new(after) && !before.is_some_and(is_new) {
-            let what = "a policy with passkeys, [[group]] or [[asset]]";
-            self.check_links(versions::PASSKEYS, what)?;
-        }
-        if after.needs_defence_support() && !self.uses_restrictions(now_ms) {
-            let what = "a policy with [[guardian]], [gate] or lift";
-            self.check_links(versions::DEFENCE, what)?;
-        }
-        if after.needs_passkey_option_support()
-            && !before.is_some_and(Document::needs_passkey_option_support)
-        {
-            let what = "a policy with `passkeys` in a [[group]]";
-            self.check_links(versions::PASSKEY_OPTION, what)?;
-        }
-        if after.needs_administration_support()
-            && !before.is_some_and(Document::needs_administration_support)
-        {
-            let what = "a policy with [[address_list]], retired_nodes, amounts with units or Unicode labels";
-            self.check_links(versions::ADMINISTRATION, what)?;
-        }
-        if policy_needs_decoding(after) && !before.is_some_and(policy_needs_decoding) {
-            let what = "a policy with deposit addresses, function signatures, smart accounts or other syntax of frame version 8";
-            self.check_links(versions::DECODING, what)?;
-        }
-        if policy_needs_transfers(after) && !before.is_some_and(policy_needs_transfers) {
-            let what = "a policy with [[relayer]], [[observer]] or `acknowledgements`";
-            self.check_links(versions::TRANSFERS, what)?;
-        }
-        if policy_needs_closing(after) && !before.is_some_and(policy_needs_closing) {
-            self.check_links(versions::CLOSING, "a policy with schema = 3")?;
-        }
-        if let Some(key) = spending_control_in(after)
-            && before.and_then(spending_control_in).is_none()
-        {
-            self.check_links(SPENDING_CONTROLS, &format!("a policy with {key}"))?;
-        }
 
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.keepers().cloned().unwrap_or_else(all_nodes);
@@ -198,18 +151,5 @@ impl Governance {
                 .hint("add a [gate] with its url to every coordinator.toml, then restart the coordinators"));
         }
         Ok(())
-    }
-
-    /// Fails if a connected node's frame version is below `needed`.
-    pub(super) fn check_links(&self, needed: u32, what: &str) -> Result<(), Failure> {
-        let links = self.links.all();
-        let older = links.iter().filter(|link| link.version() < needed);
-        let older: Vec<String> = older.map(|link| format!("node {}", link.index())).collect();
-        if older.is_empty() {
-            return Ok(());
-        }
-        let message = format!("the build of {} cannot read {what}", older.join(", "));
-        Err(Failure::new(FailureCode::Version, message)
-            .hint("upgrade every node first; `quorate cluster upgrade-check` says which is next"))
     }
 }

@@ -73,7 +73,7 @@ fn validate_policy(
         check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
     }
     governance.check_networks(current, &document)?;
-    governance.check_builds(current, &document, now_ms)?;
+    governance.check_support(current, &document)?;
 
     let loosens_from =
         |before: &Installed| classify(before.document(), &document).change == Change::Loosen;

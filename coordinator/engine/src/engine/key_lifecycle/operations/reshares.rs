@@ -17,7 +17,6 @@ use quorate_proto::{
     convert::reshare,
     internal::states::{OperationStage, OperationState, Stateful as _},
     v1::{self, Failure, FailureCode},
-    versions::POSSESSION_PROOFS,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -63,7 +62,7 @@ impl ReshareAuthority {
                 reshare::refresh(&key.package, &dealers, attempt, *fresh_pairs, *id, roster)?
             }
         };
-        Ok(request)
+        Ok(request.with_possession_proofs())
     }
 
     /// Returns the first and last attempt number allowed.
@@ -209,8 +208,6 @@ impl KeyLifecycle {
         let mut attempt =
             if interrupted { known.attempt } else { self.next_attempt(key_id, epoch).max(first) };
         let mut pause = PAUSE;
-        // Whether the last request that a node refused for its version had proofs of possession.
-        let mut refused_with_proofs = None;
 
         loop {
             let key = self.keys.get(key_id).ok_or_else(unknown)?;
@@ -231,7 +228,6 @@ impl KeyLifecycle {
 
             let request = authority.request(self, id, &key, attempt)?;
             self.await_participants(&request, authority, stop).await?;
-            let request = self.choose_possession_proofs(&key, request, refused_with_proofs)?;
 
             // From here on the attempt number is used up, whatever happens.
             self.update_key_status(id, key_id, |one| {
@@ -252,9 +248,6 @@ impl KeyLifecycle {
                     return Err(Some(failure));
                 }
                 Err(failure) => {
-                    if failure.code() == FailureCode::Version {
-                        refused_with_proofs = Some(request.has_possession_proofs());
-                    }
                     log::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
                     self.update_key_status(id, key_id, |one| {
                         one.set_state(OperationStage::Queued);
@@ -272,51 +265,6 @@ impl KeyLifecycle {
                 }
             }
         }
-    }
-
-    /// Adds proofs of possession to a request unless a connected node or, as the nodes report,
-    /// another coordinator could not read them. An absent node does not count: proofs matter most
-    /// when a compromised node is removed. If the key or its nodes require proofs, only the
-    /// participants count.
-    ///
-    /// # Errors
-    /// `VERSION` if proofs are required and a participant cannot read them.
-    fn choose_possession_proofs(
-        &self,
-        key: &Key,
-        request: Request,
-        refused_with_proofs: Option<bool>,
-    ) -> Result<Request, Failure> {
-        let mut older = self.links.all();
-        older.retain(|link| link.version() < POSSESSION_PROOFS);
-        let required =
-            refused_with_proofs == Some(false) || key.lineage.requires_possession_proofs();
-        if refused_with_proofs == Some(true) && !required {
-            log::warn!(key = %key.row.name, "resharing without proofs of possession; upgrade every coordinator, then refresh the key again");
-            return Ok(request);
-        }
-
-        if required {
-            let participants = request.participants();
-            older.retain(|link| participants.contains(&link.node()));
-        }
-        let older: Vec<u16> = older.iter().map(|link| link.index()).collect();
-        if older.is_empty() {
-            return Ok(request.with_possession_proofs());
-        }
-
-        if required {
-            let message = format!(
-                "the key requires proofs of possession, and the build of nodes {older:?} cannot make them"
-            );
-            return Err(refuse(
-                FailureCode::Version,
-                message,
-                "upgrade these nodes, or order a reshare without them",
-            ));
-        }
-        log::warn!(key = %key.row.name, nodes = ?older, "resharing without proofs of possession; upgrade these nodes, then refresh the key again");
-        Ok(request)
     }
 
     /// Returns the lowest attempt of an epoch that is not known to be used. An attempt reported by

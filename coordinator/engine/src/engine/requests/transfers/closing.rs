@@ -34,7 +34,6 @@ use quorate_proto::{
         link::{Close, RoundEvidence},
     },
     v1::{self, Failure, RequestState},
-    versions::CLOSING,
 };
 
 use super::{BACKGROUND_CALLS, recall::RecallOutcome, rounds::RequiredNodes};
@@ -284,9 +283,6 @@ impl Requests {
                 run.commitments.insert(node, bytes);
             }
             Ok(_) => log::warn!(request = %id, node, "dropped an invalid closing commitment"),
-            Err(_) if link.version() < CLOSING => {
-                run.refusals.causes.insert(node, Cause::PredatesUpgrade);
-            }
             Err(CallError::Refused(_, cause))
                 if !matches!(cause, Cause::Unspecified | Cause::KeysUnknown) =>
             {

@@ -170,9 +170,7 @@ impl Requests {
         let own = self.governance.records_digest();
         let holders = self.current_holders();
         let statuses = holders.iter().filter_map(|node| self.links.get(*node)?.status());
-
-        // An older build reports no digest, and has no records to add.
-        let agreeing = statuses.filter(|status| status.records.is_empty() || status.records == own);
+        let agreeing = statuses.filter(|status| status.records == own);
         agreeing.count() >= majority_of(&holders)
     }
 

@@ -30,7 +30,6 @@ use quorate_proto::{
     internal::non_signing::NonSigningSubject,
     link::Waiver,
     v1::{self, Failure, FailureCode},
-    versions::CLOSING,
 };
 
 use super::recall::histories::has_complete_history;
@@ -251,14 +250,9 @@ impl Requests {
 
         for index in self.links.members() {
             let link = self.links.get(index.get())?;
-            if key.package.index_of(&link.node()).is_some() {
-                continue;
+            if key.package.index_of(&link.node()).is_none() {
+                links.push(link);
             }
-            // An older build gives no commitment for a key that it does not know.
-            if link.version() < CLOSING {
-                return None;
-            }
-            links.push(link);
         }
         Some(links)
     }

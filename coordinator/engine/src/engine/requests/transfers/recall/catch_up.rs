@@ -24,7 +24,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     internal::{
-        COPY_INDEX, COPY_PAGE_ENTRIES,
+        COPY_PAGE_ENTRIES,
         link::{CopyCursor, CopyPage, node_query, node_reply},
     },
     v1::Failure,
@@ -62,10 +62,6 @@ pub(super) enum IndexProgress {
 }
 
 async fn ask_for_page(link: &Link, cursor: CopyCursor) -> Result<CopyPage, Failure> {
-    // An older build has no index. Its transfers are relearnt by their idempotency keys.
-    if link.version() < COPY_INDEX {
-        return Ok(CopyPage { is_complete: true, ..CopyPage::default() });
-    }
     match link.query(node_query::Kind::Copies(cursor), PAGE_TIMEOUT).await {
         Ok(node_reply::Kind::Copies(page)) if page.signed_intents.len() <= COPY_PAGE_ENTRIES => {
             Ok(page)

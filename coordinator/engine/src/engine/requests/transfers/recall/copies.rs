@@ -146,7 +146,6 @@ impl Requests {
 
         match intake::read(cluster_id, &policy, keys, bytes.clone()) {
             Ok(intake) => {
-                let intake = intake.in_version(&policy, self.summary_version(&policy));
                 // It was accepted before, so the bound on open requests does not apply.
                 let row = intake.row(&policy, usize::MAX);
                 Some(AuthenticCopy { signed, row, intake: Ok(intake) })

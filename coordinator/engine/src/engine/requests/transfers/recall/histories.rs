@@ -18,10 +18,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{ids::TransferId, transfer_machine::node_refusals::majority_of};
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::{
-    internal::link::{HistoryQuery, TransferHistory, node_query, node_reply},
-    versions::CERTIFICATES,
-};
+use quorate_proto::internal::link::{HistoryQuery, TransferHistory, node_query, node_reply};
 
 use super::AnswerCount;
 use crate::{engine::requests::Requests, links::Link};
@@ -139,14 +136,9 @@ impl Histories {
     }
 }
 
-/// Asks one node. An older build has kept nothing, and so has nothing to add.
+/// Asks one node.
 async fn ask(link: Arc<Link>, query: HistoryQuery, listed_by: Option<u16>) -> NodeAnswer {
     let node = link.index();
-    if link.version() < CERTIFICATES {
-        let history = TransferHistory { is_complete: true, ..Default::default() };
-        return NodeAnswer { node, history: Some(history) };
-    }
-
     let timeout = if listed_by == Some(node) { LISTING_NODE_TIMEOUT } else { NODE_TIMEOUT };
     match link.query(node_query::Kind::History(query), timeout).await {
         Ok(node_reply::Kind::History(history)) => NodeAnswer { node, history: Some(history) },
