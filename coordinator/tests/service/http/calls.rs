@@ -164,7 +164,7 @@ async fn operate(served: &Served) {
     }));
     let body = json!({ "document": document, "signatures": [hex::encode(&consent)] });
     served.post(MACHINE, "/v1/policies", &body).await.refused(403, "");
-    served.post(OPERATOR, "/v1/policies/explain", &body).await.refused(400, "");
+    assert_eq!(served.post(OPERATOR, "/v1/policies/explain", &body).await.ok()["version"], 2);
     served.get(MACHINE, "/v1/policies/2").await.refused(404, "");
     let install =
         v1::InstallPolicy { document: document.clone().into(), signatures: vec![consent] };
