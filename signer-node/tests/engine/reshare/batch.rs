@@ -144,8 +144,11 @@ async fn the_vote_for_a_share_that_was_not_stored_is_under_no_signature() {
     cluster.all_reached(&NODES, &KEYS[1..], (1, 1)).await;
     assert!(cluster.stored_vote(1, "hot").is_none());
     // Four leaves have two siblings each; a fifth would give them three.
-    let draft = 2 + "RESHARE/R3".len() + 32 + 1 + 32 + 32 + 4 + 73;
-    assert!(votes.iter().all(|vote| vote[draft] == 2));
+    let header = 2 + "RESHARE/R3".len() + 32 + 1 + 32 + 32;
+    for vote in &votes {
+        let (length, rest) = vote[header..].split_first_chunk().unwrap();
+        assert_eq!(rest[usize::try_from(u32::from_be_bytes(*length)).unwrap()], 2);
+    }
     cluster.allow(1);
     assert_eq!(cluster.place(0, "hot"), (0, 0));
     cluster.every_quorum_signs(&policy, &NODES, 2).await;
