@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use benches::Effort;
-use quorate_audit::{Entry, Kind, Log, LogKey, Options, Query, Reader};
+use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options, Query, Reader};
 use rustix::time::{ClockId, clock_gettime};
 
 /// 2026-12-01T00:00:00Z.
@@ -33,8 +33,8 @@ fn request(n: u64) -> [u8; 32] {
 }
 
 /// About 400 bytes.
-fn entry(n: u64) -> Entry {
-    Entry::new(Kind::SHARE, FIRST_DAY + n * STEP_MS)
+fn entry(n: u64) -> AuditEntry {
+    AuditEntry::new(Kind::SHARE, FIRST_DAY + n * STEP_MS)
         .request(request(n))
         .actor("payroll")
         .with("event", "frost")

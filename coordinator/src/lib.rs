@@ -17,13 +17,12 @@
 
 pub mod config;
 mod health;
-#[doc(hidden)]
-pub mod internal;
 mod server;
 
 pub use config::{Config, ConfigError};
 #[doc(inline)]
 pub use quorate_coordinator_engine::error::RunError;
 #[doc(inline)]
-pub use quorate_coordinator_store::{state, store};
+pub use quorate_coordinator_store::{ids, state, store, transfer_machine};
+pub use quorate_coordinator_web::{address_book, statement};
 pub use server::{run, run_with_ready};

@@ -13,7 +13,7 @@ use quorate_coordinator_store::store::{
 };
 use quorate_core::roster::Roster;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{convert::reshare::roster_of, internal::bounded};
+use quorate_proto::{convert::reshare::roster_of, bounded};
 use tokio::{net::TcpListener, sync::oneshot};
 
 use self::service::Service;
@@ -47,7 +47,7 @@ pub async fn run_with_ready(
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
     quorate_core::verify::remember_valid_signatures();
-    quorate_policy::internal::use_ed25519_verifier(quorate_core::verify::ed25519_verify_recurring);
+    quorate_policy::ed25519::use_ed25519_verifier(quorate_core::verify::ed25519_verify_recurring);
     quorate_keystore::use_for_tls(&config.tls.key);
     start(config, ready, Box::pin(shutdown)).await
 }

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use coordinator::internal::TransferStore;
+use coordinator::store::transfers::TransferStore;
 use coordinator::state::Event;
 use coordinator::store::postgres::Address as Database;
 use coordinator::store::{

@@ -8,8 +8,8 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::amount::Amount;
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::LimitDemand;
-use quorate_policy::internal::transfers::embedded_intents;
+use quorate_policy::limit_counter::LimitDemand;
+use quorate_policy::transfers::initiator::embedded_intents;
 
 type PolicySource = fn(&PublicKeyPackage) -> &'static Installed;
 

@@ -14,11 +14,9 @@ use quorate_coordinator_store::store::books::{RowPosition, StatementCursor};
 use quorate_coordinator_web::fuzzing::{self as web, ListPosition, Problem, Query};
 use quorate_coordinator_web::statement::PeriodInput;
 use quorate_device::fuzzing::{self as device, Guardian, Guardians, Item, Scheme};
-use quorate_policy::internal::address_book::{EntryId, EntryState};
-use quorate_policy::{
-    id::ClusterId, intent::SignedIntent, internal::parse_instant, time::format_utc,
-};
-use quorate_relayer::internal::parse_gate_question;
+use quorate_policy::records::addresses::{EntryId, EntryState};
+use quorate_policy::{id::ClusterId, intent::SignedIntent, time::{instant::parse_instant, format_utc}};
+use quorate_relayer::parse_gate_question;
 use serde_json::{Value, json};
 
 const MAX_BODY: usize = 2048;

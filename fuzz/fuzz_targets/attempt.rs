@@ -19,7 +19,7 @@ use quorate_fuzz::attempts::{
 };
 use quorate_fuzz::tron::{Raw, TransferContract, TriggerSmartContract, canonical};
 use quorate_policy::evaluate::Verdict;
-use quorate_policy::internal::transfers::SolanaOptions;
+use quorate_policy::solana::attempt::SolanaOptions;
 use quorate_policy::solana::TokenProgram;
 
 /// Solana's fee for one signature.

@@ -11,10 +11,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_audit::export::Format;
-use quorate_audit::{
-    Checkpoint, Cosignature, Cursor, Entry, Log, LogKey, MAX_ENTRY, Offer, Options, Proof,
-    PublicKey, Reader, Record, Trust, Witness,
-};
+use quorate_audit::{Checkpoint, Cosignature, Cursor, AuditEntry, Log, LogKey, MAX_ENTRY, Offer, Options, Proof, PublicKey, Reader, IndexedEntry, Trust, Witness};
 use quorate_core::identity::IdentityKey;
 use tempfile::TempDir;
 
@@ -29,7 +26,7 @@ const FILES: [(&str, &[u8]); 6] =
 
 struct Genuine {
     dir: TempDir,
-    records: Vec<Record>,
+    records: Vec<IndexedEntry>,
     trust: Trust,
 }
 
@@ -119,9 +116,9 @@ fn text(text: &str) {
     read::<Offer>(text).iter().for_each(cosigns_nothing_new);
     read::<Cosignature>(text);
     read::<Proof>(text).iter().for_each(proves_nothing_new);
-    if let Ok(entry) = Entry::parse(text.as_bytes()) {
+    if let Ok(entry) = AuditEntry::parse(text.as_bytes()) {
         let bytes = entry.to_bytes();
-        assert!(bytes.len() <= MAX_ENTRY && Entry::parse(&bytes).is_ok());
+        assert!(bytes.len() <= MAX_ENTRY && AuditEntry::parse(&bytes).is_ok());
     }
 }
 

@@ -11,9 +11,8 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::bitcoin::slim;
-use quorate_policy::chain::{Chain, Family, Network};
-use quorate_policy::internal::implementation;
-use quorate_policy::internal::transfers::PayloadKind;
+use quorate_policy::chain::{Chain, Family, Network, implementation};
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{Scheme, assemble, decode};
 

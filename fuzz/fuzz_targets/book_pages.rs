@@ -11,8 +11,8 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use libfuzzer_sys::fuzz_target;
 use quorate_client::books::RowBatch;
 use quorate_client::fuzzing::{CursorHead, PageVerifier};
-use quorate_proto::books::{Page, PageHash};
-use quorate_proto::internal::books::{SignedPage, SignedPages};
+use quorate_proto::books::{BooksPage, PageHash};
+use quorate_proto::v1::{SignedPage, SignedPages};
 
 const CLUSTER: &str = "c-01";
 static WATCHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::from_bytes(&[1; 32]));
@@ -40,8 +40,8 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn prepare(mode: u8, bytes: &[u8], previous: Option<PageHash>) -> SignedPage {
     let mut bytes = bytes.to_vec();
-    if let Ok(mut page) = Page::decode(&bytes) {
-        assert_eq!(Page::decode(&page.encode()).as_ref(), Ok(&page));
+    if let Ok(mut page) = BooksPage::decode(&bytes) {
+        assert_eq!(BooksPage::decode(&page.encode()).as_ref(), Ok(&page));
         assert!(page.rows.iter().all(|row| !row.is_creditable() || row.amount.is_positive()));
         if mode == b'l' {
             page.previous = previous;
@@ -58,7 +58,7 @@ fn check_batch(batch: &RowBatch, mut last: Option<(u64, PageHash)>, pages: &[Sig
     let cursor = CursorHead::parse(&batch.cursor).expect("a cursor that can be read again");
     let (mut rows, mut chains) = (Vec::new(), Vec::new());
     for signed in pages {
-        let page = Page::decode(&signed.page).expect("a page");
+        let page = BooksPage::decode(&signed.page).expect("a page");
         assert_eq!((page.number.checked_sub(1), page.previous), last.unzip());
         assert_eq!((page.cluster_id.as_str(), &page.book), (CLUSTER, &cursor.book));
         last = Some((page.number, PageHash::of(&signed.page)));

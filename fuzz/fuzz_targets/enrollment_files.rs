@@ -17,7 +17,7 @@ use quorate_policy::id::{ClusterId, PrincipalId};
 use quorate_proto::channel::config::Trust;
 use quorate_proto::channel::identity::{Role, Serial};
 use quorate_proto::channel::pki::{self, Issued, Validity};
-use quorate_proto::internal::renewals::verify_certificate;
+use quorate_proto::renewals::verify_certificate;
 use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::{PemObject as _, SectionKind};
 

@@ -5,7 +5,7 @@
 use libfuzzer_sys::fuzz_target;
 use quorate_core::hd::DerivationPath;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::deposit::{WalletSelector, wallet_id};
+use quorate_policy::wallet_selector::{WalletSelector, wallet_id};
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(intent) = Intent::decode(bytes) {

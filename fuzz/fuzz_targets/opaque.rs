@@ -6,8 +6,7 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::wallet::Keys;
-use quorate_policy::chain::Chain;
-use quorate_policy::internal::{families, opaque_payload};
+use quorate_policy::chain::{Chain, families, opaque_payload};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys as _, decode};
 
 fn key(scheme: Scheme) -> RootKey {

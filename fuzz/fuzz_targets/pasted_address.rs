@@ -5,7 +5,7 @@
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Asset, Chain};
-use quorate_policy::internal::pasted::{PastedAddress, parse_bare};
+use quorate_policy::pasted::{PastedAddress, parse_bare};
 
 const CHAINS: [&str; 5] =
     ["bitcoin:mainnet", "bitcoin:testnet", "ethereum:1", "ethereum:10", "solana:mainnet"];

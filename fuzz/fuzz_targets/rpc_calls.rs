@@ -20,7 +20,7 @@ fn members(json: &[u8]) -> Option<Vec<&RawValue>> {
 
 fuzz_target!(|bytes: &[u8]| {
     let calls = members(bytes).map_or(0, |calls| calls.len());
-    let Some(body) = quorate_relayer::internal::fuzz_calls(bytes, &WALLET) else {
+    let Some(body) = quorate_relayer::fuzz_calls(bytes, &WALLET) else {
         return assert!(calls > 0, "only notifications get no response");
     };
     let responses = members(&body).expect("JSON");

@@ -5,10 +5,10 @@
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::internal::passkeys::{challenge_of, is_batched};
-use quorate_policy::internal::voting::Certificate;
-use quorate_policy::reading::Reading;
-use quorate_policy::records::Testimony;
+use quorate_policy::statement::batch::{challenge_of, is_batched};
+use quorate_policy::records::certificate::Certificate;
+use quorate_policy::reading::NodeSummary;
+use quorate_policy::records::GovernanceAttestation;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::token::Token;
 
@@ -16,7 +16,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(statement) = Statement::parse(bytes) {
         assert_eq!(statement.render(), bytes);
     }
-    if let Ok(reading) = Reading::parse(bytes) {
+    if let Ok(reading) = NodeSummary::parse(bytes) {
         assert_eq!(reading.render(), bytes);
         // A node's summary is printed to terminals, so it must have no control characters.
         assert!(!reading.lines().all().concat().contains(char::is_control));
@@ -24,7 +24,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(document) = SignedDocument::decode(bytes) {
         assert_eq!(document.encode(), bytes);
     }
-    if let Ok(attestation) = Testimony::decode(bytes) {
+    if let Ok(attestation) = GovernanceAttestation::decode(bytes) {
         assert_eq!(attestation.encode(), bytes);
     }
     if let Ok(certificate) = Certificate::decode(bytes) {

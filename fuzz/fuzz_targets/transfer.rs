@@ -5,13 +5,12 @@
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
-use quorate_policy::chain::Chain;
-use quorate_policy::internal::families;
-use quorate_policy::internal::transfers::{
-    ClosingCommitment, Marker, Payload, RoundEnd, RoundKey, SignedObservation, transaction_of,
-};
+use quorate_policy::chain::{Chain, families};
+use quorate_policy::transfers::closing::ClosingCommitment;
+use quorate_policy::solana::marker::Marker;
+use quorate_policy::payload::{Payload, RoundEnd, RoundKey, SignedObservation, transaction_of};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, decode};
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::non_signing::NonSigningSubject;
 
 fn check_summary(payload: &Payload, raw: &[u8], chain: Chain, keys: &dyn WalletKeys, path: &[u32]) {
     let Ok(decoded) = decode(chain, raw, keys, path) else {

@@ -9,9 +9,8 @@ use quorate_fuzz::approval;
 use quorate_fuzz::tron::{Raw, TransferContract, canonical};
 use quorate_fuzz::wallet::Keys;
 use quorate_policy::amount::Amount;
-use quorate_policy::chain::{Chain, Kind};
-use quorate_policy::internal::implementation;
-use quorate_policy::internal::transfers::PayloadKind;
+use quorate_policy::chain::{Chain, Kind, implementation};
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{Hash, Scheme, decode};
 

@@ -5,23 +5,23 @@
 use std::collections::BTreeMap;
 
 use libfuzzer_sys::fuzz_target;
-use quorate_policy::part::Part;
-use quorate_proto::internal::non_signing::NonSigningSubject;
-use quorate_proto::link::{MAX_PARTS, Voucher, Waiver};
+use quorate_policy::quota_share::QuotaShare;
+use quorate_proto::non_signing::NonSigningSubject;
+use quorate_proto::link::{MAX_PARTS, ReservationProof, NonSigningCommitment};
 
 /// An arbitrary cluster ID.
 const CLUSTER: &str = "c-01";
 
 fuzz_target!(|bytes: &[u8]| {
-    if let Some(voucher) = Voucher::decode(bytes) {
+    if let Some(voucher) = ReservationProof::decode(bytes) {
         assert_eq!(voucher.encode(), bytes);
         assert!(voucher.parts.len() <= MAX_PARTS);
-        let listed: BTreeMap<[u8; 32], Part> = voucher.parts.iter().copied().collect();
+        let listed: BTreeMap<[u8; 32], QuotaShare> = voucher.parts.iter().copied().collect();
         for meter in listed.keys() {
             let mut other = *meter;
             other[31] ^= 1;
             for name in [*meter, other] {
-                let part = listed.get(&name).copied().unwrap_or(Part::ZERO);
+                let part = listed.get(&name).copied().unwrap_or(QuotaShare::ZERO);
                 assert_eq!(voucher.part(&name), part);
             }
         }
@@ -30,7 +30,7 @@ fuzz_target!(|bytes: &[u8]| {
         later.given_ms ^= 1;
         assert_ne!(later.digest(CLUSTER), voucher.digest(CLUSTER));
     }
-    if let Some(waiver) = Waiver::decode(bytes) {
+    if let Some(waiver) = NonSigningCommitment::decode(bytes) {
         assert_eq!(waiver.encode(), bytes);
         let mut other = waiver.clone();
         other.sharing.1 ^= 1;

@@ -7,8 +7,8 @@ use std::fmt::Debug;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use quorate_proto::convert::{self, protocol};
-use quorate_proto::internal::link::{CoordinatorFrame, NodeFrame};
-use quorate_proto::internal::{closings::TransferClosing, key_holder};
+use quorate_proto::v1::{CoordinatorFrame, NodeFrame};
+use quorate_proto::{v1::TransferClosing, metadata::key_holder};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use quorate_proto::{limits, link};
 use tonic::Status;
@@ -47,7 +47,7 @@ fuzz_target!(|bytes: &[u8]| {
     let _ = convert::may_retry(failure.code());
     let _ = key_holder::get(&foreign);
 
-    if let Some(receipt) = link::Receipt::decode(bytes) {
+    if let Some(receipt) = link::FirstSeenAcknowledgement::decode(bytes) {
         assert_eq!(receipt.encode(), bytes);
     }
 

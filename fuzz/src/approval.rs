@@ -2,7 +2,7 @@
 
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::intent::{Intent, MAX_NOTE};
-use quorate_policy::statement::{Common, Statement};
+use quorate_policy::statement::{StatementHeader, Statement};
 
 /// Checks that a transaction summary fits in an approval whose other fields have maximum length,
 /// and survives parsing.
@@ -24,7 +24,7 @@ pub fn fits(raw: &[u8], rendering: &[String]) {
         note: "z".repeat(MAX_NOTE),
     };
 
-    let common = Common {
+    let common = StatementHeader {
         cluster: longest.clone(),
         person: longest.clone(),
         credential: longest,

@@ -15,10 +15,11 @@ use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain
 use quorate_policy::evaluate::{Facts, Fraction, Verdict};
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::transfers::{
-    Attempt, Claim, FirstSeen, Marker, SolanaOptions, SolanaToken, TransferIntent, evaluate_with,
-    round_id, solana_attempt,
-};
+use quorate_policy::payload::{Attempt, Claim, TransferIntent, round_id};
+use quorate_policy::evaluate::attempt::FirstSeen;
+use quorate_policy::solana::marker::Marker;
+use quorate_policy::solana::attempt::{SolanaOptions, SolanaToken, solana_attempt};
+use quorate_policy::evaluate::entry::evaluate_with;
 use quorate_policy::ledger::Ledger;
 use quorate_policy::solana::TokenProgram;
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, decode};

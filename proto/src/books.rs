@@ -13,7 +13,7 @@ mod tests;
 pub use self::{
     amount::SignedAmount,
     page::{
-        BooksPage as Page, ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES,
+        BooksPage, ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES,
         PageError, PageHash,
     },
     row::{Row, RowKind},

@@ -24,11 +24,10 @@ mod witnesses;
 use quorate_policy::{evaluate::MAX_SKEW_MS, records::Moment};
 
 pub(crate) use self::checkpoint::{ClockCheckpoint, ExpiredRange};
-pub use self::checkpoint::{ClockCheckpoint as Mark, ExpiredRange as Forgotten, MalformedMark};
+pub use self::checkpoint::{ClockCheckpoint, ExpiredRange, MalformedMark};
 use self::rounded::RoundedDuration;
-pub use self::rounded::RoundedDuration as About;
-pub(crate) use self::sample::ClockSample;
-pub use self::sample::ClockSample as Reading;
+pub use self::rounded::RoundedDuration;
+pub use self::sample::ClockSample;
 pub use self::system::{check_namespace, wall_ms};
 pub use self::witnesses::Witnesses;
 

@@ -22,7 +22,7 @@ use thiserror::Error;
 use tonic::{Code, Status};
 
 #[cfg(not(quorate_node_only))]
-pub use self::api::{grpc_code, holder_of_key, may_retry};
+pub use self::api::{grpc_code, may_retry};
 use crate::v1::{Failure, FailureCode};
 
 /// The maximum size of an encoded [`Failure`] in a status, in bytes. It is sent in HTTP headers,
@@ -147,7 +147,11 @@ pub const fn failure_code(code: Code) -> FailureCode {
     }
 }
 
-/// The hint for an idempotency key that another request already uses. Older builds match its text.
+/// The request id for which each log proves its oldest entry, and so how far back it reaches. No
+/// intent has this hash.
+pub const OLDEST_ENTRY: [u8; 32] = *b"quorate/audit/v1/oldest-entry\0\0\0";
+
+/// The hint for an idempotency key that another request already uses.
 pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
 
 impl Failure {

@@ -11,7 +11,7 @@ use std::{
 
 use sha2::{Digest as _, Sha256};
 
-use crate::{internal::disk::replace_private, settings::sync_folder_of};
+use crate::{disk::replace_private, settings::sync_folder_of};
 
 /// The maximum number of files per blamed node.
 pub const PER_NODE: usize = 16;

@@ -7,9 +7,11 @@
 //! | [`clock`] | trusted time for a service |
 //! | [`convert`] | conversions between wire values and domain types; failures and gRPC statuses |
 //! | [`evidence_files`] | storage of fault evidence |
+//! | [`frames`], [`batch`], [`cause`] | the calls and answers of the node link |
 //! | [`keys`] | public key types |
 //! | [`limits`] | message size limits |
 //! | [`link`] | statements that a node signs on its link |
+//! | [`metadata`] | data in gRPC metadata |
 //! | [`settings`] | the reader for the services' configuration files |
 //! | [`versions`] | frame version negotiation |
 //! | [`v1`] | generated from `proto/quorate/v1` |
@@ -22,28 +24,39 @@
 //! | failover between coordinators | `channel/dial.rs` |
 //! | version negotiation; trusted time | `versions.rs`; `clock.rs` |
 //! | reservation proofs and non-signing commitments | `link/reservation.rs` |
-//! | typed causes of refusals | `internal/cause.rs` |
-//! | all text parsing for older peers | `internal/compat/text.rs` |
-//! | encodings of text files and passphrases | `internal/text.rs` |
-//! | size limits of files; replacing a file atomically | `internal/bounded.rs`; `internal/disk.rs` |
+//! | typed causes of refusals | `cause.rs` |
+//! | encodings of text files and passphrases | `text.rs` |
+//! | size limits of files; replacing a file atomically | `bounded.rs`; `disk.rs` |
 //!
 //! The packaged signer node is built with `--cfg quorate_node_only`, which leaves out listeners,
 //! the certificate authority, and the conversions of coordinators and clients.
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 #![forbid(unsafe_code)]
 
+pub mod batch;
 #[cfg(all(feature = "books", not(quorate_node_only)))]
 pub mod books;
+pub mod bounded;
+pub mod cause;
 pub mod channel;
 pub mod clock;
 pub mod convert;
+pub mod disk;
 pub mod evidence_files;
-#[doc(hidden)]
-pub mod internal;
+pub mod frames;
 pub mod keys;
 pub mod limits;
 pub mod link;
+pub mod metadata;
+pub mod non_signing;
+#[cfg(not(quorate_node_only))]
+pub mod renewals;
 pub mod settings;
+pub mod states;
+pub mod tcp;
+pub mod text;
+#[cfg(not(quorate_node_only))]
+pub mod verdict;
 pub mod versions;
 
 /// Generated from `proto/quorate/v1`. `tests/generated.rs` regenerates it and checks that it is

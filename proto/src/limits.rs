@@ -2,16 +2,13 @@
 //!
 //! tonic rejects a message above its service's limit from the length prefix, before allocating
 //! memory. In a stream with many kinds of message that limit is the largest kind's, so
-//! [`node_frame()`] and [`coordinator_frame()`] enforce the limit of each kind.
+//! the method `check` of each frame enforces the limit of each kind.
 //!
 //! A *link* is the stream between a node and the coordinator, and a *nested session* is the TLS
 //! tunnel between two nodes. A *sharing* is one set of shares of a key; every reshare creates
 //! another. A *certificate* activates it; until then it is *prepared*.
-//!
-//! Some messages keep their released names: `Receipt` is a first-seen acknowledgement, and `Waive`
-//! asks for a `Waiver`, a non-signing commitment. `RoomQuery` asks for a node's reservations
-//! (`Booked`). `GiveBack` refunds one, and `Kept` says how long any of it remains. `Chain` is a
-//! key's history.
+//! `Receipt` is a first-seen acknowledgement, and `Chain` is a key's history.
+
 #[cfg(not(quorate_node_only))]
 mod pages;
 
@@ -26,6 +23,13 @@ use crate::v1::{self, coordinator_frame, node_frame};
 
 /// A request to the coordinator: a signed intent, an approval, a policy document with signatures.
 pub const REQUEST: usize = 1280 << 10;
+
+/// The most addresses in one [`v1::KnownAddressQuery`].
+#[cfg(not(quorate_node_only))]
+pub const MAX_COMPARED_ADDRESSES: usize = 500;
+
+/// The most entries that one page of a node's list of transfers and attempts covers.
+pub const COPY_PAGE_ENTRIES: usize = 128;
 
 /// A response of the coordinator. Lists are paginated to fit.
 pub const ANSWER: usize = 4 << 20;
@@ -150,14 +154,6 @@ fn status(body: &v1::NodeStatus) -> Result<(), FrameError> {
     count("duplicate keys in a status", duplicates, 0)
 }
 
-/// Checks a node's frame against the limit of its kind.
-///
-/// # Errors
-/// [`FrameError`].
-pub fn node_frame(frame: &v1::NodeFrame) -> Result<(), FrameError> {
-    node_body(frame.body.as_ref())
-}
-
 pub(crate) fn node_body(body: Option<&node_frame::Body>) -> Result<(), FrameError> {
     use node_frame::Body;
     match body.ok_or(FrameError::NoBody)? {
@@ -183,19 +179,11 @@ pub(crate) fn node_body(body: Option<&node_frame::Body>) -> Result<(), FrameErro
         Body::Attestation(body) => check("attestation", body.encoded_len(), ATTESTATION),
         Body::EcdsaExplanation(body) => check("ecdsa explanation", body.encoded_len(), COMMITMENTS),
         Body::Evidence(body) => check("evidence", body.encoded_len(), EVIDENCE),
-        Body::Waiver(body) => check("waiver", body.encoded_len(), SMALL),
+        Body::NonSigning(body) => check("waiver", body.encoded_len(), SMALL),
         Body::Kept(body) => check("kept", body.encoded_len(), SMALL),
-        Body::Booked(body) => check("booked", body.encoded_len(), BOOKED),
+        Body::Reservations(body) => check("booked", body.encoded_len(), BOOKED),
         Body::Records(body) => check("records", body.encoded_len(), RECORDS),
     }
-}
-
-/// Checks a coordinator's frame against the limit of its kind.
-///
-/// # Errors
-/// [`FrameError`].
-pub fn coordinator_frame(frame: &v1::CoordinatorFrame) -> Result<(), FrameError> {
-    coordinator_body(frame.body.as_ref())
 }
 
 pub(crate) fn coordinator_body(body: Option<&coordinator_frame::Body>) -> Result<(), FrameError> {
@@ -209,7 +197,7 @@ pub(crate) fn coordinator_body(body: Option<&coordinator_frame::Body>) -> Result
         Body::StartDkg(body) => check("start dkg", body.encoded_len(), SMALL),
         Body::DkgCertificate(body) => check("dkg certificate", body.encoded_len(), STATUS),
         Body::InstallPolicy(body) => check("install policy", body.encoded_len(), REQUEST),
-        Body::Order(body) => check("order", body.encoded_len(), REQUEST),
+        Body::Action(body) => check("order", body.encoded_len(), REQUEST),
         Body::StatusQuery(body) => check("status query", body.encoded_len(), SMALL),
         Body::Withdraw(body) => check("withdraw", body.encoded_len(), SMALL),
         Body::EcdsaOpen(body) => check("ecdsa open", body.encoded_len(), SIGN),
@@ -226,9 +214,9 @@ pub(crate) fn coordinator_body(body: Option<&coordinator_frame::Body>) -> Result
         Body::CatchUp(body) => check("catch up", body.encoded_len(), CHAIN),
         Body::EcdsaExplain(body) => check("ecdsa explain", body.encoded_len(), ROUND),
         Body::Evidence(body) => check("evidence", body.encoded_len(), EVIDENCE),
-        Body::Waive(body) => check("waive", body.encoded_len(), REQUEST),
-        Body::GiveBack(body) => check("give back", body.encoded_len(), REQUEST),
-        Body::RoomQuery(body) => check("room query", body.encoded_len(), BOOKED),
+        Body::NonSigning(body) => check("waive", body.encoded_len(), REQUEST),
+        Body::Refund(body) => check("give back", body.encoded_len(), REQUEST),
+        Body::QuotaQuery(body) => check("room query", body.encoded_len(), BOOKED),
         Body::RecordsQuery(body) => check("records query", body.encoded_len(), RECORDS),
         Body::Records(body) => check("records", body.encoded_len(), RECORDS),
     }
@@ -258,8 +246,8 @@ mod tests {
             ..Default::default()
         };
         let many = |count: usize| status((0..count).map(key).collect(), PAIRS);
-        let refused = |frame| matches!(node_frame(&frame), Err(FrameError::TooMany { .. }));
-        assert_eq!(node_frame(&many(KEYS)), Ok(()));
+        let refused = |frame: v1::CoordinatorFrame| matches!(frame.check(), Err(FrameError::TooMany { .. }));
+        assert_eq!(many(KEYS).check(), Ok(()));
         assert!(refused(many(KEYS + 1)));
         assert!(refused(status(Vec::new(), PAIRS + 1)));
         assert!(refused(status(vec![key(1), key(1)], 0)));
@@ -303,12 +291,12 @@ mod tests {
             })),
             ..Default::default()
         };
-        assert_eq!(node_frame(&hello(SMALL - 3)), Ok(()));
+        assert_eq!(hello(SMALL - 3).check(), Ok(()));
         let size = SMALL + 1;
         let error = FrameError::TooLarge { kind: "hello", size, limit: SMALL };
-        assert_eq!(node_frame(&hello(SMALL - 2)), Err(error));
-        assert_eq!(node_frame(&v1::NodeFrame::default()), Err(FrameError::NoBody));
-        assert_eq!(coordinator_frame(&v1::CoordinatorFrame::default()), Err(FrameError::NoBody));
+        assert_eq!(hello(SMALL - 2).check(), Err(error));
+        assert_eq!(v1::NodeFrame::default().check(), Err(FrameError::NoBody));
+        assert_eq!(v1::CoordinatorFrame::default().check(), Err(FrameError::NoBody));
     }
 
     #[test]
@@ -331,14 +319,14 @@ mod tests {
             call_id: u64::MAX,
             body: Some(node_frame::Body::Tunnel(tunnel(TUNNEL_DATA))),
         };
-        assert!(there.encoded_len() <= COORDINATOR_FRAME && coordinator_frame(&there).is_ok());
-        assert!(back.encoded_len() <= NODE_FRAME && node_frame(&back).is_ok());
+        assert!(there.encoded_len() <= COORDINATOR_FRAME && there.check().is_ok());
+        assert!(back.encoded_len() <= NODE_FRAME && back.check().is_ok());
         let more = v1::NodeFrame {
             body: Some(node_frame::Body::Tunnel(tunnel(TUNNEL_DATA + 1))),
             ..Default::default()
         };
         let error =
             FrameError::TooLarge { kind: "tunnel data", size: TUNNEL_DATA + 1, limit: TUNNEL_DATA };
-        assert_eq!(node_frame(&more), Err(error));
+        assert_eq!(more.check(), Err(error));
     }
 }

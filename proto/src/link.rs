@@ -6,12 +6,11 @@
 //! All input is treated as untrusted.
 
 pub(crate) mod acknowledgement;
-pub(crate) mod backups;
+pub mod backups;
 pub(crate) mod reservation;
 
-pub use acknowledgement::FirstSeenAcknowledgement as Receipt;
-pub(crate) use reservation::NonSigningCommitment;
-pub use reservation::{MAX_PARTS, NonSigningCommitment as Waiver, ReservationProof as Voucher};
+pub use acknowledgement::FirstSeenAcknowledgement;
+pub use reservation::{MAX_PARTS, NonSigningCommitment, ReservationProof};
 
 use quorate_core::identity::IdentityPublic;
 use quorate_core::keys::PublicKeyPackage;

@@ -85,7 +85,7 @@ impl core::error::Error for ConfigError {}
 /// # Errors
 /// The file is missing, unreadable, too large or not text.
 pub fn read_text(path: &Path) -> Result<String, Problem> {
-    crate::internal::bounded::read_text(path, MAX_FILE_BYTES)
+    crate::bounded::read_text(path, MAX_FILE_BYTES)
         .map_err(|error| Problem::of_file(error.to_string()))
 }
 

@@ -12,11 +12,6 @@ use std::{env, error::Error, fs, path::Path};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 
-/// Messages that were released with `Eq` and `Hash`, or are part of one. The generator omits both
-/// once a message has a repeated message field.
-const HASHED: [&str; 6] =
-    ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
-
 const FILES: [&str; 20] = [
     "link.proto",
     "api.proto",
@@ -40,98 +35,16 @@ const FILES: [&str; 20] = [
     "fitness.proto",
 ];
 
-/// The modules of `internal` that each have one whole file, which `v1` omits.
-const INTERNAL_FILES: [&str; 9] = [
-    "receipts",
-    "closings",
-    "members",
-    "books",
-    "quotes",
-    "renewals",
-    "recipients",
-    "budgets",
-    "fitness",
-];
-
-/// The items of `link.proto` that both `v1` and `internal::link` have.
-const LINK_COPIES: [&str; 3] = ["NodeLink", "CoordinatorFrame", "NodeFrame"];
-
-/// The items of `link.proto` that only `internal::link` has.
-const LINK_ADDITIONS: [&str; 22] = [
-    "NodeQuery",
-    "NodeReply",
-    "BallotQuery",
-    "Ballot",
-    "CapacityQuery",
-    "SigningCapacity",
-    "BackupQuery",
-    "BackupStatement",
-    "BackupReport",
-    "ShareBackup",
-    "HistoryQuery",
-    "TransferHistory",
-    "CopyCursor",
-    "CopyPage",
-    "ChainFamilies",
-    "TransferCall",
-    "Close",
-    "RoundEvidence",
-    "Closing",
-    "WaiveRound",
-    "RefusalCause",
-    "CauseKind",
-];
-
-/// The lowest number of the frame fields that `v1` omits.
-const FIRST_ADDED_FIELD: i32 = 100;
-
-/// Generates the types and services for which `is_own(file stem, name)` holds, without `protoc`.
-/// Other types are taken from `v1`.
-fn generate(
-    mut builder: tonic_prost_build::Builder,
-    mut descriptors: FileDescriptorSet,
-    is_own: impl Fn(&str, &str) -> bool,
-) -> Result<String, Box<dyn Error>> {
-    for file in &mut descriptors.file {
-        let stem = file.name().trim_start_matches("quorate/v1/").replace(".proto", "");
-        file.service.retain(|service| is_own(&stem, service.name()));
-        let messages = file.message_type.iter().map(prost_types::DescriptorProto::name);
-        let enums = file.enum_type.iter().map(prost_types::EnumDescriptorProto::name);
-        for name in messages.chain(enums).filter(|name| !is_own(&stem, name)) {
-            builder =
-                builder.extern_path(format!(".quorate.v1.{name}"), format!("crate::v1::{name}"));
-        }
-    }
+/// Generates the types and services, without `protoc`.
+fn generate(descriptors: FileDescriptorSet) -> Result<String, Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
-    builder.build_transport(true).bytes(".").out_dir(folder.path()).compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .boxed("quorate.v1.Failure.sharing")
+        .build_transport(true)
+        .bytes(".")
+        .out_dir(folder.path())
+        .compile_fds(descriptors)?;
     Ok(fs::read_to_string(folder.path().join("quorate.v1.rs"))?)
-}
-
-fn generate_v1(mut descriptors: FileDescriptorSet) -> Result<String, Box<dyn Error>> {
-    let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
-    for frame in messages.filter(|message| LINK_COPIES.contains(&message.name())) {
-        frame.field.retain(|field| field.number() < FIRST_ADDED_FIELD);
-    }
-    let mut builder = tonic_prost_build::configure().boxed("quorate.v1.Failure.sharing");
-    for name in HASHED {
-        builder = builder.type_attribute(format!(".quorate.v1.{name}"), "#[derive(Eq, Hash)]");
-    }
-    generate(builder, descriptors, |file, name| {
-        !INTERNAL_FILES.contains(&file) && !LINK_ADDITIONS.contains(&name)
-    })
-}
-
-fn generate_link(descriptors: FileDescriptorSet) -> Result<String, Box<dyn Error>> {
-    let mut code = generate(tonic_prost_build::configure(), descriptors, |_, name| {
-        LINK_COPIES.contains(&name) || LINK_ADDITIONS.contains(&name)
-    })?;
-    // The frames share their `Body` with `v1`, and `extern_path` does not apply to a oneof.
-    for module in ["coordinator_frame", "node_frame"] {
-        let (before, rest) = code.split_once(&format!("pub mod {module} {{")).ok_or(module)?;
-        let (_, after) = rest.split_once("\n}\n").ok_or(module)?;
-        code = format!("{before}use crate::v1::{module};\n{after}");
-    }
-    Ok(code)
 }
 
 fn here(path: &str) -> std::path::PathBuf {
@@ -158,13 +71,7 @@ fn generated_code_matches_the_proto_files() -> Result<(), Box<dyn Error>> {
         .encode_file_descriptor_set();
     check_current("src/generated/descriptor.bin", &encoded)?;
     let descriptors = FileDescriptorSet::decode(&encoded[..])?;
-    check_current("src/generated/quorate.v1.rs", generate_v1(descriptors.clone())?)?;
-    for module in INTERNAL_FILES {
-        let builder = tonic_prost_build::configure();
-        let code = generate(builder, descriptors.clone(), |file, _| file == module)?;
-        check_current(&format!("src/generated/{module}.rs"), code)?;
-    }
-    check_current("src/generated/link.rs", generate_link(descriptors)?)
+    check_current("src/generated/quorate.v1.rs", generate(descriptors)?)
 }
 
 /// `protoc` resolves a method's types among the service's method names first, unless they are fully

@@ -6,11 +6,8 @@
 
 use quorate_core::id::NodeId;
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-pub use quorate_proto::clock::{
-    Clock, ClockFault, Forgotten, MalformedMark, Mark, Now, Reading, SettleFault, Wait, Witnesses,
-    check_namespace,
-};
-pub(crate) use quorate_proto::internal::{ClockCheckpoint, ClockSample};
+pub use quorate_proto::clock::{Clock, ClockFault, ExpiredRange, MalformedMark, ClockCheckpoint, Now, ClockSample, SettleFault, Wait, Witnesses, check_namespace};
+pub(crate) use quorate_proto::clock::{ClockCheckpoint, ClockSample};
 
 /// An operator's confirmation that a host's clock was right at one reading. It is valid for one
 /// node only.

@@ -4,13 +4,13 @@
 //! files that hold a secret must not be readable by other users. Relative paths are relative to
 //! the file that names them.
 
-pub(crate) mod backup;
+pub mod backup;
 
 use std::path::{Path, PathBuf};
 
 use quorate_core::identity::IdentityPublic;
 use quorate_proto::settings::{Reader, check_public_file, check_readable, public_file, read_text};
-use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_service::secrets::{SecretOwner, check_secret};
 
 use self::backup::BackupSettings;
 use crate::seal::Seals;
@@ -154,7 +154,7 @@ pub struct Config {
     /// The audit log.
     pub audit: quorate_service::record::Settings,
     /// The automatic backup. Its folder is not checked here: a failed volume must not stop a node.
-    pub(crate) backup: Option<BackupSettings>,
+    pub backup: Option<BackupSettings>,
 }
 
 impl Default for Snapshots {

@@ -59,7 +59,7 @@ mod metrics;
 mod pairs;
 mod peers;
 mod pools;
-pub(crate) mod recovery;
+pub mod recovery;
 mod reservations;
 pub mod retained;
 mod shared;
@@ -76,12 +76,9 @@ use std::sync::Arc;
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::SummaryVersion;
-use quorate_proto::internal::link::{self as wire};
+use quorate_policy::context::SummaryVersion;
+use quorate_proto::v1::{NodeFrame, CoordinatorFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading};
 use quorate_proto::link::hello_digest;
-use quorate_proto::v1::{
-    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading,
-};
 use quorate_proto::versions::Versions;
 use quorate_service::metrics::{Exporter, Scrape};
 use quorate_service::record::Recorder;
@@ -240,23 +237,14 @@ impl Engine {
 
     /// Like [`Self::call`], for a frame received over the given link.
     pub async fn call_over(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
-        self.handle(link, frame.into()).await.map(NodeFrame::from)
-    }
-
-    /// Like [`Self::call_over`], with the fields that the released frames lack.
-    pub(crate) async fn handle(
-        &self,
-        link: u32,
-        frame: wire::CoordinatorFrame,
-    ) -> Option<wire::NodeFrame> {
         self.0.handle(link, frame).await
     }
 
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
-    pub(crate) async fn call_batch(
+    pub async fn call_batch(
         &self,
-        frames: Vec<wire::CoordinatorFrame>,
-    ) -> Vec<wire::NodeFrame> {
+        frames: Vec<CoordinatorFrame>,
+    ) -> Vec<NodeFrame> {
         self.0.call_batch(frames).await
     }
 
@@ -300,7 +288,8 @@ impl Engine {
     }
 
     /// Describes what this node waits for after a restore or after joining.
-    pub(crate) fn recovery_waits(&self) -> Vec<RecoveryWait> {
+    #[must_use]
+    pub fn recovery_waits(&self) -> Vec<RecoveryWait> {
         self.0.recovery.waits()
     }
 

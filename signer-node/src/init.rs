@@ -69,7 +69,10 @@ pub fn create_late_store(
 
 /// Like [`create_late_store`]. The node accepts only a history that contains the policy version
 /// `anchor`.
-pub(crate) fn create_joining_store(
+///
+/// # Errors
+/// As [`create_store`].
+pub fn create_joining_store(
     path: &Path,
     unlock: &Unlock,
     cluster: &ClusterId,

@@ -42,8 +42,6 @@ pub mod engine;
 pub mod fuzzing;
 pub mod harden;
 pub mod init;
-#[doc(hidden)]
-pub mod internal;
 pub mod link;
 #[cfg(test)]
 mod log_capture;
@@ -57,7 +55,7 @@ use core::future::Future;
 use core::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
-use quorate_policy::internal::use_ed25519_verifier;
+use quorate_policy::ed25519::use_ed25519_verifier;
 use tokio::sync::oneshot;
 
 use clock::{ClockSample, check_namespace};
@@ -68,7 +66,7 @@ pub use engine::{Engine, OpenError, backup, export, host};
 #[doc(inline)]
 pub use quorate_node_state::codec::Malformed;
 #[doc(inline)]
-pub use quorate_node_state::refusal::NodeRefusal as Refusal;
+pub use quorate_node_state::refusal::NodeRefusal;
 
 /// The error that stopped a node.
 #[derive(Debug, thiserror::Error)]
@@ -96,10 +94,14 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
     fn report_unsupported(_: &Arc<BackupSource>) {
         tracing::error!("this program writes no automatic backups; use `quorate-node run`");
     }
-    run_node(config, shutdown, report_unsupported).await
+    run_with_backups(config, shutdown, report_unsupported).await
 }
 
-async fn run_node(
+/// Like [`run`]. If an automatic backup is configured, calls `start_backups` once the store is open.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn run_with_backups(
     config: Config,
     shutdown: impl Future<Output = ()>,
     start_backups: fn(&Arc<BackupSource>),

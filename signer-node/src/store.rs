@@ -52,12 +52,10 @@ use tokio::sync::oneshot;
 use crate::clock::ClockCheckpoint;
 use crate::seal::SealError;
 
-pub(crate) use commit_token::CommitToken;
-pub use commit_token::CommitToken as Receipt;
+pub use commit_token::CommitToken;
 pub use open::Contents;
-pub(crate) use quorate_node_state::rows::RowPage;
 #[doc(inline)]
-pub use quorate_node_state::rows::{Change, Row, RowPage as Page, Table};
+pub use quorate_node_state::rows::{Change, Row, RowPage, Table};
 pub(crate) use wraps::{Editor, MAX_WRAPS, Wraps};
 
 /// Decodes and encodes the body of the head record, for [`crate::fuzzing`].

@@ -7,7 +7,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use signer_node::config::{ClockLimits, Config, FULL_EXAMPLE, Limits, LinkTimes};
-use signer_node::internal::backup_settings;
 
 const MINIMAL: &str = r#"
 schema = 1
@@ -84,10 +83,10 @@ fn the_automatic_backup_needs_a_folder_and_valid_recovery_keys() {
         let table = format!("[backup]\nfolder = \"{folder}\"\nrecipients = \"{recipients}\"\n");
         Config::parse(&format!("{MINIMAL}{table}"), Path::new("/etc/q"))
     };
-    assert_eq!(backup_settings(&parse("", "").0.unwrap()), None);
+    assert_eq!(parse("", "").0.unwrap().backup, None);
 
     let config = parse("backups", &format!("{key} {key}")).0.unwrap();
-    let settings = backup_settings(&config).unwrap();
+    let settings = config.backup.as_ref().unwrap();
     assert_eq!(settings.folder, Path::new("/etc/q/backups"));
     assert_eq!(settings.recipients.len(), 1);
 

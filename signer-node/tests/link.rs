@@ -11,9 +11,9 @@ use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::id::ClusterId;
 use quorate_proto::channel::acceptor::{self, Options};
 use quorate_proto::channel::identity::{Peer, Role};
-use quorate_proto::internal::link::node_link_server::{NodeLink, NodeLinkServer};
-use quorate_proto::internal::link::{self as wire, CoordinatorFrame, NodeFrame, transfer_call};
-use quorate_proto::limits;
+use quorate_proto::v1::node_link_server::{NodeLink, NodeLinkServer};
+use quorate_proto::v1::{Close, RefusalCause, NonSigningRoundCall, CoordinatorFrame, NodeFrame, transfer_call};
+use quorate_proto::{frames, limits};
 use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
@@ -149,7 +149,7 @@ impl Link {
     }
 
     async fn send(&self, call_id: u64, body: Call) {
-        self.send_frame(CoordinatorFrame::new(self.version, call_id, wire::Call::Body(body))).await;
+        self.send_frame(CoordinatorFrame::new(self.version, call_id, frames::Call::Body(body))).await;
     }
 
     async fn send_frame(&self, frame: CoordinatorFrame) {
@@ -302,7 +302,7 @@ async fn a_batch_is_answered_when_it_is_complete_and_counts_as_one_call() {
     link.greet(&identity).await;
     let call = |call_id, continues_batch| {
         let sign = Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
-        let frame = CoordinatorFrame::new(HIGHEST, call_id, wire::Call::Body(sign));
+        let frame = CoordinatorFrame::new(HIGHEST, call_id, frames::Call::Body(sign));
         CoordinatorFrame { continues_batch, ..frame }
     };
     // The first batch ends with a call without the flag, the second because it is full.
@@ -328,16 +328,16 @@ async fn transfer_calls_overtake_a_batch_and_their_refusals_have_causes() {
     let mut link = fixture.next().await;
     link.greet(&identity).await;
     let sign = Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
-    let first = CoordinatorFrame::new(HIGHEST, 1, wire::Call::Body(sign.clone()));
+    let first = CoordinatorFrame::new(HIGHEST, 1, frames::Call::Body(sign.clone()));
     link.send_frame(CoordinatorFrame { continues_batch: true, ..first }).await;
     for call in [
-        transfer_call::Kind::Close(wire::Close::default()),
-        transfer_call::Kind::WaiveRound(wire::WaiveRound::default()),
+        transfer_call::Kind::Close(Close::default()),
+        transfer_call::Kind::NonSigningRound(NonSigningRoundCall::default()),
     ] {
-        link.send_frame(CoordinatorFrame::new(HIGHEST, 2, wire::Call::Transfer(call))).await;
+        link.send_frame(CoordinatorFrame::new(HIGHEST, 2, frames::Call::Transfer(call))).await;
         let answer = link.answer().await;
         assert_eq!(answer.call_id, 2, "the batch is incomplete");
-        assert_eq!(answer.cause, Some(wire::RefusalCause::default()));
+        assert_eq!(answer.cause, Some(RefusalCause::default()));
         assert_eq!(failure(answer), FailureCode::Malformed);
     }
     // No bit of a call id has a meaning.
@@ -380,7 +380,7 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     link.send_frame(CoordinatorFrame { version: HIGHEST, call_id: 601, ..Default::default() })
         .await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
-    let query = wire::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
+    let query = frames::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
     link.send_frame(CoordinatorFrame::new(LOWEST, 602, query)).await;
     assert_eq!(failure(link.answer().await), FailureCode::Version);
     for seq in 0..2_000 {

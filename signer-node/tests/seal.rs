@@ -9,7 +9,7 @@ use std::os::unix::fs::PermissionsExt as _;
 // Types that hold a secret or prove a durable write must not be cloneable.
 static_assertions::assert_not_impl_any!(Vault: Clone);
 static_assertions::assert_not_impl_any!(Secret: Clone);
-static_assertions::assert_not_impl_any!(signer_node::store::Receipt: Clone);
+static_assertions::assert_not_impl_any!(signer_node::store::CommitToken: Clone);
 
 const CHEAP: Effort = Effort::new(64, 1);
 

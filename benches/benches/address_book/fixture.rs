@@ -7,9 +7,10 @@ use quorate_policy::cluster::{ClusterFile, GenesisEntry, Governor};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::internal::address_book::{AddressListEntry, AddressRecord, Recipient};
-use quorate_policy::records::{Book, Moment, Record};
-use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::document::address_book::entry::{AddressListEntry, Recipient};
+use quorate_policy::records::addresses::AddressRecord;
+use quorate_policy::records::{RecordSet, Moment, GovernanceRecord};
+use quorate_policy::statement::{StatementHeader, PolicyConsent, SignedStatement, Statement};
 
 const GOVERNORS: [(&str, u8); 2] = [("erin", 11), ("frank", 12)];
 pub(crate) const MINT: [u8; 32] = [9; 32];
@@ -70,10 +71,10 @@ match = {{ to = {{ list = "customers" }} }}
     )
 }
 
-fn signed(document: Vec<u8>, version: u64, now_ms: u64) -> Record {
+fn signed(document: Vec<u8>, version: u64, now_ms: u64) -> GovernanceRecord {
     let policy = *PolicyHash::of(&document).as_bytes();
     let sign = |(name, seed): (&str, u8)| {
-        let common = Common {
+        let common = StatementHeader {
             cluster: "bench".to_owned(),
             person: name.to_owned(),
             credential: "key".to_owned(),
@@ -84,13 +85,13 @@ fn signed(document: Vec<u8>, version: u64, now_ms: u64) -> Record {
         let consent = PolicyConsent { common, policy_id: "p".to_owned(), version, policy };
         SignedStatement::sign(&Statement::Policy(consent), &key(seed)).expect("a consent")
     };
-    Record::Policy(SignedDocument { document, signatures: GOVERNORS.map(sign).into() })
+    GovernanceRecord::Policy(SignedDocument { document, signatures: GOVERNORS.map(sign).into() })
 }
 
 /// Returns the policy, then the additions of this many entries.
-pub(crate) fn records(cluster: &ClusterFile, entries: u32, now_ms: u64) -> Vec<Record> {
+pub(crate) fn records(cluster: &ClusterFile, entries: u32, now_ms: u64) -> Vec<GovernanceRecord> {
     let (now, policy) = (Moment::of_wall(now_ms), signed(policy().into_bytes(), 1, now_ms));
-    let book = Book::new(cluster.clone()).with(policy.clone(), now).expect("a policy");
+    let book = RecordSet::new(cluster.clone()).with(policy.clone(), now).expect("a policy");
     let entry = |number| {
         let to = Recipient::new(Chain::SolanaMainnet, recipient(number), None).expect("valid");
         let assets = [Asset::Native, Asset::SplMint(MINT)].into();

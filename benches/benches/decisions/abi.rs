@@ -2,7 +2,7 @@
 
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 use benches::{Contestant, Effort, Filter, compare, timed};
-use quorate_policy::internal::decode_abi;
+use quorate_policy::ethereum::abi::decode as decode_abi;
 
 /// Prints rows whose inputs grow fourfold. With overlapping offsets, alloy's work grows sixteenfold.
 pub(crate) fn run(effort: Effort, filter: &Filter) {

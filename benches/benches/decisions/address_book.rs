@@ -6,14 +6,14 @@ use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
 use quorate_policy::evaluate::{Facts, Fraction, Verdict, evaluate};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::Ledger;
-use quorate_policy::records::{Book, Moment};
+use quorate_policy::records::{RecordSet, Moment};
 use quorate_policy::solana::build::{self, Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, Version, associated_token_account};
 use quorate_policy::transaction::{RootKey, Scheme};
 
 use crate::{NOW, fixture};
 
-fn book(entries: u32) -> Book {
+fn book(entries: u32) -> RecordSet {
     let cluster = ClusterFile {
         cluster_id: "bench".parse().expect("a name"),
         threshold: 2,
@@ -27,12 +27,12 @@ fn book(entries: u32) -> Book {
         genesis: fixture::genesis(),
     };
     let records = fixture::records(&cluster, entries, NOW).into_iter();
-    records.fold(Book::new(cluster), |book, record| {
+    records.fold(RecordSet::new(cluster), |book, record| {
         book.with(record, Moment::of_wall(NOW)).expect("an accepted record")
     })
 }
 
-fn contestant<'a>(name: &'static str, book: &'a Book, is_token: bool) -> Contestant<'a> {
+fn contestant<'a>(name: &'static str, book: &'a RecordSet, is_token: bool) -> Contestant<'a> {
     let wallet = fixture::key(1).verifying_key().to_bytes();
     let (from, owner) = (Address::from_bytes(wallet), fixture::recipient(7));
     let mint = Address::from_bytes(fixture::MINT);

@@ -3,12 +3,7 @@
 use std::hint::black_box;
 
 use benches::{Contestant, Effort, Filter, compare, timed};
-use quorate_policy::{
-    chain::Address,
-    document::{self, Document},
-    governance::classify,
-    lint::lint,
-};
+use quorate_policy::{chain::Address, compare, document::Document, governance::classify, lint::lint};
 
 const ADDRESSES: u16 = 4_096;
 const WALLETS: u16 = 1_000;
@@ -33,7 +28,7 @@ pub(crate) fn run(effort: Effort, filter: &Filter, base: &str) {
         let (old, new) = (parse(original), parse(&changed));
         let contestants = vec![
             contestant("classify", || classify(&old, &new)),
-            contestant("compare", || document::compare::compare(&old, &new)),
+            contestant("compare", || compare::compare(&old, &new)),
             contestant("parse", || parse(&changed)),
             contestant("lint", || lint(&new, None)),
         ];

@@ -15,13 +15,7 @@ use std::{
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::log;
 use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
-use quorate_proto::{
-    clock::{
-        About, Clock, ClockFault, ClockLimits, Mark, Reading, Wait, Witnesses, check_namespace,
-    },
-    internal::disk::{with_suffix, write_and_rename},
-    v1::{ClockState, Failure, FailureCode},
-};
+use quorate_proto::{clock::{RoundedDuration, Clock, ClockFault, ClockLimits, ClockCheckpoint, ClockSample, Wait, Witnesses, check_namespace}, disk::{with_suffix, write_and_rename}, v1::{ClockState, Failure, FailureCode}};
 use tokio_util::sync::CancellationToken;
 
 /// Interval between writes of the clock checkpoint.
@@ -42,7 +36,7 @@ struct Guard {
 static GUARD: Mutex<Option<Guard>> = Mutex::new(None);
 
 impl Guard {
-    fn new(stored: Option<Mark>, reading: Reading, enough: u16) -> Self {
+    fn new(stored: Option<ClockCheckpoint>, reading: ClockSample, enough: u16) -> Self {
         Self {
             clock: Clock::resume(ClockLimits::default(), stored, reading),
             boot: reading.boot,
@@ -52,7 +46,7 @@ impl Guard {
     }
 
     /// Returns the time, or an estimate while the wall clock is not trusted.
-    fn now(&mut self, reading: Reading) -> u64 {
+    fn now(&mut self, reading: ClockSample) -> u64 {
         let waited = self.clock.wait().is_some();
         let others_ms = self.witnesses.time(self.enough, reading.boot_ms);
         match self.clock.now_among(reading, others_ms) {
@@ -76,8 +70,8 @@ impl Guard {
 /// then returns 0, which precedes every request.
 fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
     let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
-    let boot = guard.as_ref().map_or_else(Reading::kernel_boot, |guard| guard.boot);
-    let reading = Reading::take(boot)?;
+    let boot = guard.as_ref().map_or_else(ClockSample::kernel_boot, |guard| guard.boot);
+    let reading = ClockSample::take(boot)?;
     let guard = guard.get_or_insert_with(|| Guard::new(None, reading, 1));
     let now_ms = guard.now(reading);
     Ok(ask(guard, now_ms))
@@ -90,7 +84,7 @@ fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
 /// [`ClockFault`] if the system clock is unreadable or the boot clock can be shifted.
 pub fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
     check_namespace()?;
-    let reading = Reading::take(Reading::kernel_boot())?;
+    let reading = ClockSample::take(ClockSample::kernel_boot())?;
     let path = file(store);
     let stored = read(&path).unwrap_or_else(|error| {
         log::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
@@ -150,7 +144,7 @@ pub(crate) fn state(offsets_ms: Vec<i64>) -> Option<ClockState> {
     let by_ms = ahead_ms.unsigned_abs();
     let side = if ahead_ms > 0 { "behind" } else { "ahead of" };
     (by_ms > MAX_SKEW_MS).then(|| ClockState {
-        fault: format!("its clock is {} {side} the clocks of its nodes", About(by_ms)),
+        fault: format!("its clock is {} {side} the clocks of its nodes", RoundedDuration(by_ms)),
         ..ClockState::default()
     })
 }
@@ -171,17 +165,17 @@ fn file(store: &Path) -> PathBuf {
 }
 
 #[expect(clippy::disallowed_methods, reason = "`take` limits the read")]
-fn read(path: &Path) -> io::Result<Option<Mark>> {
+fn read(path: &Path) -> io::Result<Option<ClockCheckpoint>> {
     let file = match fs::File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         file => file?,
     };
     let mut bytes = Vec::new();
     file.take(MARK_BYTES).read_to_end(&mut bytes)?;
-    Mark::decode(&bytes).map(Some).map_err(io::Error::other)
+    ClockCheckpoint::decode(&bytes).map(Some).map_err(io::Error::other)
 }
 
-fn write(path: &Path, mark: &Mark) -> io::Result<()> {
+fn write(path: &Path, mark: &ClockCheckpoint) -> io::Result<()> {
     let draft = path.with_extension("part");
     let file = quorate_keystore::create_draft(&draft)?;
     write_and_rename(file, &mark.encode(), &draft, path)
@@ -240,7 +234,7 @@ mod tests {
         let mark = Clock::resume(
             ClockLimits::default(),
             None,
-            Reading::new(1_796_083_200_000, 5, [1; 16]),
+            ClockSample::new(1_796_083_200_000, 5, [1; 16]),
         )
         .mark();
         write(&path, &mark).unwrap();

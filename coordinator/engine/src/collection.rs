@@ -7,16 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::proposals::{Consent, Proposal};
-use quorate_policy::{
-    cluster::ClusterFile,
-    credential::CredentialKey,
-    document::{Clause, Document, Requirement},
-    governance::Installed,
-    internal::address_book::{Addition, AddressRecord},
-    records::RecordId,
-    statement::{Common, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
-    time::Period,
-};
+use quorate_policy::{cluster::ClusterFile, credential::CredentialKey, document::{Clause, Document, Requirement, address_book::record::Addition}, governance::Installed, records::{addresses::AddressRecord, RecordId}, statement::{StatementHeader, NamedUnfreeze, MAX_LIFTED, SignedStatement, Statement, Unfreeze}, time::Period};
 use quorate_proto::v1;
 
 /// Maximum names in each list of a [`v1::WaitingItem`].
@@ -96,9 +87,9 @@ pub(crate) fn describe_unfreeze(id: &[u8; 32]) -> v1::WaitingItem {
 
 /// Builds the statement that lifts these freezes.
 #[must_use]
-pub fn unfreeze_statement(freezes: &[RecordId], common: Common) -> Statement {
+pub fn unfreeze_statement(freezes: &[RecordId], common: StatementHeader) -> Statement {
     if (1..=MAX_LIFTED).contains(&freezes.len()) {
-        Statement::Lift(Lift { common, freezes: freezes.to_vec() })
+        Statement::Lift(NamedUnfreeze { common, freezes: freezes.to_vec() })
     } else {
         Statement::Unfreeze(Unfreeze { common })
     }

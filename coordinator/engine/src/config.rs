@@ -18,7 +18,7 @@ use quorate_proto::{
     limits::ANSWER,
     settings::{Reader, check_public_file, check_readable, public_file, read_text},
 };
-use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_service::secrets::{SecretOwner, check_secret};
 
 pub(crate) use self::books::is_book_id;
 pub use self::http::is_this_machine;

@@ -21,15 +21,7 @@ use quorate_coordinator_store::store::{
     Case, RequestId,
     bookings::{Booked, Division, Plan},
 };
-use quorate_policy::{
-    amount::Amount,
-    conflict::{self, ConflictKey},
-    division::{self, Quorum, Rooms},
-    keepers::Keepers,
-    ledger::{Earlier, LedgerView, ScopeKey, unlocks, window_start},
-    meter::{Meter, Metered, Weighed},
-    part::Part,
-};
+use quorate_policy::{amount::Amount, conflict::{self, ConflictKey}, division::{self, Quorum, RemainingQuotas}, quota_holders::QuotaHolderHistory, ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start}, limit_counter::{LimitCounter, LimitDemand, LimitOutcome}, quota_share::QuotaShare};
 
 use account::CounterState;
 use budget_queue::{BudgetQueue, Charges};
@@ -38,7 +30,7 @@ use budget_queue::{BudgetQueue, Charges};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Nodes {
     /// The quota holders over time.
-    pub(crate) quota_holders: Arc<Keepers>,
+    pub(crate) quota_holders: Arc<QuotaHolderHistory>,
     /// Nodes that are reachable now.
     pub(crate) up: BTreeSet<u16>,
     /// Quota holders and members that are disconnected and not retired.
@@ -94,7 +86,7 @@ pub(crate) struct QuotaPlanner<'a> {
     case: &'a Case<'a>,
     nodes: &'a Nodes,
     /// Cache of the reservations read so far.
-    booked: RefCell<BTreeMap<Meter, Rc<Booked>>>,
+    booked: RefCell<BTreeMap<LimitCounter, Rc<Booked>>>,
     /// The transfers that count against budgets too, and the request's own id among them.
     queue: Option<(&'a BudgetQueue, RequestId)>,
     /// The budget charges that have been checked so far.
@@ -121,7 +113,7 @@ impl<'a> QuotaPlanner<'a> {
         self.charges.into_inner()
     }
 
-    fn account<'b>(&'b self, asked: &'b Metered, version: Option<[u8; 32]>) -> CounterState<'b> {
+    fn account<'b>(&'b self, asked: &'b LimitDemand, version: Option<[u8; 32]>) -> CounterState<'b> {
         let mut known = self.booked.borrow_mut();
         let booked = known.entry(asked.meter.clone()).or_insert_with(|| {
             let start = window_start(self.case.now_ms, asked.meter.window());
@@ -144,14 +136,14 @@ impl<'a> QuotaPlanner<'a> {
     }
 
     /// Returns the amount that a limit has left for a request if every node is reachable.
-    pub(crate) fn left(&self, asked: &Metered, uses: &[ConflictKey]) -> Amount {
+    pub(crate) fn left(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Amount {
         let account = self.account(asked, self.version(uses));
         account.left(account.start_ms())
     }
 
     /// Returns the time from which a request that exceeds a limit fits it, if every node is
     /// reachable and nothing else is spent.
-    pub(crate) fn fits_at(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<u64> {
+    pub(crate) fn fits_at(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<u64> {
         let account = self.account(asked, self.version(uses));
         let fits = |since_ms| asked.asked <= account.left(since_ms);
         if fits(account.start_ms()) {
@@ -162,7 +154,7 @@ impl<'a> QuotaPlanner<'a> {
 
     /// Splits an approved request into quota shares. Returns `None` if the reachable nodes lack
     /// quota for it on all counters at once.
-    pub(crate) fn divide(&self, metered: &[Metered], uses: &[ConflictKey]) -> Option<Plan> {
+    pub(crate) fn divide(&self, metered: &[LimitDemand], uses: &[ConflictKey]) -> Option<Plan> {
         let version = self.version(uses);
         if metered.is_empty() {
             return Some(Plan { version, ..Plan::default() });
@@ -171,8 +163,8 @@ impl<'a> QuotaPlanner<'a> {
         let nodes = self.nodes;
         let accounts = metered.iter().map(|asked| self.account(asked, version));
         let accounts: Vec<CounterState<'_>> = accounts.collect();
-        let remaining_quotas = |nodes: &BTreeSet<u16>| -> Vec<Rooms> {
-            let remaining_quotas = accounts.iter().map(|account| Rooms {
+        let remaining_quotas = |nodes: &BTreeSet<u16>| -> Vec<RemainingQuotas> {
+            let remaining_quotas = accounts.iter().map(|account| RemainingQuotas {
                 asked: account.asked.asked,
                 rooms: account.remaining_quotas(nodes, account.start_ms()),
             });
@@ -235,7 +227,7 @@ impl<'a> QuotaPlanner<'a> {
         &self,
         accounts: &[CounterState<'_>],
         signers: &[u16],
-    ) -> Option<Vec<BTreeMap<u16, Part>>> {
+    ) -> Option<Vec<BTreeMap<u16, QuotaShare>>> {
         if !self.nodes.mute.is_empty() {
             return None;
         }
@@ -250,7 +242,7 @@ impl<'a> QuotaPlanner<'a> {
 
 /// Keeps the share that each node has reserved for earlier versions, and divides only the increase,
 /// like a payment of its own. The remaining quotas therefore stay balanced.
-fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<u16, Part>> {
+fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<u16, QuotaShare>> {
     let asked = account.asked.asked;
     let most = division::most_believed(asked, quorum.highest);
     let up = &account.nodes.up;
@@ -261,19 +253,19 @@ fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<
     for (node, share) in &mut shares {
         *share = share.saturating_sub(*rooms.get(node)?).min(most);
     }
-    let reserved = shares.values().copied().fold(Part::ZERO, Part::saturating_add);
+    let reserved = shares.values().copied().fold(QuotaShare::ZERO, QuotaShare::saturating_add);
 
     let increase = asked.saturating_sub(reserved.floor());
-    let split = division::divide(quorum, &[Rooms { asked: increase, rooms }])?;
+    let split = division::divide(quorum, &[RemainingQuotas { asked: increase, rooms }])?;
     let added = match split.parts {
         Some(mut counters) => counters.pop()?,
         None => own_shares(&split.signers, quorum.threshold, increase),
     };
 
     // The shares must add up to the request, which may be smaller than an earlier version.
-    let mut missing = Part::of(asked, 1);
+    let mut missing = QuotaShare::of(asked, 1);
     for (node, share) in &mut shares {
-        let raised = share.saturating_add(added.get(node).copied().unwrap_or(Part::ZERO));
+        let raised = share.saturating_add(added.get(node).copied().unwrap_or(QuotaShare::ZERO));
         *share = raised.min(most).min(missing);
         missing = missing.saturating_sub(*share);
     }
@@ -282,18 +274,18 @@ fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<
 }
 
 /// Returns the equal shares that the first `threshold` signers reserve as they sign.
-fn own_shares(signers: &[u16], threshold: u16, asked: Amount) -> BTreeMap<u16, Part> {
-    let part = Part::of(asked, threshold);
+fn own_shares(signers: &[u16], threshold: u16, asked: Amount) -> BTreeMap<u16, QuotaShare> {
+    let part = QuotaShare::of(asked, threshold);
     signers.iter().take(threshold.into()).map(|signer| (*signer, part)).collect()
 }
 
 fn plan(
     chosen: &division::Division,
     threshold: u16,
-    metered: &[Metered],
+    metered: &[LimitDemand],
     version: Option<[u8; 32]>,
 ) -> Plan {
-    let own = |asked: &Metered| own_shares(&chosen.signers, threshold, asked.asked);
+    let own = |asked: &LimitDemand| own_shares(&chosen.signers, threshold, asked.asked);
     let parts = match &chosen.parts {
         Some(parts) => parts.clone(),
         None => metered.iter().map(own).collect(),
@@ -337,20 +329,20 @@ impl LedgerView for QuotaPlanner<'_> {
         self.case.ledger.held_version(key, now_ms)
     }
 
-    fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<Earlier> {
+    fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
         self.case.ledger.earlier(uses, now_ms)
     }
 
-    fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
+    fn weigh(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
         self.weigh_in_units(asked, uses, &|amount| amount.to_string())
     }
 
     fn weigh_in_units(
         &self,
-        asked: &Metered,
+        asked: &LimitDemand,
         uses: &[ConflictKey],
         format: &dyn Fn(Amount) -> String,
-    ) -> Option<Weighed> {
+    ) -> Option<LimitOutcome> {
         if asked.meter.is_budget() {
             self.charges.borrow_mut().insert(asked.meter.clone(), asked.asked);
         }

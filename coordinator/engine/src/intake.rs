@@ -6,25 +6,7 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{
     Case, Decision, Judge, Judgement, NewRequest, Record, RequestId,
 };
-use quorate_policy::{
-    conflict::{ConflictKey, exclusive_keys},
-    document::{Document, Wallet},
-    evaluate::{Code, Denied, Facts, Fraction, Reason, Verdict},
-    governance::Installed,
-    id::WalletId,
-    intent::{Intent, MAX_SIGNED, SignedIntent},
-    internal::{
-        SummaryVersion,
-        deposit::{resolve_sender, wallet_id},
-        summary::{Summaries, Summary, decode_intent, details},
-        transfers::{
-            FirstSeen, PayloadKind, acknowledgement_quorum, authenticate, evaluate_with,
-            has_approval_delay, obligations, time_key_of,
-        },
-    },
-    statement::SignedStatement,
-    time::Period,
-};
+use quorate_policy::{conflict::{ConflictKey, exclusive_keys}, document::{Document, Wallet}, evaluate::{Code, Denied, Facts, Fraction, Reason, Verdict, attempt::FirstSeen, entry::{evaluate_with, obligations}, approval_times::{has_approval_delay, time_key_of}}, governance::Installed, id::WalletId, intent::{Intent, MAX_SIGNED, SignedIntent}, context::SummaryVersion, deposit::resolve_sender, wallet_selector::wallet_id, reading::summary::{Summaries, Summary, decode_intent, details}, payload::PayloadKind, transfers::{rounds::acknowledgement_quorum, initiator::authenticate}, statement::SignedStatement, time::Period};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},

@@ -20,19 +20,8 @@ use quorate_coordinator_store::{
     store::{FailedSet, RequestId, bookings::Plan},
 };
 use quorate_core::id::{KeyId, Purpose};
-use quorate_policy::{
-    evaluate::Approved,
-    keepers::Keepers,
-    transaction::{Scheme, Task},
-};
-use quorate_proto::{
-    convert::{
-        reshare::{sharing_of, sharing_to_wire},
-        wallet_keys::PackageKeys,
-    },
-    internal::batch::MAX_CALLS,
-    v1::{self, coordinator_frame, node_frame},
-};
+use quorate_policy::{evaluate::Approved, quota_holders::QuotaHolderHistory, transaction::{Scheme, Task}};
+use quorate_proto::{convert::{reshare::{sharing_of, sharing_to_wire}, wallet_keys::PackageKeys}, batch::MAX_CALLS, v1::{self, coordinator_frame, node_frame}};
 use tokio::sync::{Notify, Semaphore, futures::Notified};
 
 use crate::{
@@ -97,7 +86,7 @@ pub(crate) struct SigningJob {
     /// Its division among the quota holders.
     pub(crate) plan: Plan,
     /// The history of the quota holders.
-    pub(crate) quota_holders: Arc<Keepers>,
+    pub(crate) quota_holders: Arc<QuotaHolderHistory>,
     /// The nodes' signed reservation proofs.
     pub(crate) reservation_proofs: BTreeMap<u16, Bytes>,
     /// The number of times that coordinators have taken the request over from each other.

@@ -102,7 +102,7 @@ mod tests;
 mod text;
 mod transition;
 
-pub use quorate_proto::internal::states::{ReportOutcome, TransferState};
+pub use quorate_proto::states::{ReportOutcome, TransferState};
 
 pub use self::{
     closing::{

@@ -4,23 +4,8 @@ use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
 use quorate_cluster_testkit::people::{common, person_key, sign_intent};
-use quorate_policy::{
-    chain::Address,
-    intent::{Intent, SignedIntent},
-    internal::transfers::{
-        Attempt, Claim, Marker, Observation, SignedObservation, SolanaOptions, TransferIntent,
-        round_id, solana_attempt, verify_closing,
-    },
-    statement::{Cancel, Common, SignedStatement, Statement},
-};
-use quorate_proto::{
-    channel::identity::Role,
-    internal::closings::{TransferClosing, closings_client::ClosingsClient},
-    v1::{
-        self, Failure, FailureCode, RequestState, quorate_client::QuorateClient,
-        transfers_client::TransfersClient,
-    },
-};
+use quorate_policy::{chain::Address, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, Observation, SignedObservation, TransferIntent, round_id}, solana::{marker::Marker, attempt::{SolanaOptions, solana_attempt}}, transfers::closing::verify_closing, statement::{Cancel, StatementHeader, SignedStatement, Statement}};
+use quorate_proto::{channel::identity::Role, v1::{TransferClosing, closings_client::ClosingsClient, self, Failure, FailureCode, RequestState, quorate_client::QuorateClient, transfers_client::TransfersClient}};
 use tonic::transport::Channel;
 
 use super::world::{self, WAIT_TIMEOUT, World};
@@ -128,7 +113,7 @@ impl Payouts {
     }
 
     async fn cancel(&self, transfer: &SignedIntent) -> Result<RequestState, FailureCode> {
-        let common = Common { credential: "key".into(), ..common("svc:payout") };
+        let common = StatementHeader { credential: "key".into(), ..common("svc:payout") };
         let statement = Statement::Cancel(Cancel { common, request: transfer.digest() });
         let signed = SignedStatement::sign(&statement, &person_key("svc:payout")).expect("signs");
         let request = v1::CancelRequest {

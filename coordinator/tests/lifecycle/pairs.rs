@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_policy::governance::Matter;
+use quorate_policy::governance::KeyOperation;
 use quorate_proto::v1;
 use quorate_testkit::wait::Deadline;
 
@@ -71,7 +71,7 @@ async fn a18_a_poisoned_pair_works_again_after_an_approved_renewal() {
 
     let mut plan = world.plan(&[world.key("eth").await], &[], 0, &[]);
     plan.fresh_pairs = true;
-    let one = World::signed(&Matter::Reshare(plan.clone()), &["erin"]);
+    let one = World::signed(&KeyOperation::Reshare(plan.clone()), &["erin"]);
     let waiting = world.submit(one).await.expect("is taken");
     assert_eq!(waiting.state, "waiting", "{waiting:?}");
     assert_eq!(pair(&world).await.status, "poisoned");

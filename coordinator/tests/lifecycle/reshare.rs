@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_policy::governance::Matter;
+use quorate_policy::governance::KeyOperation;
 use quorate_proto::v1::{self, FailureCode};
 
 use crate::lifecycle::world::World;
@@ -80,7 +80,7 @@ async fn a_key_operation_waits_only_for_its_quorum() {
     let other = world.create_key("cold", "bip340", &[]).await;
     let plan = world.plan(&[key.clone(), other.clone()], &[], 0, &[]);
     let request = plan.request;
-    let matter = Matter::Reshare(plan.clone());
+    let matter = KeyOperation::Reshare(plan.clone());
     let mut dry = World::signed(&matter, &["erin"]);
     dry.dry_run = true;
     let status = world.submit(dry).await.expect("a look");
@@ -106,14 +106,14 @@ async fn a_key_operation_waits_only_for_its_quorum() {
     let mut twin = plan.clone();
     twin.fresh_pairs = true;
     let twin =
-        world.submit(World::signed(&Matter::Reshare(twin), &["frank"])).await.expect_err("refused");
+        world.submit(World::signed(&KeyOperation::Reshare(twin), &["frank"])).await.expect_err("refused");
     assert_eq!(failure(&twin).code(), FailureCode::Malformed, "{twin:?}");
 
     let second = World::signed(&matter, &["frank"]);
     assert_eq!(world.submit(second.clone()).await.expect("begins").state, "running");
     // A second operation on a busy key has to wait; resubmitting the first is not a second one.
     let rival = world.plan(core::slice::from_ref(&key), &[], 0, &[]);
-    let rival = World::signed(&Matter::Reshare(rival), &["erin", "frank"]);
+    let rival = World::signed(&KeyOperation::Reshare(rival), &["erin", "frank"]);
     let refused = world.submit(rival.clone()).await;
     let is_through = world.key("hot").await.epoch > 0;
     let end = world.ended(request).await;

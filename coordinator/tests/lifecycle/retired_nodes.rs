@@ -2,9 +2,7 @@
 
 use quorate_cluster_testkit::people::person_key;
 use quorate_proto::channel::identity::Role;
-use quorate_proto::internal::members::{
-    FormerMembers, FormerMembersQuery, members_client::MembersClient,
-};
+use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
 use quorate_proto::v1::{CreateKeyRequest, RequestState};
 
 use crate::lifecycle::world::World;

@@ -10,13 +10,7 @@ use quorate_cluster_testkit::cluster::{
 use quorate_cluster_testkit::people::{common, sign_statement, signed_policy};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
-use quorate_policy::{
-    cluster::{ClusterFile, NodeEntry},
-    document::PolicyHash,
-    governance::Matter,
-    intent::Intent,
-    statement::Plan,
-};
+use quorate_policy::{cluster::{ClusterFile, NodeEntry}, document::PolicyHash, governance::KeyOperation, intent::Intent, statement::Plan};
 use quorate_proto::{
     channel::{dial, identity::Role},
     convert::reshare::{Draft, roster_of},
@@ -336,7 +330,7 @@ impl World {
     }
 
     /// Returns one signed statement for each of these approvers.
-    pub(crate) fn signed(matter: &Matter, people: &[&str]) -> v1::KeyOrderRequest {
+    pub(crate) fn signed(matter: &KeyOperation, people: &[&str]) -> v1::KeyOrderRequest {
         let sign =
             |name: &&str| sign_statement(&matter.clone().statement(common(name))).encode().into();
         v1::KeyOrderRequest { statements: people.iter().map(sign).collect(), dry_run: false }
@@ -352,7 +346,7 @@ impl World {
 
     /// Submits the operation with both governors' signatures.
     pub(crate) async fn order(&self, plan: Plan) -> v1::OrderStatus {
-        let order = Self::signed(&Matter::Reshare(plan), &["erin", "frank"]);
+        let order = Self::signed(&KeyOperation::Reshare(plan), &["erin", "frank"]);
         self.submit(order).await.expect("is taken")
     }
 

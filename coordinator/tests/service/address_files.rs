@@ -1,11 +1,10 @@
 //! CSV files of recipients, as people save them.
 
-use coordinator::internal::{
-    EntryFields, Import, ImportError, Table, TableError, read_entries, search_text, select_list,
-    write_entries,
-};
+use coordinator::address_book::entry::{EntryFields, search_text, select_list};
+use coordinator::address_book::import::{Import, ImportError, read_entries, write_entries};
+use coordinator::address_book::table::{Table, TableError};
 use quorate_cluster_testkit::people::person_key;
-use quorate_policy::{document::Document, internal::address_book::AddressList};
+use quorate_policy::document::{Document, address_list::AddressList};
 use quorate_proto::v1;
 
 /// Examples of EIP-55 and BIP 173, Solana's System program, and the mint of USDC.

@@ -4,15 +4,7 @@ use ed25519_dalek::Signer as _;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{chain::Address, document::PolicyHash};
-use quorate_proto::{
-    books::{MAX_BATCH_PAGES, MAX_PAGE_BYTES, Page, PageHash, Row, RowKind, SignedAmount},
-    channel::identity::Role,
-    internal::books::{
-        AddressBalancesQuery, NewestPage, PagesQuery, SignedPage, SignedPages, WalletTotalsQuery,
-        books_client::BooksClient,
-    },
-    v1::{Failure, FailureCode},
-};
+use quorate_proto::{books::{MAX_BATCH_PAGES, MAX_PAGE_BYTES, BooksPage, PageHash, Row, RowKind, SignedAmount}, channel::identity::Role, v1::{AddressBalancesQuery, NewestPage, PagesQuery, SignedPage, SignedPages, WalletTotalsQuery, books_client::BooksClient, Failure, FailureCode}};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::wait::Deadline;
 use tonic::transport::Channel;
@@ -40,15 +32,15 @@ fn sign_bytes(bytes: Vec<u8>, key: &str) -> SignedPage {
     SignedPage { page: bytes.into(), signature: signature.to_vec().into() }
 }
 
-fn sign(page: &Page) -> SignedPage {
+fn sign(page: &BooksPage) -> SignedPage {
     sign_bytes(page.encode(), &page.watcher)
 }
 
-fn first(watcher: &str, book: char) -> Page {
-    Page::first("c-test".into(), watcher.into(), book.to_string().repeat(32), now_ms() - 60_000)
+fn first(watcher: &str, book: char) -> BooksPage {
+    BooksPage::first("c-test".into(), watcher.into(), book.to_string().repeat(32), now_ms() - 60_000)
 }
 
-fn next(previous: &Page, rows: Vec<Row>) -> Page {
+fn next(previous: &BooksPage, rows: Vec<Row>) -> BooksPage {
     let mut page = previous.next(PageHash::of(&previous.encode()), 0);
     page.rows = rows;
     page
@@ -81,7 +73,7 @@ async fn invalid_pages_are_refused_and_nothing_is_stored() {
     use FailureCode::{Malformed, NotAuthorised, NotYet};
     let (_cluster, _running, mut client) = begin("").await;
     let page = first("watcher", 'a');
-    let changed = |change: fn(&mut Page)| {
+    let changed = |change: fn(&mut BooksPage)| {
         let mut page = page.clone();
         change(&mut page);
         vec![sign(&page)]

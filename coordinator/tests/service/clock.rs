@@ -1,10 +1,7 @@
 //! A coordinator that does not trust its host's clock.
 
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_proto::{
-    clock::{Clock, ClockLimits, Reading},
-    v1::{ClusterQuery, FailureCode, RequestState},
-};
+use quorate_proto::{clock::{Clock, ClockLimits, ClockSample}, v1::{ClusterQuery, FailureCode, RequestState}};
 use quorate_testkit::process::passed_in_child;
 
 use super::{
@@ -30,7 +27,7 @@ async fn a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected() {
     running.stop().await;
 
     // The machine reboots with its clock eight hours behind.
-    let later = Reading::new(now_ms() + 8 * HOUR, 1_000, [7; 16]);
+    let later = ClockSample::new(now_ms() + 8 * HOUR, 1_000, [7; 16]);
     let mark = Clock::resume(ClockLimits::default(), None, later).mark();
     std::fs::write(cluster.clock_file(), mark.encode()).expect("writes");
     let running = start_again(&cluster);

@@ -19,17 +19,8 @@ use quorate_core::{
     testing::{Signers, rng},
     verify,
 };
-use quorate_policy::{
-    approval::Decision, document::Document, intent::SignedIntent, internal::summary::Summaries,
-};
-use quorate_proto::{
-    convert::wallet_keys::PackageKeys,
-    internal::link::{self, NodeFrame},
-    v1::{
-        self, Failure, FailureCode, RequestState, coordinator_frame::Body as Call,
-        node_frame::Body as Answer,
-    },
-};
+use quorate_policy::{approval::Decision, document::Document, intent::SignedIntent, reading::summary::Summaries};
+use quorate_proto::{convert::wallet_keys::PackageKeys, frames, v1::{NodeFrame, self, Failure, FailureCode, RequestState, coordinator_frame::Body as Call, node_frame::Body as Answer}};
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use tokio::sync::mpsc;
@@ -162,8 +153,8 @@ impl Actor {
                     entries: entries.iter().map(|name| name.to_vec().into()).collect(),
                 })
             }
-            Call::RoomQuery(query) if script == Script::Keeps => {
-                Answer::Booked(self.books.quota_usage(&query))
+            Call::QuotaQuery(query) if script == Script::Keeps => {
+                Answer::Reservations(self.books.quota_usage(&query))
             }
             Call::Announce(announce) if script == Script::Keeps => {
                 let signers = &self.peers.signers;
@@ -314,14 +305,14 @@ async fn connect(
         let asked = Arc::clone(&welcomed);
         let task = tokio::spawn(async move {
             while let Ok(Some(frame)) = stream.message().await {
-                if matches!(frame.body, Some(Call::RoomQuery(_))) {
+                if matches!(frame.body, Some(Call::QuotaQuery(_))) {
                     asked.store(true, Ordering::Relaxed);
                 }
                 let call_id = frame.call_id;
                 let answer = match frame.into_call().expect("a known call") {
-                    link::Call::Body(body) => actor.answer(body).map(link::Answer::Body),
-                    link::Call::Query(query) => Some(answer_query(&query)),
-                    link::Call::Transfer(_) => None,
+                    frames::Call::Body(body) => actor.answer(body).map(frames::Answer::Body),
+                    frames::Call::Query(query) => Some(answer_query(&query)),
+                    frames::Call::Transfer(_) => None,
                 };
                 let Some(answer) = answer.filter(|_| call_id != 0) else {
                     continue;

@@ -2,9 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_policy::{
-    amount::Amount, approval::Decision, document::PolicyHash, intent::Intent, part::Part,
-};
+use quorate_policy::{amount::Amount, approval::Decision, document::PolicyHash, intent::Intent, quota_share::QuotaShare};
 use quorate_proto::v1::{self, FailureCode, RequestState, quorate_client::QuorateClient};
 use quorate_testkit::wait::Deadline;
 use tonic::transport::Channel;
@@ -67,9 +65,9 @@ async fn pay(
     .await
 }
 
-fn total(nodes: &[Node]) -> Part {
+fn total(nodes: &[Node]) -> QuotaShare {
     let booked = nodes.iter().map(|node| node.books.lock().expect("lock").total());
-    booked.fold(Part::ZERO, Part::saturating_add)
+    booked.fold(QuotaShare::ZERO, QuotaShare::saturating_add)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,7 +83,7 @@ async fn a_limit_is_spent_in_full_and_not_a_unit_more() {
     let large = pay(&cluster, &running, &policy, &cluster.intent(2, rest)).await;
     assert_eq!(large.state(), RequestState::Released, "{large:?}");
     assert!(large.timings_us.contains_key("vouchers"));
-    assert_eq!(total(&nodes), Part::of(Amount::from_u64(LIMIT), 1));
+    assert_eq!(total(&nodes), QuotaShare::of(Amount::from_u64(LIMIT), 1));
     let mut client = cluster.client(&running).await;
     let refused = submit(&mut client, &cluster.intent(3, 1)).await;
     assert_eq!(refused.state(), RequestState::Denied);
@@ -157,7 +155,7 @@ async fn nodes_with_less_quota_than_estimated_get_smaller_shares() {
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
     assert!(paid.timings_us.contains_key("vouchers"));
     let booked = total(&nodes);
-    assert_eq!(booked, Part::of(Amount::from_u64(14_000_000 + FEE), 1));
+    assert_eq!(booked, QuotaShare::of(Amount::from_u64(14_000_000 + FEE), 1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

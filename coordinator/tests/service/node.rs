@@ -18,21 +18,8 @@ use quorate_core::{
     keys::{KeyShare, PublicKeyPackage},
     roster::{Member, Roster},
 };
-use quorate_policy::{intent::SignedIntent, internal::transfers::transaction_of};
-use quorate_proto::{
-    channel::identity::Role,
-    internal::{
-        cause::Cause,
-        link::{
-            Answer, Ballot, Call, CoordinatorFrame, CopyPage, NodeFrame, TransferHistory,
-            node_link_client::NodeLinkClient, node_query, node_reply, transfer_call,
-        },
-        non_signing::NonSigningSubject,
-    },
-    link::{Receipt, hello_digest},
-    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
-    versions::{GREETING, Versions},
-};
+use quorate_policy::{intent::SignedIntent, payload::transaction_of};
+use quorate_proto::{channel::identity::Role, cause::Cause, frames::{Answer, Call}, v1::{Ballot, CoordinatorFrame, CopyPage, NodeFrame, TransferHistory, node_link_client::NodeLinkClient, node_query, node_reply, transfer_call, self, Failure, FailureCode, coordinator_frame, node_frame}, non_signing::NonSigningSubject, link::{FirstSeenAcknowledgement, hello_digest}, versions::{GREETING, Versions}};
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use rand_core::UnwrapErr;
@@ -351,9 +338,9 @@ pub(crate) fn receipt(identity: &IdentityKey, signed_intent: &[u8]) -> v1::Recei
     let intent = SignedIntent::decode(signed_intent).expect("decodes").digest();
     let node_id = *identity.public().node_id().as_bytes();
     let first_seen_ms = now_ms();
-    let signature = identity.sign(&Receipt::digest("c-test", &intent, &node_id, first_seen_ms));
+    let signature = identity.sign(&FirstSeenAcknowledgement::digest("c-test", &intent, &node_id, first_seen_ms));
     v1::Receipt {
-        signed_receipt: Receipt { intent, node_id, first_seen_ms, signature }.encode().into(),
+        signed_receipt: FirstSeenAcknowledgement { intent, node_id, first_seen_ms, signature }.encode().into(),
         ..Default::default()
     }
 }
@@ -365,7 +352,7 @@ impl Actor {
             let answer = match frame.into_call().expect("a known call") {
                 Call::Query(query) => Some(answer_query(&query)),
                 Call::Transfer(call) => Some(self.answer_about_transfer(&call)),
-                Call::Body(coordinator_frame::Body::Waive(call)) => {
+                Call::Body(coordinator_frame::Body::NonSigning(call)) => {
                     let signed = SignedIntent::decode(&call.signed_intent).expect("decodes");
                     Some(self.waive(&NonSigningSubject { signed, round: None }))
                 }
@@ -404,7 +391,7 @@ impl Actor {
     fn answer_about_transfer(&self, call: &transfer_call::Kind) -> Answer {
         match call {
             transfer_call::Kind::Close(_) => refuse(FailureCode::Conflict, Cause::PredatesUpgrade),
-            transfer_call::Kind::WaiveRound(call) => {
+            transfer_call::Kind::NonSigningRound(call) => {
                 let subject = NonSigningSubject::of_round(&call.signed_transfer, call.round);
                 self.waive(&subject.expect("a round"))
             }
@@ -418,7 +405,7 @@ impl Actor {
         let mut books = self.books.lock().expect("lock");
         match books.waive(&self.identity, self.share.public(), subject) {
             Ok(commitment) => {
-                Answer::Body(node_frame::Body::Waiver(v1::Waiver { waiver: commitment.into() }))
+                Answer::Body(node_frame::Body::NonSigning(v1::NonSigningAnswer { waiver: commitment.into() }))
             }
             Err(failure) => Answer::Refusal(Box::new(failure), Cause::MayBeSigned),
         }
@@ -452,10 +439,10 @@ impl Actor {
                 generation.stopped |= generation.request_id == Some(stop.key_id.to_vec());
                 Some(Answer::ReshareProgress(v1::ReshareProgress::default()))
             }
-            Call::Order(_) if script == Script::Thawed => {
+            Call::Action(_) if script == Script::Thawed => {
                 Some(Answer::Failure(Failure::new(FailureCode::Conflict, "it has been lifted")))
             }
-            Call::Order(_) => {
+            Call::Action(_) => {
                 Some(Answer::FreezeState(v1::FreezeState { frozen: true, ..Default::default() }))
             }
             Call::Announce(announce) => {
@@ -475,15 +462,15 @@ impl Actor {
                 }
                 Some(Answer::Receipt(receipt))
             }
-            Call::RoomQuery(_) | Call::GiveBack(_) if !script.keeps() => {
+            Call::QuotaQuery(_) | Call::Refund(_) if !script.keeps() => {
                 Some(Answer::Failure(Failure::new(FailureCode::Unavailable, "scripted refusal")))
             }
-            Call::RoomQuery(query) => {
+            Call::QuotaQuery(query) => {
                 let mut books = self.books.lock().expect("lock");
                 books.has_told = true;
-                Some(Answer::Booked(books.quota_usage(&query)))
+                Some(Answer::Reservations(books.quota_usage(&query)))
             }
-            Call::GiveBack(call) => {
+            Call::Refund(call) => {
                 let mut books = self.books.lock().expect("lock");
                 Some(Answer::Kept(books.refund(&call)))
             }

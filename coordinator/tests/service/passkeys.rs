@@ -3,13 +3,7 @@
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::common;
-use quorate_policy::{
-    approval::{Approval, Decision},
-    credential::CredentialKey,
-    document::PolicyHash,
-    passkey::SoftwareAuthenticator,
-    statement::{Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze, signed_hash},
-};
+use quorate_policy::{approval::{Approval, Decision}, credential::CredentialKey, document::PolicyHash, passkey::SoftwareAuthenticator, statement::{StatementHeader, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze, signed_hash}};
 use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, operator_client::OperatorClient},
@@ -42,7 +36,7 @@ fn touch(device: &SoftwareAuthenticator, statement: &Statement, count: u32) -> B
     SignedStatement::with_assertion(body, &answer).expect("a statement").encode().into()
 }
 
-fn consent(text: &str, version: u64, common: Common) -> Statement {
+fn consent(text: &str, version: u64, common: StatementHeader) -> Statement {
     Statement::Policy(PolicyConsent {
         common,
         policy_id: "main".to_owned(),
@@ -113,7 +107,7 @@ async fn a95_a_stale_counter_permits_nothing_but_can_still_stop_payments() {
     // A consent may have a lower counter, or the owner of a cloned passkey could not replace it. A
     // forged one changes nothing.
     let next = text.edit("version = 1", &format!("version = 2\nprev_hash = \"{hash}\""));
-    let fresh = || Common { issued_ms: now_ms(), ..common("heidi") };
+    let fresh = || StatementHeader { issued_ms: now_ms(), ..common("heidi") };
     let late = consent(&next, 2, fresh());
     let forged = touch(&device(2, "https://example.org"), &late, u32::MAX);
     let alone = install(&cluster, &running, &next, vec![forged.clone()]).await;

@@ -7,18 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::PublicKeyPackage};
-use quorate_policy::{
-    amount::Amount,
-    division::own_part,
-    intent::SignedIntent,
-    internal::transfers::{Attempt, MARKER_LAMPORTS, TransferIntent},
-    part::Part,
-};
-use quorate_proto::{
-    internal::non_signing::NonSigningSubject,
-    link::{Voucher, Waiver},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_policy::{amount::Amount, division::own_part, intent::SignedIntent, payload::{Attempt, TransferIntent}, solana::marker::MARKER_LAMPORTS, quota_share::QuotaShare};
+use quorate_proto::{non_signing::NonSigningSubject, link::{ReservationProof, NonSigningCommitment}, v1::{self, Failure, FailureCode}};
 
 use super::cluster::FEE;
 
@@ -28,7 +18,7 @@ pub(crate) const LIMIT: u64 = 20_000_000;
 /// One node's reservations on the test policy's only limit counter, by request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QuotaLedger {
-    booked: BTreeMap<[u8; 32], Part>,
+    booked: BTreeMap<[u8; 32], QuotaShare>,
     pub(crate) signed: BTreeSet<[u8; 32]>,
     waived: BTreeSet<[u8; 32]>,
     /// The number of reservation proofs requested from it.
@@ -61,24 +51,24 @@ fn full() -> Failure {
 impl QuotaLedger {
     /// Adds a reservation, as if made through another coordinator.
     pub(crate) fn fill(&mut self, amount: u64) {
-        let part = Part::of(Amount::from_u64(amount), 1);
+        let part = QuotaShare::of(Amount::from_u64(amount), 1);
         self.booked.insert([0xff; 32], part);
     }
 
     /// Returns the sum of all reservations.
-    pub(crate) fn total(&self) -> Part {
+    pub(crate) fn total(&self) -> QuotaShare {
         let all = self.booked.values().copied();
-        all.fold(Part::ZERO, Part::saturating_add)
+        all.fold(QuotaShare::ZERO, QuotaShare::saturating_add)
     }
 
-    fn book(&mut self, digest: [u8; 32], part: Part) -> Result<Part, Failure> {
+    fn book(&mut self, digest: [u8; 32], part: QuotaShare) -> Result<QuotaShare, Failure> {
         if self.waived.contains(&digest) {
             return Err(Failure::new(FailureCode::Denied, "the request was waived"));
         }
         let own = self.booked.get(&digest).copied().unwrap_or_default();
         let part = part.max(own);
         let others = self.total().saturating_sub(own);
-        if !part.fits(others, Part::of(Amount::from_u64(LIMIT), 3)) {
+        if !part.fits(others, QuotaShare::of(Amount::from_u64(LIMIT), 3)) {
             return Err(full());
         }
         self.booked.insert(digest, part);
@@ -100,11 +90,11 @@ impl QuotaLedger {
         let counter = wanted.meter.as_ref().expect("a meter");
         assert_eq!(counter.scope, "wallet/hot/native");
         let bytes = wanted.part.as_ref().try_into().expect("32 bytes");
-        let part = self.book(signed.digest(), Part::from_be_bytes(bytes))?;
+        let part = self.book(signed.digest(), QuotaShare::from_be_bytes(bytes))?;
         let window = quorate_policy::time::Period::from_ms(counter.window_ms);
-        let counted = quorate_policy::meter::Counted::Amounts;
-        let counter = quorate_policy::meter::Meter::named(&counter.scope, window, counted);
-        let mut proof = Voucher {
+        let counted = quorate_policy::limit_counter::CountedQuantity::Amounts;
+        let counter = quorate_policy::limit_counter::LimitCounter::named(&counter.scope, window, counted);
+        let mut proof = ReservationProof {
             intent: signed.digest(),
             node_id: *identity.public().node_id().as_bytes(),
             key_id: *key.key_id().as_bytes(),
@@ -121,10 +111,10 @@ impl QuotaLedger {
     pub(crate) fn sign(&mut self, sign: &v1::Sign) -> Result<(), Failure> {
         let signed = SignedIntent::decode(&sign.signed_intent).expect("decodes");
         let told = sign.vouchers.iter().map(|bytes| {
-            let proof = Voucher::decode(bytes).expect("decodes");
+            let proof = ReservationProof::decode(bytes).expect("decodes");
             proof.parts[0].1
         });
-        let told = told.fold(Part::ZERO, Part::saturating_add);
+        let told = told.fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         self.book(signed.digest(), own_part(asked(&signed), 2, told))?;
         self.signed.insert(signed.digest());
         let claims = Attempt::decode(&signed.intent().raw_tx).map(|attempt| attempt.claims);
@@ -133,11 +123,11 @@ impl QuotaLedger {
         Ok(())
     }
 
-    pub(crate) fn quota_usage(&self, query: &v1::RoomQuery) -> v1::Booked {
+    pub(crate) fn quota_usage(&self, query: &v1::QuotaQuery) -> v1::Reservations {
         let sum =
-            v1::BookedAt { at_ms: now_ms(), part: self.total().to_be_bytes().to_vec().into() };
-        let counter = v1::MeterBooked { sums: vec![sum] };
-        v1::Booked { meters: vec![counter; query.meters.len()], since_ms: 0 }
+            v1::ReservedAt { at_ms: now_ms(), part: self.total().to_be_bytes().to_vec().into() };
+        let counter = v1::CounterReservations { sums: vec![sum] };
+        v1::Reservations { meters: vec![counter; query.meters.len()], since_ms: 0 }
     }
 
     pub(crate) fn waive(
@@ -152,7 +142,7 @@ impl QuotaLedger {
             return Err(Failure::new(FailureCode::Conflict, message));
         }
         self.waived.insert(id);
-        let mut commitment = Waiver {
+        let mut commitment = NonSigningCommitment {
             intent: id,
             node_id: *identity.public().node_id().as_bytes(),
             key_id: *key.key_id().as_bytes(),
@@ -163,7 +153,7 @@ impl QuotaLedger {
         Ok(commitment.encode())
     }
 
-    pub(crate) fn refund(&mut self, call: &v1::GiveBack) -> v1::Kept {
+    pub(crate) fn refund(&mut self, call: &v1::Refund) -> v1::Kept {
         assert_eq!(call.waivers.len(), 3, "all members have waived");
         let digest: [u8; 32] = call.intent_digest.as_ref().try_into().expect("32 bytes");
         self.booked.remove(&digest);

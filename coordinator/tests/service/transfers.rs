@@ -6,24 +6,8 @@ use ed25519_dalek::Signer as _;
 use prost::{Message as _, bytes::Bytes};
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::person_key;
-use quorate_policy::{
-    approval::Decision,
-    chain::Address,
-    document::PolicyHash,
-    intent::{Intent, SignedIntent},
-    internal::transfers::{
-        Attempt, Claim, Marker, Observation, RetryIntent, RoundEnd, SignedObservation,
-        SolanaOptions, TransferIntent, report_hash, round_id, solana_attempt,
-    },
-};
-use quorate_proto::{
-    channel::identity::Role,
-    internal::closings::{TransferClosing, closings_client::ClosingsClient},
-    v1::{
-        self, Failure, FailureCode, RequestState, quorate_client::QuorateClient,
-        transfers_client::TransfersClient,
-    },
-};
+use quorate_policy::{approval::Decision, chain::Address, document::PolicyHash, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent, round_id}, solana::{marker::Marker, attempt::{SolanaOptions, solana_attempt}}, report::report_hash};
+use quorate_proto::{channel::identity::Role, v1::{TransferClosing, closings_client::ClosingsClient, self, Failure, FailureCode, RequestState, quorate_client::QuorateClient, transfers_client::TransfersClient}};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
 use quorate_testkit::wait::Deadline;
@@ -248,7 +232,7 @@ impl<'a> Client<'a> {
 }
 
 /// Returns the payment events of a transfer in an audit log.
-fn payment_events(folder: &Path, status: &v1::TransferStatus) -> Vec<quorate_audit::Entry> {
+fn payment_events(folder: &Path, status: &v1::TransferStatus) -> Vec<quorate_audit::AuditEntry> {
     let log = quorate_audit::Reader::open(folder).expect("a log");
     let entries = log.search(quorate_audit::Query::default()).flatten().map(|record| record.entry);
     let own = entries.filter(|entry| entry.request == Some(decode(status).digest()));

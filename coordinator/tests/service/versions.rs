@@ -2,11 +2,7 @@
 //! that this build does not know.
 
 use coordinator::store::Store as _;
-use quorate_proto::{
-    internal::link::NodeFrame,
-    v1::{self, Failure, FailureCode, RequestState, node_frame},
-    versions::Versions,
-};
+use quorate_proto::{v1::{NodeFrame, self, Failure, FailureCode, RequestState, node_frame}, versions::Versions};
 use quorate_testkit::wait::Deadline;
 
 use super::{

@@ -16,8 +16,8 @@ use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Chain};
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::meter::{Counted, Meter};
-use quorate_policy::part::Part;
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::Period;
 use quorate_proto::v1;
 use quorate_testkit::size::quick_or_full;
@@ -30,12 +30,12 @@ use super::{
 const HOUR: u64 = 3_600_000;
 const NOW: u64 = 1_796_083_200_000;
 
-fn counter() -> Meter {
-    Meter::new(&scope(), Period::from_ms(24 * HOUR), Counted::Amounts)
+fn counter() -> LimitCounter {
+    LimitCounter::new(&scope(), Period::from_ms(24 * HOUR), CountedQuantity::Amounts)
 }
 
-fn units(number: u64) -> Part {
-    Part::of(Amount::from_u64(number), 1)
+fn units(number: u64) -> QuotaShare {
+    QuotaShare::of(Amount::from_u64(number), 1)
 }
 
 /// A plan for a request of amount `asked`, with the given quota share per node.
@@ -248,7 +248,7 @@ pub(crate) async fn sets_of_nodes_are_kept_with_their_times(backend: &impl Backe
 }
 
 /// The total spent, and the time from which the bucket totals are complete.
-type Spent = Vec<(Part, Option<u64>)>;
+type Spent = Vec<(QuotaShare, Option<u64>)>;
 
 /// The schema of a store that predates quota reservations.
 const RELEASED: [&str; 4] = [
@@ -405,7 +405,7 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
         }
         let cancel = Move::plain(Event::Cancel, NOW);
         store.advance(id(4), cancel).await.expect("stored");
-        let count = Meter::new(&scope(), Period::from_ms(24 * HOUR), Counted::Requests);
+        let count = LimitCounter::new(&scope(), Period::from_ms(24 * HOUR), CountedQuantity::Requests);
         for (own, sum, payments) in [(None, 107, 2), (Some([1; 32]), 100, 1), (Some([2; 32]), 7, 1)]
         {
             let counters = [counter(), count.clone()];

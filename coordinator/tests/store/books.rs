@@ -2,20 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use coordinator::{
-    internal::{
-        TransferStore,
-        books::{
-            BalanceQuery, BookChoice, PageRefusal, RowFilter, RowPosition, SILENCE_MS,
-            StatementCursor, StatementQuery, VerifiedPage,
-        },
-    },
-    store::Store,
-};
-use quorate_proto::{
-    books::{ChainProgress, MAX_BATCH_BYTES, Page, PageHash, Row, RowKind, SignedAmount},
-    internal::books::SignedPage,
-};
+use coordinator::store::{transfers::TransferStore, books::{BalanceQuery, BookChoice, PageRefusal, RowFilter, RowPosition, SILENCE_MS, StatementCursor, StatementQuery, VerifiedPage}, Store};
+use quorate_proto::{books::{ChainProgress, MAX_BATCH_BYTES, BooksPage, PageHash, Row, RowKind, SignedAmount}, v1::SignedPage};
 use sha2::{Digest as _, Sha256};
 
 use super::{Backend, PostgresBackend};
@@ -27,7 +15,7 @@ pub(super) const CHAIN: &str = "ethereum:1";
 /// The last block that a book covers.
 pub(super) const BLOCK: u64 = 77;
 
-fn seal(page: Page) -> VerifiedPage {
+fn seal(page: BooksPage) -> VerifiedPage {
     let bytes = page.encode();
     let hash = PageHash::of(&bytes);
     VerifiedPage {
@@ -38,7 +26,7 @@ fn seal(page: Page) -> VerifiedPage {
 }
 
 fn first(watcher: &str, book: &str, issued_ms: u64) -> VerifiedPage {
-    let mut page = Page::first("c-test".into(), watcher.into(), book.into(), issued_ms);
+    let mut page = BooksPage::first("c-test".into(), watcher.into(), book.into(), issued_ms);
     let mut progress = ChainProgress::default();
     (progress.chain, progress.block) = (CHAIN.into(), BLOCK);
     page.chains.push(progress);

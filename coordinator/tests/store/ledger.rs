@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::id::WalletId;
-use quorate_policy::ledger::{Debit, Entry, Ledger, LedgerView as _};
+use quorate_policy::ledger::{Debit, LedgerEntry, Ledger, LedgerView as _};
 use quorate_proto::v1;
 use quorate_testkit::size::quick_or_full;
 
@@ -125,7 +125,7 @@ proptest! {
                     amount: Amount::from_u64(*amount),
                 }).collect();
                 scopes.extend(debits.iter().flat_map(Debit::scopes));
-                model.record(*id(number).as_bytes(), Entry { at_ms: now, raw_digest: new(number).transaction, debits: debits.clone() });
+                model.record(*id(number).as_bytes(), LedgerEntry { at_ms: now, raw_digest: new(number).transaction, debits: debits.clone() });
                 let judge: Judge = Arc::new(move |_: &Case<'_>| judgement(Decision::Approve(debits.clone(), Vec::new())));
                 store.submit(new(number), judge, Reach::Sign, now).await.expect("stored");
             }

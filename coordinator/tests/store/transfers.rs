@@ -2,36 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use coordinator::{
-    internal::{
-        ClosingOutcome, NewReport, PageBounds, TransferFilter, TransferId,
-        TransferState::{self, Final, Included, Sent, Signed},
-        TransferStore,
-    },
-    state::{Event, State},
-    store::{
-        Case, Decided, Decision, Judge, Move, NewRequest, Reach, Release, RequestId, Store,
-        StoreError,
-        lists::Query,
-        search::{Indexed, KeyFinder, Search},
-    },
-};
+use coordinator::{transfer_machine::{ClosingOutcome, NewReport, TransferState::{self, Final, Included, Sent, Signed}}, store::{transfers::{PageBounds, TransferFilter, TransferStore}, Case, Decided, Decision, Judge, Move, NewRequest, Reach, Release, RequestId, Store, StoreError, lists::Query, search::{Indexed, KeyFinder, Search}}, ids::TransferId, state::{Event, State}};
 use ed25519_dalek::SigningKey;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain},
-    intent::{Intent, SignedIntent},
-    internal::transfers::{
-        Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation,
-        TransferIntent,
-    },
-    transaction_hash::transaction_hash,
-};
-use quorate_proto::{
-    books::RowKind,
-    internal::quotes::{Quote, QuoteQuery},
-    v1,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation, TransferIntent}, transaction_hash::transaction_hash};
+use quorate_proto::{books::RowKind, v1::{Quote, QuoteQuery, self}};
 
 use super::{Backend, approve, books, judgement, reason, wait};
 

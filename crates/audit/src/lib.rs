@@ -40,11 +40,12 @@ mod text;
 mod tiles;
 mod witness;
 
+#[cfg(not(quorate_node_only))]
+pub use archive::archive;
 pub use checkpoint::Checkpoint;
 pub use cosigned::{Cosignature, Cosigned, Cosigner};
 pub use cursor::Cursor;
-pub(crate) use entry::{AuditEntry, IndexedEntry};
-pub use entry::{AuditEntry as Entry, IndexedEntry as Record, Kind, MAX_ENTRY};
+pub use entry::{AuditEntry, IndexedEntry, Kind, MAX_ENTRY};
 pub use error::{Error, Invalid};
 pub use keys::{LogKey, PublicKey, Trust};
 pub use log::{Log, Options, Statistics, Ticket};
@@ -55,16 +56,7 @@ pub use proof::Proven;
 pub use proof::{MAX_PROOF, Proof};
 pub use reader::{Query, Reader};
 pub use text::MAX_MESSAGE;
-pub use witness::{CosigningRefusal as Refusal, Witness, WitnessedLog as Held};
-
-/// Items for the other crates of this workspace. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    #[cfg(not(quorate_node_only))]
-    pub use crate::archive::archive;
-    pub use crate::entry::{AuditEntry, IndexedEntry};
-    pub use crate::witness::CosigningRefusal;
-}
+pub use witness::{CosigningRefusal, Witness, WitnessedLog};
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_node_cli::config::ConfigFile;
 use quorate_policy::chain::Chain;
-use quorate_relayer::internal::{ChainAccess, ChainError};
+use quorate_relayer::{ChainAccess, ChainError};
 
 use crate::{
     args::endpoints::EndpointArgs,

@@ -7,8 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::{internal::text, settings::sync_folder_of};
-use quorate_service::internal::{self, SecretOwner};
+use quorate_proto::{text, settings::sync_folder_of};
+use quorate_service::secrets::{self, SecretOwner};
 use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
 
@@ -94,7 +94,7 @@ pub(crate) fn check_secret(path: &Path, owner: SecretOwner) -> Result<(), Device
     if credentials().is_some_and(|folder| path.parent() == Some(&folder)) {
         return Ok(());
     }
-    internal::check_secret(path, owner).map_err(|message| Cause::File.error(message))
+    secrets::check_secret(path, owner).map_err(|message| Cause::File.error(message))
 }
 
 /// Reads the single line of a secret file. A byte order mark and line endings are stripped, since

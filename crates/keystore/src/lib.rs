@@ -52,13 +52,9 @@ pub use key_file::{DeviceFile, KeyFile};
 pub use signing::{Curve, PublicKey, Signer};
 #[cfg(not(quorate_node_only))]
 pub use tls::use_for_tls;
+pub use pkcs11::end_login;
+pub use subprocess::kill_running_programs;
 pub use untrusted_path::UntrustedPath;
 
-/// Items for the other crates of this workspace, with no stability promise.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::{pkcs11::end_login, subprocess::kill_running_programs};
-
-    /// Every valid value of a device's `kind`.
-    pub const DEVICE_KINDS: [&str; 4] = ["pkcs11", "program", "systemd-creds", "transit"];
-}
+/// Every valid value of a device's `kind`.
+pub const DEVICE_KINDS: [&str; 4] = ["pkcs11", "program", "systemd-creds", "transit"];

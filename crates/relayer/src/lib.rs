@@ -54,11 +54,35 @@ mod fixtures;
 #[cfg(all(feature = "fuzzing", not(test)))]
 #[expect(dead_code, reason = "the fuzz targets use a part of it")]
 mod fixtures;
-#[doc(hidden)]
-pub mod internal;
 mod programs;
 mod text;
 mod time;
+
+#[cfg(any(test, feature = "fuzzing"))]
+pub use crate::{
+    chains::fuzzing::fuzz_replies,
+    programs::{risk::fuzzing::parse_gate_question, rpc_endpoint::fuzzing::fuzz_calls},
+};
+pub use crate::{
+    chains::{
+        access::{ChainAccess, ChainError},
+        capabilities::Capability,
+        evm::{Allowance, AllowanceList, Allowances, Standard},
+    },
+    programs::{
+        check::{Check, check},
+        initiator::Initiator,
+        journal::JournalError,
+        observer::observe,
+        relayer::run,
+        reserves::api::*,
+        risk::api::*,
+        rpc_endpoint::{RpcServer, RpcServerError, RpcServerSettings},
+        service::RunError,
+        settings::Config,
+        watcher::{OpenIncident, settings::WatchSettings, watch},
+    },
+};
 
 #[cfg(test)]
 mod tests {
@@ -67,7 +91,7 @@ mod tests {
     #[test]
     fn chain_access_imports_no_program() {
         let files = sources::read_crate(env!("CARGO_MANIFEST_DIR"));
-        let layers = ["text time", "chains", "programs", "internal"];
+        let layers = ["text time", "chains", "programs"];
         ImportGraph::of_children(&files, "").assert_layers(&layers);
     }
 }

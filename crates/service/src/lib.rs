@@ -14,12 +14,10 @@
 #[cfg(all(any(test, feature = "fuzzing"), not(quorate_node_only)))]
 #[doc(hidden)]
 pub mod fuzzing;
-#[doc(hidden)]
-pub mod internal;
 pub mod metrics;
 pub mod outbound;
 mod procfs;
 pub mod record;
-mod secrets;
+pub mod secrets;
 pub mod sinks;
 pub mod systemd;

@@ -15,12 +15,19 @@ pub(crate) mod scrape;
 mod settings;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tls;
+pub mod tls;
 
-pub(crate) use self::scrape::MetricDescriptor;
 pub use self::{
     counting::{Tally, Timings, Writes},
     exporter::{Exporter, StartError},
-    scrape::{MetricDescriptor as Figure, Milliseconds, Number, Scrape},
+    scrape::{MetricDescriptor, Milliseconds, Number, Scrape},
     settings::{Push, Settings},
 };
+
+/// Encodes a snapshot in the Prometheus text format, and returns its content type with it.
+#[cfg(not(quorate_node_only))]
+#[must_use]
+pub fn prometheus_text(scrape: Scrape) -> Option<(&'static str, String)> {
+    let text = std::sync::Arc::new(scrape).text().ok()?;
+    Some((prometheus_client::encoding::prometheus_text::CONTENT_TYPE, text))
+}

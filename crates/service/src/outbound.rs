@@ -5,9 +5,9 @@
 //! timeout and a response size limit.
 
 mod dial;
-pub(crate) mod large;
-pub(crate) mod pem;
-pub(crate) mod proxy;
+pub mod large;
+pub mod pem;
+pub mod proxy;
 mod target;
 
 use core::{fmt, time::Duration};

@@ -1,15 +1,7 @@
 //! People and machines whose keys follow from their names.
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{
-    cluster::Governor,
-    credential::CredentialKey,
-    document::PolicyHash,
-    governance::SignedDocument,
-    id::{CredentialId, PersonId},
-    intent::{Intent, SignedIntent},
-    statement::{Common, PolicyConsent, SignedStatement, Statement},
-};
+use quorate_policy::{cluster::Governor, credential::CredentialKey, document::PolicyHash, governance::SignedDocument, id::{CredentialId, PersonId}, intent::{Intent, SignedIntent}, statement::{StatementHeader, PolicyConsent, SignedStatement, Statement}};
 use quorate_proto::v1;
 
 use crate::cluster::{CLUSTER, now_ms};
@@ -56,12 +48,12 @@ pub fn machine_table(name: &str) -> String {
 
 /// Returns a fresh statement header for [`CLUSTER`], valid for ten minutes. A name with a colon is
 /// a machine's.
-pub fn common(name: &str) -> Common {
+pub fn common(name: &str) -> StatementHeader {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).expect("random bytes");
     // Statements carry whole seconds.
     let issued_ms = now_ms() / 1_000 * 1_000;
-    Common {
+    StatementHeader {
         cluster: CLUSTER.into(),
         person: name.into(),
         credential: if name.contains(':') { "key" } else { CREDENTIAL }.into(),
@@ -88,7 +80,7 @@ pub fn signed_document(
     text: &str,
     policy_id: &str,
     version: u64,
-    headers: impl IntoIterator<Item = Common>,
+    headers: impl IntoIterator<Item = StatementHeader>,
 ) -> SignedDocument {
     let policy = *PolicyHash::of(text.as_bytes()).as_bytes();
     let sign = |common| {
@@ -103,7 +95,7 @@ pub fn signed_policy(
     text: &str,
     policy_id: &str,
     version: u64,
-    headers: impl IntoIterator<Item = Common>,
+    headers: impl IntoIterator<Item = StatementHeader>,
 ) -> v1::InstallPolicy {
     let signed = signed_document(text, policy_id, version, headers);
     v1::InstallPolicy {

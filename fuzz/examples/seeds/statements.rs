@@ -1,18 +1,15 @@
 //! Seeds of the `statement` target: the statements about keys, blockhashes, freezes and credentials.
 
 use quorate_policy::records::RecordId;
-use quorate_policy::statement::reshare::{ReshareKey, Seat};
-use quorate_policy::statement::{
-    Common, Export, Exportation, KeyRef, LateBlockhash, Lift, Plan, Reshare, Retire, Retirement,
-    Statement, Suspend,
-};
+use quorate_policy::statement::reshare::{ReshareKey, CommitteeMember};
+use quorate_policy::statement::{StatementHeader, Export, KeyExport, KeyRef, LateBlockhash, NamedUnfreeze, Plan, Reshare, Retire, Retirement, Statement, Suspend};
 
 use crate::Seeds;
 
 pub fn texts() -> Seeds {
     let late = LateBlockhash { common: common(), request: [1; 32], blockhash: [2; 32] };
     let lift =
-        Lift { common: common(), freezes: [[1; 32], [2; 32]].map(RecordId::from_bytes).into() };
+        NamedUnfreeze { common: common(), freezes: [[1; 32], [2; 32]].map(RecordId::from_bytes).into() };
     let suspend =
         Suspend { common: common(), holder: "bob".to_owned(), suspended: "phone".to_owned() };
     let retire = Retire {
@@ -21,7 +18,7 @@ pub fn texts() -> Seeds {
     };
     let export = Export {
         common: common(),
-        matter: Exportation {
+        matter: KeyExport {
             request: [1; 32],
             key: key(),
             recipient: [4; 32],
@@ -45,8 +42,8 @@ pub fn texts() -> Seeds {
     statements.into_iter().map(seed).collect()
 }
 
-fn common() -> Common {
-    Common {
+fn common() -> StatementHeader {
+    StatementHeader {
         cluster: "c-01".to_owned(),
         person: "alice".to_owned(),
         credential: "laptop".to_owned(),
@@ -68,7 +65,7 @@ fn key() -> KeyRef {
 }
 
 fn reshare(members: &[u8], new_threshold: u16) -> Statement {
-    let seat = |(index, node): (u16, &u8)| Seat { index, node: u16::from(*node), id: [*node; 32] };
+    let seat = |(index, node): (u16, &u8)| CommitteeMember { index, node: u16::from(*node), id: [*node; 32] };
     let plan = Plan {
         request: [1; 32],
         keys: vec![ReshareKey { key: key(), first: 1, last: 3 }],

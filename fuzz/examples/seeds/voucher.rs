@@ -1,13 +1,13 @@
 //! Seeds of the `voucher` target.
 
 use quorate_policy::amount::Amount;
-use quorate_policy::part::Part;
-use quorate_proto::link::{Voucher, Waiver};
+use quorate_policy::quota_share::QuotaShare;
+use quorate_proto::link::{ReservationProof, NonSigningCommitment};
 
 use crate::{Seeds, named};
 
 pub fn seeds() -> Seeds {
-    let voucher = |parts| Voucher {
+    let voucher = |parts| ReservationProof {
         intent: [1; 32],
         node_id: [2; 32],
         key_id: [3; 32],
@@ -16,9 +16,9 @@ pub fn seeds() -> Seeds {
         parts,
         signature: [6; 64],
     };
-    let half = Part::of(Amount::from_u64(7), 2);
-    let two = vec![([7; 32], half), ([8; 32], Part::ENDLESS)];
-    let waiver = Waiver {
+    let half = QuotaShare::of(Amount::from_u64(7), 2);
+    let two = vec![([7; 32], half), ([8; 32], QuotaShare::ENDLESS)];
+    let waiver = NonSigningCommitment {
         intent: [1; 32],
         node_id: [2; 32],
         key_id: [3; 32],

@@ -1,7 +1,7 @@
 //! Seeds of the `wire` target.
 
 use prost::Message as _;
-use quorate_proto::link::Receipt;
+use quorate_proto::link::FirstSeenAcknowledgement;
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use crate::{Seeds, named};
@@ -53,7 +53,7 @@ pub fn seeds() -> Seeds {
         ..Default::default()
     };
     let receipt =
-        Receipt { intent: [1; 32], node_id: [2; 32], first_seen_ms: 3, signature: [4; 64] };
+        FirstSeenAcknowledgement { intent: [1; 32], node_id: [2; 32], first_seen_ms: 3, signature: [4; 64] };
     named([
         (
             "node-hello",

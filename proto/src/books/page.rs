@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use quorate_policy::internal::watcher::{is_page_hash_signed_by, page_hash};
+use quorate_policy::report::{is_page_hash_signed_by, page_hash};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use super::Row;

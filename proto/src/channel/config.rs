@@ -245,7 +245,7 @@ impl Credential {
 /// # Errors
 /// `Unreadable`, `Empty`, `Malformed` and `Identity`.
 pub fn read_leaf(path: &std::path::Path, cluster: &ClusterId) -> Result<Leaf, ConfigError> {
-    let pem = crate::internal::bounded::read(path, MAX_FILE).map(crate::internal::text::to_utf8);
+    let pem = crate::bounded::read(path, MAX_FILE).map(crate::text::to_utf8);
     let pem = pem.map_err(|error| ConfigError::Unreadable {
         file: FileKind::Certificate,
         path: path.display().to_string(),

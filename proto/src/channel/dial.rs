@@ -35,7 +35,7 @@ use super::{
     reload::Reloader,
     stream::{Closable, MAX_FRAME, buffered},
 };
-use crate::internal::tcp::connect_any;
+use crate::tcp::connect_any;
 
 /// The coordinator to connect to, and how to authenticate it.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use tokio::sync::broadcast;
 
 pub(crate) use self::details::{ConfigSection, HandshakeRefusal};
-pub use self::details::{ConfigSection as Part, HandshakeRefusal as Refusal};
+pub use self::details::{ConfigSection, HandshakeRefusal};
 use super::{config::ConfigError, identity::Peer};
 
 /// The number of events that a subscriber may lag before it loses the oldest.

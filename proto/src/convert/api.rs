@@ -74,9 +74,3 @@ pub const fn may_retry(code: FailureCode) -> bool {
     }
 }
 
-/// Extracts the hexadecimal id of the request that holds an idempotency key from a coordinator's
-/// conflict message. Every coordinator uses the same wording.
-#[must_use]
-pub fn holder_of_key(message: &str) -> Option<&str> {
-    crate::internal::compat::key_holder_text(message)
-}

@@ -9,13 +9,10 @@ use std::collections::BTreeMap;
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::governance::{MAX_SIGNATURES, SignedDocument};
-use quorate_policy::internal::address_book::AttestationSet;
-use quorate_policy::internal::voting::Certificate;
+use quorate_policy::records::pages::AttestationSet;
+use quorate_policy::records::certificate::Certificate;
 use quorate_policy::statement::SignedStatement;
-use quorate_policy::{
-    internal::{GovernanceAttestation, GovernanceRecord},
-    records::RecordId,
-};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, RecordId};
 
 use super::{FieldError, array};
 use crate::v1::{self, Failure, FailureCode};

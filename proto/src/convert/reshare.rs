@@ -21,11 +21,7 @@ use quorate_core::{
     reshare::{Proposal, Request},
     roster::{Member, Roster},
 };
-use quorate_policy::{
-    cluster::ClusterFile,
-    internal::CommitteeMember,
-    statement::{KeyRef, Plan},
-};
+use quorate_policy::{cluster::ClusterFile, statement::{reshare::CommitteeMember, KeyRef, Plan}};
 use thiserror::Error;
 
 #[cfg(not(quorate_node_only))]

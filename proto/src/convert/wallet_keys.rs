@@ -3,10 +3,7 @@
 //! The policy needs a key's scheme and derived public keys to recognise a wallet's own addresses.
 //! It does not depend on the MPC crate, so this module connects the two.
 use quorate_core::{hd::DerivationPath, id::Purpose, keys::PublicKeyPackage};
-use quorate_policy::{
-    internal::CachingKeys,
-    transaction::{Memory, Scheme, WalletKeys},
-};
+use quorate_policy::transaction::{CachingKeys, Memory, Scheme, WalletKeys};
 
 /// A public key package as a source of wallet keys.
 #[derive(Clone, Copy, Debug)]

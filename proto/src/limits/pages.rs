@@ -7,11 +7,8 @@
 //! records.
 
 use prost::Message;
-use quorate_policy::internal::address_book::{AttestationSet, AttestedBatch};
-use quorate_policy::{
-    internal::{GovernanceAttestation, GovernanceRecord},
-    records::RecordId,
-};
+use quorate_policy::records::pages::{AttestationSet, AttestedBatch};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, RecordId};
 
 use super::{RECORDS, REQUEST};
 use crate::v1;

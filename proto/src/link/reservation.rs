@@ -6,7 +6,7 @@
 //! reserved the rest. Both statements name the request by the digest of its *intent*, the content
 //! that the initiator signed, and name a *sharing*, one generation of the key's shares.
 
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::quota_share::QuotaShare;
 
 use super::{absorb, tagged};
 

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::internal::disk::folder_of;
+use crate::disk::folder_of;
 
 /// Locates a public file of the cluster: at the configured path or, if that does not exist, under
 /// the same name next to the configuration.

@@ -1,17 +1,7 @@
 //! Tests of which certificates are accepted.
 use std::{os::unix::fs::PermissionsExt as _, process::Stdio, time::Duration};
 
-use proto::{
-    channel::{
-        acceptor,
-        config::{ConfigError, FileKind, Files},
-        dial::{self, DialError},
-        event::Refusal,
-        identity::{IdentityError, Role, RoleKind, SpkiPin},
-        pki::{Authority, Validity},
-    },
-    v1,
-};
+use proto::{channel::{acceptor, config::{ConfigError, FileKind, Files}, dial::{self, DialError}, event::HandshakeRefusal, identity::{IdentityError, Role, RoleKind, SpkiPin}, pki::{Authority, Validity}}, v1};
 use quorate_testkit::skip;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use tokio::{net::TcpListener, time::timeout};
@@ -36,7 +26,7 @@ async fn every_member_role_is_admitted_and_named() {
 }
 
 /// Presents `own`, asserts that no request got through, and returns the server's reason.
-async fn refused(pki: &Pki, server: &Server, own: Option<(&str, &str)>) -> Refusal {
+async fn refused(pki: &Pki, server: &Server, own: Option<(&str, &str)>) -> HandshakeRefusal {
     let mut events = server.monitor.events();
     let answer = ask_with(server, config(pki, server, own)).await;
     assert!(answer.is_err(), "{answer:?}");
@@ -45,9 +35,9 @@ async fn refused(pki: &Pki, server: &Server, own: Option<(&str, &str)>) -> Refus
     refusal(&mut events).await
 }
 
-fn certificate(why: &Refusal) -> &str {
+fn certificate(why: &HandshakeRefusal) -> &str {
     match why {
-        Refusal::Certificate(text) => text,
+        HandshakeRefusal::Certificate(text) => text,
         _ => panic!("not refused for its certificate: {why:?}"),
     }
 }
@@ -113,7 +103,7 @@ async fn a72_the_right_authority_and_the_wrong_role_is_refused() {
     for role in [Role::Client, Role::Operator] {
         let (_, issued) = pki.member("member", role);
         let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;
-        assert_eq!(why, Refusal::Identity(IdentityError::Role { found: role }));
+        assert_eq!(why, HandshakeRefusal::Identity(IdentityError::Role { found: role }));
     }
     // A coordinator's certificate is for servers only, and not admitted as a client even where its
     // role would be.
@@ -121,7 +111,7 @@ async fn a72_the_right_authority_and_the_wrong_role_is_refused() {
     assert!(certificate(&why).contains("extended key"), "{why:?}");
     let (cert, key) = odd(&pki.ca, &["quorate://demo/coordinator"], ClientAuth);
     let why = refused(&pki, &server, Some((&cert, &key))).await;
-    assert_eq!(why, Refusal::Identity(IdentityError::Role { found: Role::Coordinator }));
+    assert_eq!(why, HandshakeRefusal::Identity(IdentityError::Role { found: Role::Coordinator }));
     // The accepted role is accepted.
     assert_eq!(server.ask(pki.member("node", Role::Node(2)).0).await, Ok("node/2".to_owned()));
 }
@@ -143,7 +133,7 @@ async fn a72_ambiguous_or_missing_role_names_are_refused() {
     for (uris, expected) in cases {
         let (cert, key) = odd(&pki.ca, uris, ClientAuth);
         let why = refused(&pki, &server, Some((&cert, &key))).await;
-        assert_eq!(why, Refusal::Identity(expected), "{uris:?}");
+        assert_eq!(why, HandshakeRefusal::Identity(expected), "{uris:?}");
     }
 }
 
@@ -155,7 +145,7 @@ async fn a72_a_certificate_of_a_cluster_that_shares_the_authority_is_refused() {
     let shared = Authority::from_pem(&other, pki.ca.cert_pem(), &pki.ca.key_pem()).unwrap();
     let issued = shared.issue(Role::Node(1), &[], month()).unwrap();
     let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;
-    assert_eq!(why, Refusal::Identity(IdentityError::ForeignCluster));
+    assert_eq!(why, HandshakeRefusal::Identity(IdentityError::ForeignCluster));
 }
 
 #[tokio::test]
@@ -217,7 +207,7 @@ async fn a72_plain_http2_is_refused() {
     let mut events = server.monitor.events();
     let plain = Endpoint::from_shared(format!("http://{}", server.addr)).unwrap().connect_lazy();
     assert!(ask(plain).await.is_err());
-    assert!(matches!(refusal(&mut events).await, Refusal::Tls(_)));
+    assert!(matches!(refusal(&mut events).await, HandshakeRefusal::Tls(_)));
     assert!(server.seen.lock().unwrap().is_empty());
 }
 
@@ -232,7 +222,7 @@ async fn a72_a_client_that_does_not_ask_for_http2_is_refused() {
         config.alpn_protocols = offered;
         // Without ALPN, the client may finish its handshake before the server disconnects.
         let _ = handshake(&server, config).await;
-        assert_eq!(refusal(&mut events).await, Refusal::NoHttp2);
+        assert_eq!(refusal(&mut events).await, HandshakeRefusal::NoHttp2);
     }
 }
 
@@ -268,7 +258,7 @@ async fn a72_tls_12_is_refused_and_another_implementation_of_tls_13_is_not() {
         return;
     };
     assert!(!admitted, "{said}");
-    assert!(matches!(refusal(&mut events).await, Refusal::Tls(_)));
+    assert!(matches!(refusal(&mut events).await, HandshakeRefusal::Tls(_)));
     let (admitted, said) = openssl(&files, &server, &["-tls1_3"]).await.unwrap();
     assert!(admitted && said.contains("TLSv1.3"), "{said}");
 }
@@ -282,7 +272,7 @@ async fn a72_a_server_whose_key_is_not_pinned_is_refused() {
         let mut target = server.target(files.clone());
         target.pins = pins;
         let error = dial::connect(target).await.unwrap_err();
-        let why = Refusal::Identity(IdentityError::Unpinned { found: server.pin });
+        let why = HandshakeRefusal::Identity(IdentityError::Unpinned { found: server.pin });
         assert_eq!(error, DialError::Refused { addr: server.addr.to_string(), why });
     }
     assert!(server.seen.lock().unwrap().is_empty());
@@ -300,14 +290,14 @@ async fn a72_a_server_that_is_not_the_coordinator_asked_for_is_refused() {
     target.server_name = "elsewhere.test".to_owned();
     let error = dial::connect(target).await.unwrap_err();
     assert!(
-        matches!(&error, DialError::Refused { why: Refusal::Certificate(text), .. } if text.contains("not valid for name")),
+        matches!(&error, DialError::Refused { why: HandshakeRefusal::Certificate(text), .. } if text.contains("not valid for name")),
         "{error:?}"
     );
     // The client trusts another CA, so the pin alone is not enough.
     let other = Pki::new();
     let error =
         dial::connect(server.target(other.member("node", Role::Node(1)).0)).await.unwrap_err();
-    assert!(matches!(error, DialError::Refused { why: Refusal::Certificate(_), .. }), "{error:?}");
+    assert!(matches!(error, DialError::Refused { why: HandshakeRefusal::Certificate(_), .. }), "{error:?}");
 }
 
 #[tokio::test]
@@ -424,7 +414,7 @@ async fn a_server_certificate_for_clients_is_refused_by_the_dialler() {
     target.addr = addr.to_string();
     target.pins = vec![pin];
     let error = dial::connect(target).await.unwrap_err();
-    let why = Refusal::Identity(IdentityError::Role { found: Role::Operator });
+    let why = HandshakeRefusal::Identity(IdentityError::Role { found: Role::Operator });
     assert_eq!(error, DialError::Refused { addr: addr.to_string(), why });
 }
 

@@ -4,10 +4,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use proto::{
-    channel::{acceptor::Limits, dial, event::Refusal, identity::Role},
-    limits, v1,
-};
+use proto::{channel::{acceptor::Limits, dial, event::HandshakeRefusal, identity::Role}, limits, v1};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -38,7 +35,7 @@ async fn a75_a_handshake_that_stalls_times_out() {
     let mut silent = TcpStream::connect(server.addr).await.unwrap();
     // The beginning of a client hello, and then nothing.
     silent.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01]).await.unwrap();
-    assert_eq!(refusal(&mut events).await, Refusal::Deadline);
+    assert_eq!(refusal(&mut events).await, HandshakeRefusal::Deadline);
     let mut end = [0; 16];
     let closed = timeout(WAIT_TIMEOUT, silent.read(&mut end)).await.unwrap();
     assert!(matches!(closed, Ok(0) | Err(_)));
@@ -61,7 +58,7 @@ async fn a75_a_thousand_half_open_connections_are_bounded_and_members_still_get_
         open.push(stalled);
         // Every connection above the limit pushes one out.
         if number > most {
-            assert_eq!(refusal(&mut events).await, Refusal::Evicted);
+            assert_eq!(refusal(&mut events).await, HandshakeRefusal::Evicted);
             evicted += 1;
         }
         // Those were closed by the server; closing them here too keeps the test below its own file
@@ -93,13 +90,13 @@ async fn a75_connections_are_capped_per_key_and_in_total() {
         held.push(channel);
     }
     assert!(server.ask(one.clone()).await.is_err());
-    assert_eq!(refusal(&mut events).await, Refusal::TooManyOfIdentity(issued.leaf.pin));
+    assert_eq!(refusal(&mut events).await, HandshakeRefusal::TooManyOfIdentity(issued.leaf.pin));
     // One key at its limit does not block another key; the total limit does.
     let two = dial::connect(server.target(pki.member("two", Role::Node(2)).0)).await.unwrap();
     assert_eq!(super::fixture::ask(two.clone()).await, Ok("node/2".to_owned()));
     let mut events = server.monitor.events();
     assert!(server.ask(pki.member("three", Role::Node(3)).0).await.is_err());
-    assert_eq!(refusal(&mut events).await, Refusal::TooManyInTotal);
+    assert_eq!(refusal(&mut events).await, HandshakeRefusal::TooManyInTotal);
     // A closed connection frees its slot.
     held.clear();
     server.until(|peers| peers.len() <= 1).await;
@@ -213,7 +210,7 @@ async fn a74_noise_on_the_port_leaves_a_members_link_alone() {
         outsider.write_all(bytes).await.unwrap();
         outsider.shutdown().await.unwrap();
         let why = refusal(&mut events).await;
-        assert!(matches!(why, Refusal::Tls(_) | Refusal::Io(_)), "{why:?}");
+        assert!(matches!(why, HandshakeRefusal::Tls(_) | HandshakeRefusal::Io(_)), "{why:?}");
         assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));
     }
     assert_eq!(server.monitor.peers().len(), 1);

@@ -2,11 +2,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use proto::channel::{
-    dial::{self, DialError},
-    event::Refusal,
-    identity::Role,
-};
+use proto::channel::{dial::{self, DialError}, event::HandshakeRefusal, identity::Role};
 use tokio::net::TcpSocket;
 
 use tonic::transport::Channel;
@@ -68,7 +64,7 @@ async fn error_lists_every_failed_address() {
     let rejected = dial::connect(target.clone()).await.unwrap_err();
     let DialError::Refused { addr, why } = &rejected else { panic!("{rejected:?}") };
     assert_eq!(*addr, target.addr);
-    assert!(matches!(why, Refusal::Tls(_)), "{why:?}");
+    assert!(matches!(why, HandshakeRefusal::Tls(_)), "{why:?}");
 
     target.addr = format!("{away},{}", other.addr);
     let mixed = dial::connect(target).await.unwrap_err();

@@ -7,18 +7,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use proto::{
-    channel::{
-        acceptor::{self, Monitor, Options},
-        config::Files,
-        dial::{self, Target},
-        event::{Event, Refusal},
-        identity::{Peer, Role, Serial, SpkiPin},
-        pki::{Authority, Issued, Validity, make_ca},
-    },
-    limits,
-    v1::{self, node_link_server::NodeLink, quorate_server::Quorate},
-};
+use proto::{channel::{acceptor::{self, Monitor, Options}, config::Files, dial::{self, Target}, event::{Event, HandshakeRefusal}, identity::{Peer, Role, Serial, SpkiPin}, pki::{Authority, Issued, Validity, make_ca}}, limits, v1::{self, node_link_server::NodeLink, quorate_server::Quorate}};
 use quorate_policy::id::ClusterId;
 use tokio::{net::TcpListener, sync::broadcast, task::JoinHandle, time::timeout};
 use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
@@ -214,7 +203,7 @@ pub(crate) async fn event<T>(
 }
 
 /// Waits for the next refused connection and returns the reason.
-pub(crate) async fn refusal(events: &mut broadcast::Receiver<Event>) -> Refusal {
+pub(crate) async fn refusal(events: &mut broadcast::Receiver<Event>) -> HandshakeRefusal {
     event(events, |event| match event {
         Event::Refused { why, .. } => Some(why.clone()),
         _ => None,

@@ -7,16 +7,7 @@ use std::{
     time::Duration,
 };
 
-use proto::{
-    channel::{
-        config::{ConfigError, FileKind},
-        dial,
-        event::{Closed, Event, Part, Refusal},
-        identity::Role,
-        pki::Validity,
-    },
-    v1,
-};
+use proto::{channel::{config::{ConfigError, FileKind}, dial, event::{Closed, Event, ConfigSection, HandshakeRefusal}, identity::Role, pki::Validity}, v1};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -75,14 +66,14 @@ impl Link {
     }
 }
 
-fn kept(event: &Event) -> Option<(Option<Part>, ConfigError)> {
+fn kept(event: &Event) -> Option<(Option<ConfigSection>, ConfigError)> {
     match event {
         Event::FilesKept { part, error } => Some((*part, error.clone())),
         _ => None,
     }
 }
 
-fn replaced(wanted: Part) -> impl FnMut(&Event) -> Option<()> {
+fn replaced(wanted: ConfigSection) -> impl FnMut(&Event) -> Option<()> {
     move |event| (*event == Event::FilesReplaced(wanted)).then_some(())
 }
 
@@ -103,7 +94,7 @@ async fn a72_a_node_revoked_while_connected_loses_its_connection_and_nobody_else
     .await;
     assert_eq!((peer.role, peer.serial), (Role::Node(1), issued.leaf.serial));
     assert!(
-        matches!(why, Closed::NoLongerAdmitted(Refusal::Certificate(text)) if text.contains("Revoked"))
+        matches!(why, Closed::NoLongerAdmitted(HandshakeRefusal::Certificate(text)) if text.contains("Revoked"))
     );
     assert!(two.works().await);
     assert_eq!(server.monitor.peers().len(), 1);
@@ -145,7 +136,7 @@ async fn a72_a_revocation_during_handshakes_leaves_no_connection_behind() {
             })
             .collect();
         pki.publish(std::slice::from_ref(&issued.leaf.serial), number);
-        event(&mut events, replaced(Part::Trust)).await;
+        event(&mut events, replaced(ConfigSection::Trust)).await;
         replaced_yet.store(true, Ordering::Relaxed);
         let mut held = Vec::new();
         for attempt in attempts {
@@ -172,7 +163,7 @@ async fn short_list(pki: &Pki, server: &Server) -> u64 {
         let list = pki.ca.crl(&[], 2, Validity { until, ..month() }).unwrap();
         pki.write("crl.pem", list.as_bytes());
         let taken = event(&mut events, |event| match event {
-            Event::FilesReplaced(Part::Trust) => Some(true),
+            Event::FilesReplaced(ConfigSection::Trust) => Some(true),
             Event::FilesKept { error: ConfigError::CrlExpired { .. }, .. } => Some(false),
             _ => None,
         });
@@ -206,10 +197,10 @@ async fn a72_an_expired_revocation_list_admits_nobody_and_closes_what_is_open() 
     .await;
     assert!(ask_with(&server, client).await.is_err());
     let why = refusal(&mut events).await;
-    assert!(matches!(&why, Refusal::Certificate(text) if text.contains("expired")), "{why:?}");
+    assert!(matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("expired")), "{why:?}");
     // A new list repairs it without a restart.
     pki.publish(&[], 3);
-    event(&mut events, replaced(Part::Trust)).await;
+    event(&mut events, replaced(ConfigSection::Trust)).await;
     assert_eq!(server.ask(pki.files("one", &issued)).await, Ok("node/1".to_owned()));
 }
 
@@ -239,11 +230,11 @@ async fn a72_a_bad_revocation_list_leaves_the_good_one_in_force() {
         (&both, ConfigError::CrlRolledBack),
     ] {
         pki.write("crl.pem", bytes.as_bytes());
-        assert_eq!(event(&mut events, kept).await, (Some(Part::Trust), expected));
+        assert_eq!(event(&mut events, kept).await, (Some(ConfigSection::Trust), expected));
         assert!(link.works().await);
         assert!(ask_with(&server, client.clone()).await.is_err());
         let why = refusal(&mut events).await;
-        assert!(matches!(&why, Refusal::Certificate(text) if text.contains("Revoked")), "{why:?}");
+        assert!(matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("Revoked")), "{why:?}");
     }
     std::fs::remove_file(pki.path("crl.pem")).unwrap();
     let (part, error) = event(&mut events, kept).await;
@@ -263,20 +254,20 @@ async fn an_authority_is_succeeded_by_another_without_a_restart() {
     // Both CAs are trusted for a while. The file that arrives first is rejected until the other
     // follows.
     pki.write("ca.pem", format!("{}{}", pki.ca.cert_pem(), next.ca.cert_pem()).as_bytes());
-    let missing = (Some(Part::Trust), ConfigError::CrlMissing(2));
+    let missing = (Some(ConfigSection::Trust), ConfigError::CrlMissing(2));
     assert_eq!(event(&mut events, kept).await, missing);
     pki.write("crl.pem", format!("{old_list}{next_list}").as_bytes());
-    event(&mut events, replaced(Part::Trust)).await;
+    event(&mut events, replaced(ConfigSection::Trust)).await;
     assert!(old.works().await);
     let issued = next.ca.issue(Role::Node(2), &[], month()).unwrap();
     let mut new = Link::open(server.target(pki.files("new", &issued))).await;
     // Then only the new CA is trusted, and old certificates are rejected.
     let coordinator = next.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     pki.files("coordinator", &coordinator);
-    event(&mut events, replaced(Part::Credential)).await;
+    event(&mut events, replaced(ConfigSection::Credential)).await;
     pki.write("ca.pem", next.ca.cert_pem().as_bytes());
     pki.write("crl.pem", next_list.as_bytes());
-    event(&mut events, replaced(Part::Trust)).await;
+    event(&mut events, replaced(ConfigSection::Trust)).await;
     old.end().await;
     server.until(|peers| peers.iter().all(|peer| peer.role == Role::Node(2))).await;
     // The new member was connected under the coordinator's old certificate, so it closed the
@@ -309,10 +300,10 @@ async fn the_server_certificate_is_replaced_without_dropping_a_connection() {
     let new = pki.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     // A certificate without its key is rejected, and loaded once the key arrives.
     pki.write("coordinator.pem", new.cert_pem.as_bytes());
-    assert_eq!(event(&mut events, kept).await, (Some(Part::Credential), ConfigError::KeyMismatch));
+    assert_eq!(event(&mut events, kept).await, (Some(ConfigSection::Credential), ConfigError::KeyMismatch));
     assert_eq!(server.ask(node.clone()).await, Ok("node/1".to_owned()));
     pki.write("coordinator.key", new.key_pem.as_bytes());
-    event(&mut events, replaced(Part::Credential)).await;
+    event(&mut events, replaced(ConfigSection::Credential)).await;
     assert!(link.works().await);
     // New connections see the new key: the old pin refuses it, the new one takes it.
     assert!(dial::connect(server.target(node.clone())).await.is_err());
@@ -333,7 +324,7 @@ async fn a_replaced_certificate_of_another_role_or_authority_is_not_used() {
     if last.1 == ConfigError::KeyMismatch {
         last = event(&mut events, kept).await;
     }
-    assert!(matches!(last, (Some(Part::Credential), ConfigError::Identity(_))), "{last:?}");
+    assert!(matches!(last, (Some(ConfigSection::Credential), ConfigError::Identity(_))), "{last:?}");
     assert_eq!(server.ask(node).await, Ok("node/1".to_owned()));
 }
 

@@ -12,7 +12,7 @@ use quorate_core::frost::{Commitment, Nonces, Pool, wire};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::batch::MAX_CALLS;
+use quorate_proto::batch::MAX_CALLS;
 use rand_core::CryptoRng;
 
 /// Maximum time between issuing a commitment and using its nonces, in milliseconds. Other nodes'

@@ -11,13 +11,12 @@ pub(crate) mod shares;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_audit::internal::AuditEntry;
-use quorate_audit::{Kind, LogKey, Trust};
+use quorate_audit::{AuditEntry, Kind, LogKey, Trust};
 use quorate_core::id::{KeyId, NodeId};
 use quorate_node_state::id::{CeremonyId, RequestDigest};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::v1::coordinator_frame::Body;
 use quorate_service::record::{OpenError, Recorder, Start};
 use tonic::codegen::Bytes;
@@ -71,10 +70,10 @@ impl CallSummary {
             Some(Body::Announce(call)) => ("announce", Some(&call.signed_intent)),
             Some(Body::Sign(call)) => ("sign", Some(&call.signed_intent)),
             Some(Body::EcdsaOpen(call)) => ("sign", Some(&call.signed_intent)),
-            Some(Body::Waive(call)) => ("waive", Some(&call.signed_intent)),
+            Some(Body::NonSigning(call)) => ("waive", Some(&call.signed_intent)),
             Some(Body::EcdsaFinish(_) | Body::EcdsaExplain(_)) => ("sign", None),
             Some(Body::InstallPolicy(_)) => ("policy", None),
-            Some(Body::Order(_) | Body::Retire(_)) => ("order", None),
+            Some(Body::Action(_) | Body::Retire(_)) => ("order", None),
             Some(Body::Export(_)) => ("export", None),
             Some(Body::StartDkg(_) | Body::DkgCertificate(_) | Body::ImportMessage(_)) => {
                 ("key-generation", None)

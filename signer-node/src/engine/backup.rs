@@ -6,18 +6,17 @@
 //! back. The governance records are in a file of their own, and count only once somebody has
 //! vouched for them.
 
-pub(crate) mod records;
+pub mod records;
 #[cfg(not(quorate_node_only))]
 mod secrets_only;
-pub(crate) mod source;
+pub mod source;
 pub(crate) mod statement;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_audit::Kind;
-use quorate_audit::internal::AuditEntry;
+use quorate_audit::{Kind, AuditEntry};
 use quorate_core::id::{NodeId, PartyIndex, RequestId};
 use quorate_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
 use quorate_core::keys::KeyShare;

@@ -17,7 +17,7 @@ use quorate_core::session::{Inbound, Outbound, Recipient};
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::keyring::record::SharingPosition;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::states::ShareState;
+use quorate_proto::states::ShareState;
 use quorate_proto::v1::{FailureCode, KeyState};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;

@@ -14,9 +14,9 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::sync::wire::{is_key_page, is_key_query};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{Origin, Role};
-use quorate_proto::internal::link::{self as wire, node_query, node_reply, transfer_call};
-use quorate_proto::internal::non_signing::NonSigningSubject;
-use quorate_proto::v1::{ReshareProgress, Tunnel, coordinator_frame, node_frame};
+use quorate_proto::frames::{Call, Answer, status_digest};
+use quorate_proto::v1::{CoordinatorFrame, NodeFrame, SigningCapacity, node_query, node_reply, transfer_call, ReshareProgress, Tunnel, coordinator_frame, node_frame};
+use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::versions::{GREETING, Versions};
 use tonic::codegen::Bytes;
 
@@ -47,14 +47,14 @@ struct OpenCall {
 
 impl OpenCall {
     /// Also returns the frame's content, unless the frame is refused.
-    fn of(frame: wire::CoordinatorFrame) -> (Self, Result<wire::Call, NodeRefusal>) {
+    fn of(frame: CoordinatorFrame) -> (Self, Result<Call, NodeRefusal>) {
         let version = frame.version;
         let is_supported = Versions::OURS.include(frame.version);
         let summary = match frame.transfer_call.as_ref().and_then(|call| call.kind.as_ref()) {
             Some(transfer_call::Kind::Close(call)) => {
                 CallSummary::of_transfer("close", &call.signed_transfer)
             }
-            Some(transfer_call::Kind::WaiveRound(call)) => {
+            Some(transfer_call::Kind::NonSigningRound(call)) => {
                 CallSummary::of_transfer("waive", &call.signed_transfer)
             }
             None => CallSummary::of(frame.body.as_ref()),
@@ -82,15 +82,15 @@ impl Components {
     pub(super) async fn handle(
         &self,
         link: u32,
-        frame: wire::CoordinatorFrame,
-    ) -> Option<wire::NodeFrame> {
+        frame: CoordinatorFrame,
+    ) -> Option<NodeFrame> {
         let (call, content) = OpenCall::of(frame);
         let outcome = match self.check_policy(&call).and(content) {
-            Ok(wire::Call::Query(query)) => Box::pin(self.dispatch_query(query)).await.map(Some),
-            Ok(wire::Call::Body(body)) => {
-                self.dispatch(link, body).await.map(|body| body.map(wire::Answer::Body))
+            Ok(Call::Query(query)) => Box::pin(self.dispatch_query(query)).await.map(Some),
+            Ok(Call::Body(body)) => {
+                self.dispatch(link, body).await.map(|body| body.map(Answer::Body))
             }
-            Ok(wire::Call::Transfer(call)) => {
+            Ok(Call::Transfer(call)) => {
                 Box::pin(self.dispatch_transfer(call)).await.map(Some)
             }
             Err(refusal) => Err(refusal),
@@ -101,17 +101,17 @@ impl Components {
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
     pub(super) async fn call_batch(
         &self,
-        frames: Vec<wire::CoordinatorFrame>,
-    ) -> Vec<wire::NodeFrame> {
+        frames: Vec<CoordinatorFrame>,
+    ) -> Vec<NodeFrame> {
         let (calls, contents): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
         let bodies = calls.iter().zip(contents).map(|(call, content)| match content? {
-            wire::Call::Body(body) => self.check_policy(call).map(|()| body),
+            Call::Body(body) => self.check_policy(call).map(|()| body),
             _ => Err(NodeRefusal::malformed("only signing calls form a batch")),
         });
         let outcomes = self.signer.answer(bodies.collect()).await;
 
         let responses = calls.iter().zip(outcomes).filter_map(|(call, outcome)| {
-            self.conclude(call, outcome.map(|body| Some(wire::Answer::Body(body))))
+            self.conclude(call, outcome.map(|body| Some(Answer::Body(body))))
         });
         responses.collect()
     }
@@ -141,8 +141,8 @@ impl Components {
     fn conclude(
         &self,
         call: &OpenCall,
-        outcome: Result<Option<wire::Answer>, NodeRefusal>,
-    ) -> Option<wire::NodeFrame> {
+        outcome: Result<Option<Answer>, NodeRefusal>,
+    ) -> Option<NodeFrame> {
         let OpenCall { call_id, version, .. } = *call;
         let outcome = outcome.and_then(|answer| self.check_policy(call).map(|()| answer));
         self.metrics.end_call(call.begun, outcome.as_ref().err());
@@ -156,20 +156,20 @@ impl Components {
         if call_id == 0 {
             return None;
         }
-        answer.map(|answer| wire::NodeFrame::new(version, call_id, answer))
+        answer.map(|answer| NodeFrame::new(version, call_id, answer))
     }
 
-    async fn dispatch_query(&self, query: node_query::Kind) -> Result<wire::Answer, NodeRefusal> {
+    async fn dispatch_query(&self, query: node_query::Kind) -> Result<Answer, NodeRefusal> {
         let now = self.state.lock().now()?;
-        Ok(wire::Answer::Reply(match query {
+        Ok(Answer::Reply(match query {
             node_query::Kind::Ballot(query) => {
                 node_reply::Kind::Ballot(self.governance.ballot(&query).await?)
             }
             node_query::Kind::Capacity(_) => {
                 let status = self.status.status();
-                let status_digest = wire::status_digest(&status);
+                let status_digest = status_digest(&status);
                 let state = self.state.lock();
-                node_reply::Kind::Capacity(wire::SigningCapacity {
+                node_reply::Kind::Capacity(SigningCapacity {
                     status_digest,
                     clock_ms: status.clock_ms,
                     free_bytes: status.free_bytes,
@@ -196,18 +196,18 @@ impl Components {
     async fn dispatch_transfer(
         &self,
         call: transfer_call::Kind,
-    ) -> Result<wire::Answer, NodeRefusal> {
+    ) -> Result<Answer, NodeRefusal> {
         let reservations = &self.reservations;
         Ok(match call {
             transfer_call::Kind::Close(call) => {
-                wire::Answer::Closing(reservations.close(&call).await?)
+                Answer::Closing(reservations.close(&call).await?)
             }
-            transfer_call::Kind::WaiveRound(call) => {
+            transfer_call::Kind::NonSigningRound(call) => {
                 let subject = NonSigningSubject::of_round(&call.signed_transfer, call.round)
                     .map_err(NodeRefusal::malformed)?;
                 let commitment =
                     reservations.commit_not_to_sign(&subject, call.sharing.as_ref()).await?;
-                wire::Answer::Body(node_frame::Body::Waiver(commitment))
+                Answer::Body(node_frame::Body::NonSigning(commitment))
             }
         })
     }
@@ -263,7 +263,7 @@ impl Components {
             Call::InstallPolicy(call) => Answer::PolicyState(
                 Box::pin(self.governance.install_policy(call, Origin::Coordinator)).await?,
             ),
-            Call::Order(call) => Answer::FreezeState(
+            Call::Action(call) => Answer::FreezeState(
                 Box::pin(self.governance.submit_action(call, Origin::Coordinator)).await?,
             ),
             Call::StatusQuery(_) => Answer::Status(self.status.status()),
@@ -280,16 +280,16 @@ impl Components {
                 self.evidence.receive(&call);
                 return Ok(None);
             }
-            Call::Waive(call) => {
+            Call::NonSigning(call) => {
                 let signed =
                     SignedIntent::decode(&call.signed_intent).map_err(NodeRefusal::malformed)?;
                 let subject = NonSigningSubject { signed, round: None };
                 let commitment =
                     Box::pin(self.reservations.commit_not_to_sign(&subject, call.sharing.as_ref()));
-                Answer::Waiver(commitment.await?)
+                Answer::NonSigning(commitment.await?)
             }
-            Call::GiveBack(call) => Answer::Kept(Box::pin(self.reservations.refund(&call)).await?),
-            Call::RoomQuery(call) => Answer::Booked(self.reservations.usage(&call)?),
+            Call::Refund(call) => Answer::Kept(Box::pin(self.reservations.refund(&call)).await?),
+            Call::QuotaQuery(call) => Answer::Reservations(self.reservations.usage(&call)?),
             Call::RecordsQuery(call) => Answer::Records(self.replication.records_for(&call)?),
             Call::Records(call) => {
                 Box::pin(self.replication.accept_records(&call, Role::Node)).await?;

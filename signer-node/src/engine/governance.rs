@@ -20,13 +20,12 @@ use quorate_node_state::governance::freezes::{evaluate_action, stop_refused};
 use quorate_node_state::governance::policies::with_document;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::internal::catch_up::is_reversible_stop;
-use quorate_policy::internal::{GovernanceRecord, RecordSet};
-use quorate_policy::records::{Moment, Origin, RecordId};
+use quorate_policy::records::book::catch_up::is_reversible_stop;
+use quorate_policy::records::{GovernanceRecord, RecordSet, Moment, Origin, RecordId};
 use quorate_policy::statement::{SignedStatement, StatementKind};
 use quorate_policy::transaction::WalletKeys as _;
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_proto::v1::{FailureCode, FreezeState, InstallPolicy, Order, PolicyState};
+use quorate_proto::v1::{FailureCode, FreezeState, InstallPolicy, GovernanceAction, PolicyState};
 
 use crate::engine::audit::AuditLog;
 use crate::engine::idempotency::IdempotencySync;
@@ -119,7 +118,7 @@ impl GovernanceService {
 
     pub(crate) async fn submit_action(
         &self,
-        call: Order,
+        call: GovernanceAction,
         origin: Origin,
     ) -> Result<FreezeState, NodeRefusal> {
         if call.statements.is_empty() || call.statements.len() > MAX_STATEMENTS {

@@ -14,19 +14,19 @@
 //! A stop that is submitted by itself succeeds only if it is in force afterwards. An export also
 //! contains ended stops, which are accepted as history.
 
-pub(crate) mod answer;
+pub mod answer;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::internal::{GovernanceRecord, StopError};
-use quorate_policy::records::{Origin, Role};
+use quorate_policy::records::{GovernanceRecord, Origin, Role};
+use quorate_policy::records::book::stops::StopError;
 use quorate_policy::statement::StatementKind;
 use quorate_policy::time::format_utc;
 use quorate_proto::convert::records::attestations;
-use quorate_proto::v1::{self, InstallPolicy, Order, Records};
+use quorate_proto::v1::{self, InstallPolicy, GovernanceAction, Records};
 
 use self::answer::{RecordAnswer, RecordOutcome, encode_answer};
 use crate::engine::governance::GovernanceService;
@@ -238,7 +238,7 @@ impl HostSubmissions {
     async fn submit(&self, record: &GovernanceRecord, origin: Origin) -> Result<(), NodeRefusal> {
         let v1::Record { document, statements } = record.into();
         if document.is_empty() {
-            self.governance.submit_action(Order { statements }, origin).await.map(|_| ())
+            self.governance.submit_action(GovernanceAction { statements }, origin).await.map(|_| ())
         } else {
             let policy = InstallPolicy { document, signatures: statements };
             self.governance.install_policy(policy, origin).await.map(|_| ())

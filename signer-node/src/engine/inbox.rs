@@ -9,8 +9,8 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use quorate_proto::internal::disk::{folder_of, with_suffix};
-use quorate_service::internal::check_own_secret;
+use quorate_proto::disk::{folder_of, with_suffix};
+use quorate_service::secrets::check_own_secret;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstat, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 

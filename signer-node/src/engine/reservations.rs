@@ -21,13 +21,11 @@ use quorate_node_state::limits::read_quota_shares;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::transfers::{MAX_ROUNDS, RoundEnd};
-use quorate_proto::internal::link::{Close, Closing, RoundEvidence};
-use quorate_proto::internal::non_signing::NonSigningSubject;
-use quorate_proto::internal::{NonSigningCommitment, ReservationProof};
-use quorate_proto::v1::{
-    self, Announce, Booked, GiveBack, Kept, Receipt as AcknowledgementFrame, RoomQuery,
-};
+use quorate_policy::payload::{MAX_ROUNDS, RoundEnd};
+use quorate_proto::v1::{Close, Closing, RoundEvidence};
+use quorate_proto::non_signing::NonSigningSubject;
+use quorate_proto::link::{NonSigningCommitment, ReservationProof};
+use quorate_proto::v1::{self, Announce, Reservations, Refund, Kept, Receipt as AcknowledgementFrame, QuotaQuery};
 
 use crate::config::Limits;
 use crate::engine::announcements::Announcements;
@@ -149,7 +147,7 @@ impl Reservations {
         &self,
         subject: &NonSigningSubject,
         sharing: Option<&v1::Sharing>,
-    ) -> Result<v1::Waiver, NodeRefusal> {
+    ) -> Result<v1::NonSigningAnswer, NodeRefusal> {
         let sharing = sharing.ok_or_else(|| NodeRefusal::malformed("the call names no sharing"))?;
         // The commitment is signed only once it is durable (specification, 9.4, rule 8).
         if let Some((row, pending)) = self.queue_non_signing(subject, sharing)? {
@@ -172,7 +170,7 @@ impl Reservations {
         };
         let digest = commitment.digest(local.cluster.cluster_id.as_str());
         commitment.signature = local.identity.sign(&digest);
-        Ok(v1::Waiver { waiver: commitment.encode().into() })
+        Ok(v1::NonSigningAnswer { waiver: commitment.encode().into() })
     }
 
     /// Signs a closing commitment, once this node durably refuses the transfer.
@@ -203,7 +201,7 @@ impl Reservations {
     }
 
     /// Refunds the reservation of a request that no possible signer has signed or will sign.
-    pub(crate) async fn refund(&self, call: &GiveBack) -> Result<Kept, NodeRefusal> {
+    pub(crate) async fn refund(&self, call: &Refund) -> Result<Kept, NodeRefusal> {
         if call.waivers.len() > MAX_PROOFS {
             return Err(NodeRefusal::malformed("too many waivers"));
         }
@@ -241,7 +239,7 @@ impl Reservations {
     }
 
     /// Reports how much is reserved on some limit counters.
-    pub(crate) fn usage(&self, call: &RoomQuery) -> Result<Booked, NodeRefusal> {
+    pub(crate) fn usage(&self, call: &QuotaQuery) -> Result<Reservations, NodeRefusal> {
         if call.meters.len() > MAX_COUNTERS {
             return Err(NodeRefusal::malformed("too many meters"));
         }

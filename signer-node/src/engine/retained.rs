@@ -9,8 +9,7 @@
 //! A share is retained when the active sharing does not descend from it. Changes need the store of
 //! a stopped node.
 
-use quorate_audit::Kind;
-use quorate_audit::internal::AuditEntry;
+use quorate_audit::{Kind, AuditEntry};
 use quorate_core::id::KeyId;
 use quorate_core::keys::KeyShare;
 use quorate_core::known::Known;

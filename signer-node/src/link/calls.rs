@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::batch::{BatchSize, is_signing_call, timeout_factor};
-use quorate_proto::internal::link::{CoordinatorFrame, NodeFrame};
-use quorate_proto::v1::coordinator_frame;
+use quorate_proto::batch::{BatchSize, is_signing_call, timeout_factor};
+use quorate_proto::v1::{CoordinatorFrame, NodeFrame, coordinator_frame};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -55,7 +54,7 @@ impl<'a> CallReceiver<'a> {
         match &frame.body {
             Some(coordinator_frame::Body::Tunnel(_)) => {
                 // Handled inline to preserve the order; this never waits.
-                let _ = engine.handle(number, frame).await;
+                let _ = engine.call_over(number, frame).await;
                 Ok(())
             }
             Some(call) if is_signing_call(call) => {
@@ -67,7 +66,7 @@ impl<'a> CallReceiver<'a> {
             }
             _ => {
                 let call_ids = vec![frame.call_id];
-                let call = async move { Vec::from_iter(engine.handle(number, frame).await) };
+                let call = async move { Vec::from_iter(engine.call_over(number, frame).await) };
                 self.start(call_ids, call).await
             }
         }

@@ -4,8 +4,8 @@
 //! wire types call it a reading. A coordinator of 0.1.7 still asks for version 1.
 
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::internal::SummaryVersion;
-use quorate_proto::internal::summary_version;
+use quorate_policy::context::SummaryVersion;
+use quorate_proto::metadata::summary_version;
 use quorate_proto::limits;
 use quorate_proto::v1::node_reader_client::NodeReaderClient;
 use quorate_proto::v1::{ReadingAnswer, ReadingCall};

@@ -7,7 +7,7 @@
 //! shares of a seal that is kept on paper; in this file, `parts` is the key that they combine to.
 
 use quorate_core::identity::ExchangeKey;
-use quorate_keystore::{Cause, internal::DEVICE_KINDS};
+use quorate_keystore::{Cause, DEVICE_KINDS};
 use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 use super::settings::{KEY_FILE, PASSPHRASE, Source};

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorate_audit::{Kind, internal::AuditEntry};
-use quorate_keystore::internal::end_login;
+use quorate_audit::{Kind, AuditEntry};
+use quorate_keystore::end_login;
 use quorate_policy::time::Period;
 use quorate_service::record::Recorder;
 use tokio::task::JoinSet;

@@ -9,8 +9,8 @@ use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-use quorate_proto::internal::{bounded, text};
-use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_proto::{bounded, text};
+use quorate_service::secrets::{SecretOwner, check_secret};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 

@@ -13,7 +13,7 @@ pub(super) mod rule;
 mod world;
 
 use quorate_core::testing::rng;
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::quota_share::QuotaShare;
 
 use crate::simulator::counters::LimitCounters;
 use crate::simulator::seeded_rng::SeededRng;

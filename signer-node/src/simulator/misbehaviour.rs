@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_core::envelope::{Envelope, Recipient};
-use quorate_policy::internal::QuotaShare;
-use quorate_proto::internal::ReservationProof;
+use quorate_policy::quota_share::QuotaShare;
+use quorate_proto::link::ReservationProof;
 
 use crate::simulator::cluster::Cluster;
 use crate::simulator::seeded_rng::SeededRng;

@@ -24,13 +24,10 @@ use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::{
-    internal::GovernanceRecord,
-    records::{Origin, RecordId, Role},
-};
+use quorate_policy::records::{GovernanceRecord, Origin, RecordId, Role};
 use quorate_proto::clock::ClockLimits;
-use quorate_proto::internal::NonSigningCommitment;
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::link::NonSigningCommitment;
+use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::v1;
 use tonic::codegen::Bytes;
 

@@ -5,7 +5,7 @@ use quorate_core::lineage::Sharing;
 use quorate_node_state::id::{CeremonyId, RequestDigest};
 use quorate_node_state::keyring::restore::RestoreAttestation;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1;
 

@@ -29,7 +29,7 @@ impl Lock {
         // Take this lock first: then no other user has the database open, so it is safe to open and
         // close it here.
         let lock_file = lock(path)?;
-        quorate_service::internal::check_own_secret(path).map_err(missing)?;
+        quorate_service::secrets::check_own_secret(path).map_err(missing)?;
 
         let database = OpenOptions::new().read(true).write(true).open(path);
         let database = database.map_err(|error| missing(error.to_string()))?;

@@ -220,7 +220,7 @@ fn unlock_with_secret(wraps: &Wraps, secret: &Secret, owner: Owner) -> Result<Va
 
 /// Connects to a store without its process lock.
 pub(super) fn connect_without_lock(path: &Path) -> Result<Connection, StoreError> {
-    quorate_service::internal::check_own_secret(path)
+    quorate_service::secrets::check_own_secret(path)
         .map_err(|reason| StoreError::Missing { path: path.to_path_buf(), reason })?;
     connect(path)
 }

@@ -23,11 +23,10 @@ use quorate_core::id::KeyId;
 use quorate_policy::document::{Document, Wallet};
 use quorate_policy::governance::{Installed, Phase};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::address_book::AddressBookError;
-use quorate_policy::internal::deposit::resolve_sender;
-use quorate_policy::internal::transfers::authenticate;
-use quorate_policy::internal::{GovernanceRecord, RecordSet};
-use quorate_policy::records::{RecordError, RecordId, RestrictionError};
+use quorate_policy::records::addresses::AddressBookError;
+use quorate_policy::deposit::resolve_sender;
+use quorate_policy::transfers::initiator::authenticate;
+use quorate_policy::records::{GovernanceRecord, RecordSet, RecordError, RecordId, RestrictionError};
 use quorate_proto::clock::Now;
 use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 

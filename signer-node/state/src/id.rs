@@ -8,9 +8,9 @@ use core::fmt;
 use quorate_core::id::KeyId;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::transfers::round_id;
+use quorate_policy::payload::round_id;
 use quorate_proto::convert::array;
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::non_signing::NonSigningSubject;
 use sha2::{Digest as _, Sha256};
 
 use crate::codec::Writer;

@@ -15,14 +15,16 @@ pub mod proofs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_policy::bookings::Totals;
-use quorate_policy::internal::{CountedQuantity, LimitCounter, QuotaHolderHistory, QuotaShare};
+use quorate_policy::reservations::Totals;
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
+use quorate_policy::quota_holders::QuotaHolderHistory;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::window_start;
 use quorate_policy::time::Period;
 use quorate_proto::clock::Now;
 use quorate_proto::convert::array;
 use quorate_proto::link::MAX_PARTS;
-use quorate_proto::v1::{self, Booked, BookedAt, MeterBooked, RoomQuery};
+use quorate_proto::v1::{self, Reservations, ReservedAt, CounterReservations, QuotaQuery};
 
 use self::holders::NodeHistory;
 use self::ledger::Ledger;
@@ -118,23 +120,23 @@ impl LimitState {
     }
 
     /// Returns the usage of the queried limit counters.
-    pub fn usage(&self, call: &RoomQuery, now: Now) -> Result<Booked, NodeRefusal> {
+    pub fn usage(&self, call: &QuotaQuery, now: Now) -> Result<Reservations, NodeRefusal> {
         let mut usages = Vec::new();
         for counter in &call.meters {
             usages.push(self.counter_usage(&read_counter(Some(counter))?, now));
         }
-        Ok(Booked { meters: usages, since_ms: self.quota_since(now).map_or(0, WallTime::as_ms) })
+        Ok(Reservations { meters: usages, since_ms: self.quota_since(now).map_or(0, WallTime::as_ms) })
     }
 
     /// Returns the amounts in a counter's current window, with their times on the wall clock.
-    fn counter_usage(&self, counter: &LimitCounter, now: Now) -> MeterBooked {
+    fn counter_usage(&self, counter: &LimitCounter, now: Now) -> CounterReservations {
         let start = WallTime::from_ms(window_start(now.wall_ms, counter.window()));
         let steps = self.ledger.steps(counter, now.to_witnessed(start));
-        let sums = steps.into_iter().map(|(time, quota_share)| BookedAt {
+        let sums = steps.into_iter().map(|(time, quota_share)| ReservedAt {
             at_ms: now.to_wall(time).min(now.wall_time()).as_ms(),
             part: quota_share.to_be_bytes().to_vec().into(),
         });
-        MeterBooked { sums: sums.collect() }
+        CounterReservations { sums: sums.collect() }
     }
 
     /// Returns the earliest start of a window in which this node has quota; `None` if it has quota

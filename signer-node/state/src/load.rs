@@ -8,8 +8,7 @@
 use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::RecordSet;
-use quorate_policy::records::RecordId;
+use quorate_policy::records::{RecordSet, RecordId};
 
 use crate::State;
 use crate::governance::Governance;

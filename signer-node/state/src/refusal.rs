@@ -5,8 +5,8 @@
 //! contains a secret.
 
 use quorate_proto::clock::{ClockFault, SettleFault};
-use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::link::Answer;
+use quorate_proto::cause::Cause;
+use quorate_proto::frames::Answer;
 use quorate_proto::v1::{Failure, FailureCode, Sharing};
 use quorate_proto::versions::Versions;
 

@@ -13,9 +13,7 @@ use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction::Memory;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::link::{
-    CopyCursor, CopyPage, HistoryQuery, SigningCapacity, TransferHistory,
-};
+use quorate_proto::v1::{CopyCursor, CopyPage, HistoryQuery, SigningCapacity, TransferHistory};
 
 use crate::effects::{Capacity, Effects};
 use crate::governance::Governance;

@@ -29,9 +29,9 @@ impl Cluster {
             window_ms: 7 * DAY,
             requests: false,
         };
-        let query = v1::RoomQuery { meters: vec![counter] };
-        match self.call(node, Call::RoomQuery(query)).await {
-            Ok(Answer::Booked(booked)) => booked.meters[0].sums.len(),
+        let query = v1::QuotaQuery { meters: vec![counter] };
+        match self.call(node, Call::QuotaQuery(query)).await {
+            Ok(Answer::Reservations(booked)) => booked.meters[0].sums.len(),
             other => panic!("{other:?}"),
         }
     }

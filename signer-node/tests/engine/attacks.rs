@@ -558,7 +558,7 @@ async fn a86_a_freeze_during_the_write_withholds_the_share() {
         cluster.share(0, &request),
         async {
             pause(100).await;
-            cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await
+            cluster.call(0, Call::Action(cluster.freeze("alice", 1))).await
         },
         async {
             cluster.until_frozen(0).await;

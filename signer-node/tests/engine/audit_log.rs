@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt as _;
-use quorate_audit::{Entry, Kind, Party};
+use quorate_audit::{AuditEntry, Kind, Party};
 use quorate_policy::document::PolicyHash;
 use quorate_proto::v1::{
     self, FailureCode, WitnessAnswer, WitnessCall, WitnessRefusal, coordinator_frame::Body as Call,
@@ -25,7 +25,7 @@ impl Cluster {
     }
 
     /// Returns all entries that a node has appended.
-    pub(crate) async fn recorded(&self, node: usize) -> Vec<Entry> {
+    pub(crate) async fn recorded(&self, node: usize) -> Vec<AuditEntry> {
         self.engine(node).recorder().flush().await.unwrap();
         let reader = quorate_audit::Reader::open(&self.log_folder(node)).unwrap();
         let records = reader.entries(0).map(|record| record.unwrap().entry);
@@ -85,7 +85,7 @@ async fn a_share_is_attested_and_refusals_are_aggregated() {
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
     let config = cluster.config(0);
     signer_node::backup::export(&config).unwrap();
-    let forged = Entry::new(Kind::SHARE, NOW).request(signed.digest());
+    let forged = AuditEntry::new(Kind::SHARE, NOW).request(signed.digest());
     signer_node::host::leave_entry(&config.store, &forged).unwrap();
     let log = cluster.engine(0).recorder().log().unwrap().clone();
     let before = log.statistics().entries;
@@ -114,14 +114,14 @@ async fn a_share_is_attested_and_refusals_are_aggregated() {
     let paid = json!({"asset": "native", "amount": "100000000", "to": place(9).to_string()});
     assert_eq!(share.details["debits"][0], paid);
 
-    let is_waiting = |entry: &&Entry| {
+    let is_waiting = |entry: &&AuditEntry| {
         entry.text("call") == Some("sign") && entry.details.contains_key("reasons")
     };
     let refusals = Vec::from_iter(of(Kind::VERDICT).into_iter().filter(is_waiting));
     let [first, rest @ ..] = &refusals[..] else { panic!("{entries:?}") };
     assert_eq!(first.request, Some(signed.digest()));
     assert!(first.details["reasons"].to_string().contains("treasury"));
-    let times = |entry: &&Entry| entry.details.get("repeats").map_or(1, |n| n.as_u64().unwrap());
+    let times = |entry: &&AuditEntry| entry.details.get("repeats").map_or(1, |n| n.as_u64().unwrap());
     assert_eq!(rest.iter().map(times).sum::<u64>(), 19);
     assert!(rest.len() <= 3, "a minute may end in between: {rest:?}");
 
@@ -203,7 +203,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     let refused = cluster.sign(&[0, 1], &signed, &approval).await;
     assert_eq!(code(refused), FailureCode::Unavailable);
     assert_eq!(engine.status().ledger_entries, 0, "nothing is booked");
-    let order = |order: v1::Order| cluster.call(0, Call::Order(order));
+    let order = |order: v1::GovernanceAction| cluster.call(0, Call::Action(order));
     order(cluster.freeze("alice", 1)).await.unwrap();
     assert!(engine.status().freeze.unwrap().frozen);
 
@@ -262,7 +262,7 @@ async fn witnesses_detect_a_rolled_back_rewritten_or_restarted_log() {
 
     // As the runbook says.
     cluster.stop(1).await;
-    let held = quorate_audit::Held::read_all(&cluster.log_folder(1)).unwrap();
+    let held = quorate_audit::WitnessedLog::read_all(&cluster.log_folder(1)).unwrap();
     let forked = held.iter().find(|held| held.forked).unwrap();
     for name in ["fork-held", "fork-offer"] {
         fs::rename(forked.dir.join(name), cluster.home(1).join(name)).unwrap();
@@ -279,7 +279,7 @@ fn commands_follow_no_link_beside_the_store() {
     let folder = home.path().join("node-db.entries");
     fs::write(&store, "").unwrap();
     symlink(elsewhere.path(), &folder).unwrap();
-    let leave = || signer_node::host::leave_entry(&store, &Entry::new(Kind::SEAL, NOW));
+    let leave = || signer_node::host::leave_entry(&store, &AuditEntry::new(Kind::SEAL, NOW));
     let error = leave().unwrap_err().to_string();
     assert!(error.contains("node-db.entries is a link"), "{error}");
     assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);

@@ -8,7 +8,7 @@ use quorate_audit::Kind;
 use quorate_core::frost::{self, Package, SigningRequest, Tweak, wire};
 use quorate_core::id::{Attempt, RequestId};
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::internal::batch::omit_request;
+use quorate_proto::batch::omit_request;
 use quorate_proto::v1::{
     self, CoordinatorFrame, Failure, FailureCode, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
@@ -25,7 +25,7 @@ impl Cluster {
             call_id,
             body: Some(call.clone()),
         });
-        let answers = signer_node::internal::call_batch(&self.engine(node), frames.collect()).await;
+        let answers = self.engine(node).call_batch(frames.collect()).await;
         let ids: Vec<u64> = answers.iter().map(|answer| answer.call_id).collect();
         assert_eq!(ids, Vec::from_iter((1..).take(calls.len())));
         let result = |answer: v1::NodeFrame| match answer.body.unwrap() {
@@ -204,7 +204,7 @@ async fn a_freeze_while_a_batch_is_written_withholds_all_its_shares() {
         wait_for(debited).await.unwrap();
         // Ample time for a share that did not wait for the disk.
         tokio::time::sleep(Duration::from_millis(100)).await;
-        cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await.unwrap();
+        cluster.call(0, Call::Action(cluster.freeze("alice", 1))).await.unwrap();
     };
     let unblock = async {
         cluster.until_frozen(0).await;

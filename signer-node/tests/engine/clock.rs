@@ -139,15 +139,15 @@ async fn a90_no_order_shortens_the_wait_before_signing_resumes() {
         .edit("delay = \"0s\"", "delay = \"4h\"");
     cluster.install(&two, &["erin", "frank"]).await;
     cluster.wait_and_certify(49 * HOUR).await;
-    let freeze = Call::Order(cluster.freeze("alice", 1));
+    let freeze = Call::Action(cluster.freeze("alice", 1));
     cluster.call(0, freeze).await.unwrap();
     cluster.advance(1_000);
-    let resume = Call::Order(cluster.unfreeze(&["erin", "frank"], 2));
+    let resume = Call::Action(cluster.unfreeze(&["erin", "frank"], 2));
     cluster.call(0, resume).await.unwrap();
     off(&mut cluster, 0, 3 * HOUR).await;
     // Neither another party's action nor a second unfreeze changes the start of the delay.
     for names in [&["svc:other"][..], &["erin", "frank"]] {
-        let again = Call::Order(cluster.unfreeze(names, 3));
+        let again = Call::Action(cluster.unfreeze(names, 3));
         assert_eq!(code(cluster.call(0, again).await), FailureCode::NotAuthorised);
         assert!(cluster.engine(0).status().freeze.unwrap().frozen);
     }

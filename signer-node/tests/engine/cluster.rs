@@ -20,6 +20,7 @@ use quorate_core::roster::{Member, Roster};
 use quorate_policy::chain::Address;
 use quorate_policy::cluster::NodeEntry;
 use quorate_policy::id::ClusterId;
+use quorate_proto::frames;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_proto::v1::{self, CoordinatorFrame, Failure, FailureCode};
@@ -418,3 +419,8 @@ match = { wallet = "hot", to = "any", asset = "native", amount_over = "100000000
 require = [{ group = "treasury", min = 2 }]
 delay = "30m"
 "#;
+
+/// Handles one call, as a link does.
+pub(crate) async fn answer_of(engine: &Engine, call: frames::Call) -> Option<frames::Answer> {
+    engine.call(CoordinatorFrame::new(FRAME_VERSION, 1, call)).await?.into_answer()
+}

@@ -45,7 +45,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Unavailable);
     // A valid freeze takes effect although it cannot be stored.
     let freeze = cluster.freeze("alice", 1);
-    assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Unavailable);
+    assert_eq!(code(cluster.call(0, Call::Action(freeze.clone())).await), FailureCode::Unavailable);
     drop(file);
     std::fs::remove_file(&ballast).unwrap();
     // The audit log may have failed too, and refuses first until its retry.
@@ -60,14 +60,14 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     };
     assert_eq!(refused.code(), FailureCode::Frozen, "{refused:?}");
     // Sent again, it is stored; then a quorum resumes, and the node signs, restarted or not.
-    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Order(freeze)).await else {
+    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Action(freeze)).await else {
         panic!("not stored")
     };
     assert!(state.frozen);
     cluster.restart(0).await;
     assert!(cluster.engine(0).status().freeze.unwrap().frozen);
     cluster.advance(1_000);
-    cluster.call(0, Call::Order(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
+    cluster.call(0, Call::Action(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
     // The other signer shares the disk, so its audit log may have failed too and await its retry.
     cluster.restart(1).await;
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();

@@ -2,7 +2,7 @@
 
 use quorate_core::export::{ExportError, GiftFault, open};
 use quorate_core::identity::{ExchangeKey, IdentityKey};
-use quorate_policy::statement::{Export, Exportation, SignedStatement, Statement};
+use quorate_policy::statement::{Export, KeyExport, SignedStatement, Statement};
 use quorate_proto::convert::reshare::key_ref;
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
@@ -34,7 +34,7 @@ impl Cluster {
         self.restart(node).await;
     }
 
-    fn consent(&self, node: usize, number: u8, order: &Exportation, about: usize) {
+    fn consent(&self, node: usize, number: u8, order: &KeyExport, about: usize) {
         let key = operator(node, number);
         let id = self.engine(about).node();
         let folder = self.home(node).join("consents");
@@ -44,8 +44,8 @@ impl Cluster {
         std::fs::write(folder.join(name), hex::encode(signature)).unwrap();
     }
 
-    fn export_order(&self, name: &str, recipient: [u8; 32]) -> Exportation {
-        Exportation {
+    fn export_order(&self, name: &str, recipient: [u8; 32]) -> KeyExport {
+        KeyExport {
             request: [3; 32],
             key: key_ref(name, &self.keys[name]),
             recipient,
@@ -62,7 +62,7 @@ impl Cluster {
     async fn give(
         &self,
         node: usize,
-        order: &Exportation,
+        order: &KeyExport,
         names: &[&str],
     ) -> Result<v1::Exported, Failure> {
         let sign = |name: &&str| {
@@ -131,11 +131,11 @@ async fn an_export_requires_all_consents() {
     // A frozen node exports nothing.
     cluster.keep_apart();
     let stop = cluster.freeze("erin", 5);
-    cluster.call(0, Call::Order(stop)).await.unwrap();
+    cluster.call(0, Call::Action(stop)).await.unwrap();
     assert_eq!(code(cluster.give(0, &order, &BOTH).await), FailureCode::Frozen);
     cluster.advance(MINUTE);
     let go = cluster.unfreeze(&BOTH, 6);
-    cluster.call(0, Call::Order(go)).await.unwrap();
+    cluster.call(0, Call::Action(go)).await.unwrap();
     // Nothing of this has marked the key.
     assert_eq!(cluster.engine(0).status().keys[0].state, "active");
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;

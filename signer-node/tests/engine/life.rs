@@ -147,7 +147,7 @@ async fn one_person_stops_everything_and_a_quorum_resumes_it() {
     let signed = cluster.pay(SOL / 10, 1);
     let approval = cluster.approve(&signed, &policy, "alice");
     let freeze = cluster.freeze("alice", 1);
-    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Order(freeze.clone())).await else {
+    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Action(freeze.clone())).await else {
         panic!("not frozen")
     };
     assert!(state.frozen && state.by == "alice");
@@ -162,20 +162,20 @@ async fn one_person_stops_everything_and_a_quorum_resumes_it() {
     );
     cluster.advance(1_000);
     assert_eq!(
-        code(cluster.call(0, Call::Order(cluster.unfreeze(&["erin"], 2))).await),
+        code(cluster.call(0, Call::Action(cluster.unfreeze(&["erin"], 2))).await),
         FailureCode::NotAuthorised
     );
     assert_eq!(
-        code(cluster.call(0, Call::Order(cluster.unfreeze(&["alice", "bob"], 2))).await),
+        code(cluster.call(0, Call::Action(cluster.unfreeze(&["alice", "bob"], 2))).await),
         FailureCode::NotAuthorised
     );
     let resume = cluster.unfreeze(&["erin", "frank"], 2);
-    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Order(resume)).await else {
+    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Action(resume)).await else {
         panic!("not resumed")
     };
     assert!(!state.frozen);
     // Replaying the old freeze has no effect.
-    assert_eq!(code(cluster.call(0, Call::Order(freeze)).await), FailureCode::Conflict);
+    assert_eq!(code(cluster.call(0, Call::Action(freeze)).await), FailureCode::Conflict);
     cluster.sign(&[0, 1], &signed, &[approval]).await.unwrap();
 }
 
@@ -309,7 +309,7 @@ async fn invalid_calls_are_refused() {
             ..v1::Announce::default()
         }),
         Call::Sign(v1::Sign::default()),
-        Call::Order(v1::Order::default()),
+        Call::Action(v1::GovernanceAction::default()),
         Call::InstallPolicy(v1::InstallPolicy {
             document: b"x".to_vec().into(),
             signatures: vec![vec![0].into()],

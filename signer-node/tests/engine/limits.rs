@@ -3,9 +3,9 @@
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::amount::Amount;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::part::Part;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
-use quorate_proto::link::{Voucher, Waiver};
+use quorate_proto::link::{ReservationProof, NonSigningCommitment};
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
@@ -33,8 +33,8 @@ fn counter() -> v1::Meter {
 }
 
 /// Returns a payment, fee included, divided by `among`.
-fn share(lamports: u64, among: u16) -> Part {
-    Part::of(Amount::from_u64(lamports + FEE), among)
+fn share(lamports: u64, among: u16) -> QuotaShare {
+    QuotaShare::of(Amount::from_u64(lamports + FEE), among)
 }
 
 impl Cluster {
@@ -57,7 +57,7 @@ impl Cluster {
         &self,
         node: usize,
         signed: &SignedIntent,
-        part: Part,
+        part: QuotaShare,
     ) -> Result<Vec<u8>, Failure> {
         self.vouch_for(node, signed, part, &self.keys["hot"]).await
     }
@@ -67,7 +67,7 @@ impl Cluster {
         &self,
         node: usize,
         signed: &SignedIntent,
-        part: Part,
+        part: QuotaShare,
         key: &PublicKeyPackage,
     ) -> Result<Vec<u8>, Failure> {
         let confirmations = (0..self.clocks.len()).filter(|node| self.runs(*node));
@@ -96,7 +96,7 @@ impl Cluster {
     }
 
     /// Collects reservation proofs from several nodes, all of which have quota.
-    async fn proofs(&self, nodes: &[usize], signed: &SignedIntent, part: Part) -> Vec<Vec<u8>> {
+    async fn proofs(&self, nodes: &[usize], signed: &SignedIntent, part: QuotaShare) -> Vec<Vec<u8>> {
         let mut proofs = Vec::new();
         for node in nodes {
             proofs.push(self.reserve_quota(*node, signed, part).await.unwrap());
@@ -115,19 +115,19 @@ impl Cluster {
         let mut request = self.request(quorum, signed, &[]).await;
         let own = self.engine(node).node();
         let others = proofs.iter().filter(|bytes| {
-            Voucher::decode(bytes).is_none_or(|proof| proof.node_id != *own.as_bytes())
+            ReservationProof::decode(bytes).is_none_or(|proof| proof.node_id != *own.as_bytes())
         });
         request.vouchers = others.map(|bytes| bytes.clone().into()).collect();
         self.share(node, &request).await
     }
 
     async fn waive(&self, node: usize, signed: &SignedIntent) -> Result<Vec<u8>, Failure> {
-        let call = v1::Waive {
+        let call = v1::NonSigningCall {
             signed_intent: signed.encode().into(),
             sharing: Some(sharing_to_wire(sharing_of(&self.keys["hot"]))),
         };
-        match self.call(node, Call::Waive(call)).await? {
-            Answer::Waiver(answer) => Ok(answer.waiver.to_vec()),
+        match self.call(node, Call::NonSigning(call)).await? {
+            Answer::NonSigning(answer) => Ok(answer.waiver.to_vec()),
             other => panic!("{other:?}"),
         }
     }
@@ -139,23 +139,23 @@ impl Cluster {
         signed: &SignedIntent,
         commitments: &[Vec<u8>],
     ) -> Result<u64, Failure> {
-        let call = v1::GiveBack {
+        let call = v1::Refund {
             intent_digest: signed.digest().to_vec().into(),
             waivers: commitments.iter().map(|bytes| bytes.clone().into()).collect(),
         };
-        match self.call(node, Call::GiveBack(call)).await? {
+        match self.call(node, Call::Refund(call)).await? {
             Answer::Kept(kept) => Ok(kept.until_ms),
             other => panic!("{other:?}"),
         }
     }
 
     /// Returns a node's reservations of the last day.
-    async fn booked(&self, node: usize) -> Part {
-        let call = v1::RoomQuery { meters: vec![counter()] };
-        match self.call(node, Call::RoomQuery(call)).await {
-            Ok(Answer::Booked(booked)) => {
-                booked.meters[0].sums.iter().fold(Part::ZERO, |all, sum| {
-                    all.saturating_add(Part::from_be_bytes(sum.part.as_ref().try_into().unwrap()))
+    async fn booked(&self, node: usize) -> QuotaShare {
+        let call = v1::QuotaQuery { meters: vec![counter()] };
+        match self.call(node, Call::QuotaQuery(call)).await {
+            Ok(Answer::Reservations(booked)) => {
+                booked.meters[0].sums.iter().fold(QuotaShare::ZERO, |all, sum| {
+                    all.saturating_add(QuotaShare::from_be_bytes(sum.part.as_ref().try_into().unwrap()))
                 })
             }
             other => panic!("{other:?}"),
@@ -200,7 +200,7 @@ async fn without_reservation_proofs_two_of_three_signers_spend_two_thirds() {
     let refused = cluster.sign(&[0, 1], &signed, &[]).await;
     assert!(reasons(refused).contains("1d limit of wallet hot for native"));
     // The third node still has its quota share.
-    assert_eq!(cluster.booked(2).await, Part::ZERO);
+    assert_eq!(cluster.booked(2).await, QuotaShare::ZERO);
 }
 
 #[tokio::test]
@@ -214,7 +214,7 @@ async fn invalid_reservation_proofs_are_refused_naming_the_node() {
         request.vouchers = vec![proof.into()];
         cluster.share(0, &request).await
     };
-    let mut forged = Voucher::decode(&good).unwrap();
+    let mut forged = ReservationProof::decode(&good).unwrap();
     forged.parts[0].1 = part.times(2);
     assert_eq!(code(ask(forged.encode()).await), FailureCode::Malformed);
     assert_eq!(code(ask(good[1..].to_vec()).await), FailureCode::Malformed);
@@ -249,7 +249,7 @@ async fn a_node_without_quota_issues_no_proof_and_signs_what_others_have_reserve
     for node in [1, 2] {
         cluster.share_with(node, &[1, 2], &signed, &proofs).await.unwrap();
     }
-    assert_eq!(cluster.booked(2).await, Part::ZERO);
+    assert_eq!(cluster.booked(2).await, QuotaShare::ZERO);
 }
 
 #[tokio::test]
@@ -266,7 +266,7 @@ async fn a_malicious_signer_without_quota_cannot_spend_the_limit_with_each_holde
         let answer = cluster.share(holder, &request).await;
         answers.push((answer.err().map(|refusal| refusal.code()), cluster.booked(holder).await));
     }
-    assert_eq!(answers, [(Some(FailureCode::NotYet), Part::ZERO); 2]);
+    assert_eq!(answers, [(Some(FailureCode::NotYet), QuotaShare::ZERO); 2]);
 }
 
 #[tokio::test]
@@ -287,7 +287,7 @@ async fn a_node_without_a_share_of_the_key_makes_up_the_rest_of_a_limit() {
         sharing: Some(sharing_to_wire(sharing_of(key))),
         parts: vec![v1::Part {
             meter: Some(counter()),
-            part: Part::ZERO.to_be_bytes().to_vec().into(),
+            part: QuotaShare::ZERO.to_be_bytes().to_vec().into(),
         }],
         key: Some(v1::KeyRecord {
             name: "hot".to_owned(),
@@ -315,7 +315,7 @@ async fn an_unsigned_request_is_refunded_with_the_commitments_of_all_members() {
         assert_eq!(code(missing), FailureCode::NotYet);
         commitments.push(cluster.waive(node, &signed).await.unwrap());
     }
-    let mut forged = Waiver::decode(&commitments[1]).unwrap();
+    let mut forged = NonSigningCommitment::decode(&commitments[1]).unwrap();
     forged.intent = [0; 32];
     let refused = cluster.refund(0, &signed, &[forged.encode()]).await;
     assert_eq!(code(refused), FailureCode::Malformed);
@@ -324,7 +324,7 @@ async fn an_unsigned_request_is_refunded_with_the_commitments_of_all_members() {
         cluster.restart(node).await;
         assert_eq!(cluster.refund(node, &signed, &commitments).await, Ok(0));
         cluster.restart(node).await;
-        assert_eq!(cluster.booked(node).await, Part::ZERO);
+        assert_eq!(cluster.booked(node).await, QuotaShare::ZERO);
         let refused = cluster.share_with(node, &[0, 1, 2][..], &signed, &proofs).await;
         assert_eq!(code(refused), FailureCode::Denied);
     }

@@ -11,10 +11,10 @@ use quorate_proto::v1::{
 };
 use quorate_testkit::edit::EditText as _;
 use signer_node::host;
-use signer_node::internal::{
-    Answer, BackupRecords, Outcome, RECOVER, Request, create_joining_store, export_with_records,
-    recovery_waits, restore_with_records,
-};
+use signer_node::engine::recovery::request::{Answer, Outcome, ENDING, Request};
+use signer_node::engine::backup::records::{BackupRecords, export_with_records, restore_with_records};
+use signer_node::init::create_joining_store;
+use signer_node::internal::recovery_waits;
 
 use crate::engine::cluster::*;
 use crate::engine::reshare::{Wish, ready};
@@ -24,7 +24,7 @@ const DAY: u64 = 24 * HOUR;
 impl Cluster {
     /// The stage that a node reports, and the nodes that it waits for.
     fn stage(&self, node: usize) -> Option<(String, Vec<u32>)> {
-        recovery_waits(&self.engine(node)).pop().map(|wait| (wait.stage, wait.peers))
+        self.engine(node).recovery_waits().pop().map(|wait| (wait.stage, wait.peers))
     }
 
     fn awaits_governance(&self, node: usize) -> bool {
@@ -42,7 +42,7 @@ impl Cluster {
     async fn tick_until(&self, node: usize, is_done: impl Fn() -> bool) {
         let begun = Instant::now();
         while !is_done() {
-            assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", recovery_waits(&self.engine(node)));
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", self.engine(node).recovery_waits());
             self.tick_all().await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -55,7 +55,7 @@ impl Cluster {
     async fn submit_page(&self, node: usize, request: &Request) -> Answer {
         let folder = host::folder(&self.config(node).store);
         std::fs::create_dir_all(&folder).unwrap();
-        let file = folder.join("one").with_extension(RECOVER);
+        let file = folder.join("one").with_extension(ENDING);
         std::fs::write(&file, request.encode()).unwrap();
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).unwrap();
         self.engine(node).tick().await.unwrap();
@@ -161,7 +161,7 @@ async fn two_restored_nodes_take_the_survivors_policy_and_stops_or_nothing() {
     let backups = [cluster.back_up(1), cluster.back_up(2)];
     let second = cluster.tightening(&first);
     cluster.install(&second, &["erin"]).await;
-    cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await.unwrap();
+    cluster.call(0, Call::Action(cluster.freeze("alice", 1))).await.unwrap();
     cluster.advance(30 * DAY);
     for restore in &backups {
         restore(&mut cluster).await;
@@ -268,9 +268,9 @@ async fn a_stop_that_arrives_while_catching_up_stays_and_an_unfreeze_is_refused(
     let (first, restore) = (cluster.document(&[WALLET_RULES]), cluster.back_up(0));
     restore(&mut cluster).await;
     cluster.keep_apart();
-    cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await.unwrap();
+    cluster.call(0, Call::Action(cluster.freeze("alice", 1))).await.unwrap();
     cluster.advance(MINUTE);
-    let unfreeze = Call::Order(cluster.unfreeze(&["erin", "frank"], 2));
+    let unfreeze = Call::Action(cluster.unfreeze(&["erin", "frank"], 2));
     assert_eq!(code(cluster.call(0, unfreeze).await), FailureCode::CatchingUp);
     cluster.restart(0).await;
     cluster.recover_first(0, &first, &[2, 3]).await;
@@ -313,7 +313,7 @@ async fn a_joining_node_refuses_a_history_without_its_anchor() {
     let policy = cluster.document(&[WALLET_RULES]);
     cluster.install(&policy, &["erin", "frank"]).await;
     cluster.start(2).await.unwrap();
-    let cause = || recovery_waits(&cluster.engine(2)).pop().unwrap().cause;
+    let cause = || cluster.engine(2).recovery_waits().pop().unwrap().cause;
     cluster.tick_until(2, || cause().contains("lacks the policy 0707")).await;
     assert!(!cluster.policy_at(2).active);
     cluster.recover_first(2, &policy, &[]).await;
@@ -331,7 +331,7 @@ async fn a_key_that_is_in_too_few_backups_is_not_blamed_on_lost_nodes() {
     cluster.recover_first(0, &policy, &[]).await;
     let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     cluster.catch_up(0, &said).await.unwrap();
-    let wait = recovery_waits(&cluster.engine(0)).pop().unwrap();
+    let wait = cluster.engine(0).recovery_waits().pop().unwrap();
     assert!(wait.cause.contains("key late") && wait.peers.is_empty(), "{wait:?}");
     assert!(wait.remedy.contains("restore this node again"), "{wait:?}");
 }

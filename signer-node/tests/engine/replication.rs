@@ -4,16 +4,17 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use prost::Message as _;
-use quorate_policy::records::{RecordId, Testimony};
+use quorate_policy::records::{RecordId, GovernanceAttestation};
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
-use quorate_proto::internal::link;
+use quorate_proto::v1::CoordinatorFrame;
+use quorate_proto::frames;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 use quorate_testkit::edit::EditText as _;
 use signer_node::engine::FRAME_VERSION;
 use signer_node::host;
-use signer_node::internal::decode_answer;
+use signer_node::engine::host::answer::decode_answer;
 
 use crate::engine::cluster::*;
 
@@ -131,14 +132,14 @@ async fn nodes_replicate_records_over_peer_sessions() {
     // A freeze submitted to only one node, and its unfreeze. The offline node has seen neither.
     let frozen =
         |cluster: &Cluster, node: usize| cluster.engine(node).status().freeze.unwrap().frozen;
-    let freeze = Call::Order(cluster.freeze("alice", 1));
+    let freeze = Call::Action(cluster.freeze("alice", 1));
     cluster.call(0, freeze).await.unwrap();
     assert!(until(&cluster, |cluster| frozen(cluster, 1) && frozen(cluster, 2)).await);
     cluster.stop(2).await;
     cluster.advance(1_000);
     // An unfreeze needs attestations from a threshold of nodes that evaluated it.
     for node in [0, 1] {
-        let resume = Call::Order(cluster.unfreeze(&["erin", "frank"], 2));
+        let resume = Call::Action(cluster.unfreeze(&["erin", "frank"], 2));
         cluster.call(node, resume).await.unwrap();
     }
     cluster.advance(30 * DAY);
@@ -154,7 +155,7 @@ async fn a_returning_node_catches_up_from_one_restarted_peer() {
     let mut cluster = Cluster::ready().await;
     let one = cluster.document(&[WALLET_RULES]);
     let two = cluster.document_version(2, Some(&one), &[&WALLET_RULES.edit("30m", "1m")]);
-    cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await.unwrap();
+    cluster.call(0, Call::Action(cluster.freeze("alice", 1))).await.unwrap();
     let digest = |cluster: &Cluster, node: usize| cluster.engine(node).status().records;
     assert!(
         until(&cluster, |it| digest(it, 1) == digest(it, 0) && digest(it, 2) == digest(it, 0))
@@ -164,14 +165,14 @@ async fn a_returning_node_catches_up_from_one_restarted_peer() {
     cluster.stop(2).await;
     cluster.advance(1_000);
     for node in [0, 1] {
-        cluster.call(node, Call::Order(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
+        cluster.call(node, Call::Action(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
     }
     cluster.install(&two, &["erin", "frank"]).await;
     cluster.wait_and_certify(7 * DAY).await;
     let file = cluster.home(1).join("node.db.attestations");
     let stored = || v1::Records::decode(&std::fs::read(&file).unwrap_or_default()[..]).unwrap();
     let lists_it = |bytes: &[u8]| {
-        Testimony::decode(bytes).unwrap().entries.contains_key(&RecordId::of_text(two.as_bytes()))
+        GovernanceAttestation::decode(bytes).unwrap().entries.contains_key(&RecordId::of_text(two.as_bytes()))
     };
     assert!(until(&cluster, |_| stored().testimonies.iter().any(|it| lists_it(it))).await);
 
@@ -231,13 +232,13 @@ async fn a_call_that_names_another_policy_is_refused() {
     let cluster = Cluster::ready().await;
     let in_force = cluster.engine(0).status().policy.unwrap().hash;
     for (policy_hash, is_refused) in [(in_force, false), (vec![7; 32].into(), true)] {
-        let call = link::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
-        let frame = link::CoordinatorFrame {
+        let call = frames::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
+        let frame = CoordinatorFrame {
             policy_hash,
-            ..link::CoordinatorFrame::new(FRAME_VERSION, 1, call)
+            ..CoordinatorFrame::new(FRAME_VERSION, 1, call)
         };
-        let answer = signer_node::internal::send(&cluster.engine(0), frame).await;
-        assert_eq!(matches!(answer, Some(link::Answer::Refusal(..))), is_refused, "{answer:?}");
+        let answer = cluster.engine(0).call(frame).await.and_then(v1::NodeFrame::into_answer);
+        assert_eq!(matches!(answer, Some(frames::Answer::Refusal(..))), is_refused, "{answer:?}");
     }
 }
 
@@ -253,8 +254,8 @@ async fn a_suspended_approver_counts_no_more_at_a_node_and_after_a_restart() {
         suspended: "laptop".to_owned(),
     });
     let suspend = SignedStatement::sign(&suspend, &key("bob")).unwrap();
-    let order = v1::Order { statements: vec![suspend.encode().into()] };
-    cluster.call(0, Call::Order(order)).await.unwrap();
+    let order = v1::GovernanceAction { statements: vec![suspend.encode().into()] };
+    cluster.call(0, Call::Action(order)).await.unwrap();
     for _ in 0..2 {
         let refused = cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await;
         assert_eq!(code(refused), FailureCode::NotYet);
@@ -275,9 +276,9 @@ async fn a_suspension_that_arrives_after_it_has_expired_lifts_no_freeze() {
         suspended: "laptop".to_owned(),
     });
     let statements = vec![SignedStatement::sign(&suspend, &key("bob")).unwrap().encode().into()];
-    cluster.call(2, Call::Order(v1::Order { statements })).await.unwrap();
+    cluster.call(2, Call::Action(v1::GovernanceAction { statements })).await.unwrap();
     cluster.advance(40 * DAY);
-    let freeze = Call::Order(cluster.freeze("alice", 1));
+    let freeze = Call::Action(cluster.freeze("alice", 1));
     cluster.call(0, freeze).await.unwrap();
     let late = records(&cluster, 2).await;
     cluster.call(0, Call::Records(late)).await.unwrap();

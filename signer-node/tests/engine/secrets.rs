@@ -85,7 +85,7 @@ async fn a80_the_most_verbose_log_contains_no_secret() {
     assert!(texts[1].contains("shares released"), "the log was not captured");
     for node in 0..3 {
         let entries = cluster.recorded(node).await;
-        let lines = entries.iter().map(quorate_audit::Entry::to_bytes);
+        let lines = entries.iter().map(quorate_audit::AuditEntry::to_bytes);
         texts.extend(lines.map(|line| String::from_utf8(line).unwrap()));
     }
     let ids: Vec<[u8; 32]> = cluster.roster.by_index().map(|(_, node)| *node.as_bytes()).collect();

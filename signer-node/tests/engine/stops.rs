@@ -3,12 +3,12 @@
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
 use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
-use signer_node::internal::{RecordOutcome, decode_answer, encode_submission};
+use signer_node::engine::host::answer::{RecordOutcome, decode_answer, encode_submission};
 
 use crate::engine::cluster::*;
 use crate::engine::replication::{hand_in, records};
 
-fn alone(order: &v1::Order) -> v1::Records {
+fn alone(order: &v1::GovernanceAction) -> v1::Records {
     let record = v1::Record { statements: order.statements.clone(), ..v1::Record::default() };
     v1::Records { records: vec![record], ..v1::Records::default() }
 }
@@ -31,13 +31,13 @@ async fn a_lifted_freeze_fails_on_every_path_but_is_accepted_in_an_export() {
     for ending in [JUDGED, VOUCHED, DESPITE_SUSPENSION] {
         assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [RecordOutcome::InForce]);
     }
-    cluster.call(0, Call::Order(freeze.clone())).await.unwrap();
+    cluster.call(0, Call::Action(freeze.clone())).await.unwrap();
     cluster.advance(1_000);
-    cluster.call(0, Call::Order(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
+    cluster.call(0, Call::Action(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
     for ending in [JUDGED, VOUCHED, DESPITE_SUSPENSION] {
         assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [RecordOutcome::Ended]);
     }
-    assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Conflict);
+    assert_eq!(code(cluster.call(0, Call::Action(freeze.clone())).await), FailureCode::Conflict);
     let answer = hand_in(&cluster, 0, JUDGED, &encode_submission(&alone(&freeze)), 0o600).await;
     let line = decode_answer(&answer).remove(0).line;
     assert!(line.starts_with("refused: ") && line.contains("sign a new one"), "{line}");
@@ -56,7 +56,7 @@ async fn a_second_suspension_succeeds_only_with_a_valid_signature() {
         let (holder, suspended) = ("bob".to_owned(), common.credential.clone());
         let statement = Statement::Suspend(Suspend { common, holder, suspended });
         let signed = SignedStatement::sign(&statement, &key(signer)).unwrap();
-        alone(&v1::Order { statements: vec![signed.encode().into()] })
+        alone(&v1::GovernanceAction { statements: vec![signed.encode().into()] })
     };
     for (nonce, signer, expected) in [
         (1, "erin", RecordOutcome::InForce),

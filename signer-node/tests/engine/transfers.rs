@@ -8,16 +8,17 @@ use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::summary::Summary;
-use quorate_policy::internal::transfers::{
-    Attempt, Claim, Marker, RoundEnd, SolanaOptions, TransferIntent, round_id, solana_attempt,
-    verify_closing,
-};
+use quorate_policy::reading::summary::Summary;
+use quorate_policy::payload::{Attempt, Claim, RoundEnd, TransferIntent, round_id};
+use quorate_policy::solana::marker::Marker;
+use quorate_policy::solana::attempt::{SolanaOptions, solana_attempt};
+use quorate_policy::transfers::closing::verify_closing;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::link::{self, Close, RoundEvidence, WaiveRound, transfer_call};
-use quorate_proto::internal::non_signing::MAX_ATTEMPT_EVIDENCE;
+use quorate_proto::cause::Cause;
+use quorate_proto::frames;
+use quorate_proto::v1::{Close, RoundEvidence, NonSigningRoundCall, transfer_call};
+use quorate_proto::non_signing::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
@@ -116,16 +117,16 @@ impl Cluster {
         let signed = transfer.encode().into();
         let sharing = self.key_state(node, "hot").sharing;
         let call = match round {
-            Some(round) => link::Call::Transfer(transfer_call::Kind::WaiveRound(WaiveRound {
+            Some(round) => frames::Call::Transfer(transfer_call::Kind::NonSigningRound(NonSigningRoundCall {
                 signed_transfer: signed,
                 round: round.into(),
                 sharing,
             })),
-            None => link::Call::Body(Call::Waive(v1::Waive { signed_intent: signed, sharing })),
+            None => frames::Call::Body(Call::NonSigning(v1::NonSigningCall { signed_intent: signed, sharing })),
         };
-        match signer_node::internal::call(&self.engine(node), call).await.unwrap() {
-            link::Answer::Body(Answer::Waiver(answer)) => Ok(answer.waiver.to_vec()),
-            link::Answer::Refusal(failure, _) => Err(*failure),
+        match crate::engine::cluster::answer_of(&self.engine(node), call).await.unwrap() {
+            frames::Answer::Body(Answer::NonSigning(answer)) => Ok(answer.waiver.to_vec()),
+            frames::Answer::Refusal(failure, _) => Err(*failure),
             other => panic!("{other:?}"),
         }
     }
@@ -329,10 +330,10 @@ impl Cluster {
             signed_transfer: transfer.encode().into(),
             rounds: evidence.into_iter().collect(),
         };
-        let call = link::Call::Transfer(transfer_call::Kind::Close(call));
-        match signer_node::internal::call(&self.engine(node), call).await.unwrap() {
-            link::Answer::Closing(closing) => Ok(closing.commitment),
-            link::Answer::Refusal(_, cause) => Err(cause),
+        let call = frames::Call::Transfer(transfer_call::Kind::Close(call));
+        match crate::engine::cluster::answer_of(&self.engine(node), call).await.unwrap() {
+            frames::Answer::Closing(closing) => Ok(closing.commitment),
+            frames::Answer::Refusal(_, cause) => Err(cause),
             other => panic!("{other:?}"),
         }
     }
@@ -497,8 +498,8 @@ async fn transfers_do_not_count_against_the_limit_for_waiting_requests() {
     ] {
         let call = v1::Announce { signed_intent: signed.encode().into(), ..Default::default() };
         let answer =
-            signer_node::internal::call(&engine, link::Call::Body(Call::Announce(call))).await;
-        assert_eq!(matches!(answer, Some(link::Answer::Body(_))), is_admitted, "{answer:?}");
+            crate::engine::cluster::answer_of(&engine, frames::Call::Body(Call::Announce(call))).await;
+        assert_eq!(matches!(answer, Some(frames::Answer::Body(_))), is_admitted, "{answer:?}");
     }
     engine.close().await;
 }

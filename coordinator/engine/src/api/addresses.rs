@@ -9,16 +9,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
-use quorate_policy::{
-    chain::Chain,
-    governance::Installed,
-    internal::address_book::{
-        AcceptedAddition, Addition, AddressListEntry, AddressRecord, EntryId, EntryPage,
-        EntryQuery, EntryState, EntryWarning, ListId, ListedEntry, WarningKind,
-    },
-    internal::recipients::KnownAddresses,
-    records::{Book, Moment, RecordId},
-};
+use quorate_policy::{chain::Chain, governance::Installed, document::{address_book::{index::AcceptedAddition, record::Addition, entry::AddressListEntry}, address_list::ListId}, records::{addresses::{AddressRecord, EntryId, EntryPage, EntryQuery, EntryState, EntryWarning, ListedEntry, WarningKind}, RecordSet, Moment, RecordId}, recipients::KnownAddresses};
 use quorate_proto::v1::{self, Failure, FailureCode, address_book_server::AddressBook};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
@@ -65,7 +56,7 @@ fn position(index: usize) -> u32 {
 
 /// Returns, for each entry, whether the list has it with the same label and at least its assets.
 fn already_listed(
-    book: &Book,
+    book: &RecordSet,
     list: &ListId,
     entries: &[AddressListEntry],
     now: &Moment,
@@ -88,7 +79,7 @@ fn already_listed(
 
 /// Sorts by kind, so that truncating a long list drops lookalike labels before addresses.
 fn ranked_warnings(
-    book: &Book,
+    book: &RecordSet,
     entries: &[AddressListEntry],
     known: &KnownAddresses,
     now: &Moment,
@@ -126,7 +117,7 @@ impl Calls {
 
     async fn scan<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Book, &Moment) -> T + Send + 'static,
+        work: impl FnOnce(&RecordSet, &Moment) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let book = self.api.engine.governance.book();
         self.run_address_work(move || work(&book, &Moment::of_wall(clock::now_ms()))).await
@@ -151,7 +142,7 @@ impl Calls {
         entries: Vec<AddressListEntry>,
     ) -> BoxFuture<'_, Result<Draft, Failure>> {
         Box::pin(async move {
-            let draft = move |book: &Book, now: &Moment| {
+            let draft = move |book: &RecordSet, now: &Moment| {
                 let (mut new, mut listed) = (Vec::new(), Vec::new());
                 let found = already_listed(book, &list, &entries, now);
                 for (entry, is_listed) in entries.into_iter().zip(found) {
@@ -274,7 +265,7 @@ fn read_addition(text: &[u8]) -> Result<Addition, Failure> {
 }
 
 fn review(
-    book: &Book,
+    book: &RecordSet,
     addition: Addition,
     warnings: &[EntryWarning],
     now: &Moment,

@@ -12,12 +12,8 @@ use quorate_coordinator_store::{
         transfers::{PageBounds, TransferPage, TransferStore},
     },
 };
-use quorate_policy::{chain::Asset, id::WalletId, internal::deposit::WalletSelector};
-use quorate_proto::{
-    books::{MAX_BATCH_BYTES, MAX_BATCH_PAGES, PageHash},
-    internal::books::{AddressBalances, AddressBalancesQuery, SignedPages},
-    v1::{Failure, FailureCode},
-};
+use quorate_policy::{chain::Asset, id::WalletId, wallet_selector::WalletSelector};
+use quorate_proto::{books::{MAX_BATCH_BYTES, MAX_BATCH_PAGES, PageHash}, v1::{AddressBalances, AddressBalancesQuery, SignedPages, Failure, FailureCode}};
 
 use super::Calls;
 use crate::intake;

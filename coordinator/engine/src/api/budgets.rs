@@ -2,11 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::RequestId;
-use quorate_proto::{
-    convert::protocol,
-    internal::budgets::{BudgetList, BudgetQuery, budgets_server::Budgets},
-    v1::Failure,
-};
+use quorate_proto::{convert::protocol, v1::{BudgetList, BudgetQuery, budgets_server::Budgets, Failure}};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};

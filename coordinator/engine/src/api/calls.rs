@@ -9,11 +9,7 @@ use quorate_coordinator_store::store::{
     lists::{Page, Query},
     search::{Found, Search},
 };
-use quorate_policy::{
-    governance::{Installed, MAX_STATEMENTS},
-    reading::Readings,
-    statement::StatementKind,
-};
+use quorate_policy::{governance::{Installed, MAX_STATEMENTS}, tally::SummaryComparison, statement::StatementKind};
 use quorate_proto::{
     channel::identity::RoleKind,
     convert::at_most,
@@ -125,7 +121,7 @@ impl Calls {
     }
 
     #[must_use]
-    pub fn summaries(&self, id: RequestId) -> BoxFuture<'_, Result<Readings, Failure>> {
+    pub fn summaries(&self, id: RequestId) -> BoxFuture<'_, Result<SummaryComparison, Failure>> {
         Box::pin(async move { self.api.engine.requests.summaries(id).await })
     }
 

@@ -4,18 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::{Record, RequestId};
-use quorate_policy::{
-    address,
-    amount::Amount,
-    approval::Decision,
-    chain::Address,
-    document::{PolicyHash, Wallet},
-    meter::{Meter, Metered},
-    passkey::{Assertion, Passkey},
-    records::Book,
-    statement::Common,
-    transaction::{Transaction, WalletKeys as _},
-};
+use quorate_policy::{address, amount::Amount, approval::Decision, chain::Address, document::{PolicyHash, Wallet}, limit_counter::{LimitCounter, LimitDemand}, passkey::{Assertion, Passkey}, records::RecordSet, statement::StatementHeader, transaction::{Transaction, WalletKeys as _}};
 use quorate_proto::{
     convert::{waiting::WaitingChange, wallet_keys::PackageKeys},
     v1::{self, Failure},
@@ -86,13 +75,13 @@ impl Calls {
     pub fn limits_used<'a>(
         &'a self,
         record: &'a Record,
-    ) -> BoxFuture<'a, Result<Vec<(Metered, Amount)>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<(LimitDemand, Amount)>, Failure>> {
         Box::pin(async move { self.api.engine.queries.limits_used(record).await })
     }
 
     /// Returns the spending on each of these limit counters.
     #[must_use]
-    pub fn spending(&self, meters: Vec<Meter>) -> BoxFuture<'_, Result<Vec<Spending>, Failure>> {
+    pub fn spending(&self, meters: Vec<LimitCounter>) -> BoxFuture<'_, Result<Vec<Spending>, Failure>> {
         Box::pin(async move { self.api.engine.queries.spending(meters).await })
     }
 
@@ -125,7 +114,7 @@ impl Calls {
     }
 
     /// Returns the common fields of a new statement.
-    pub fn statement_header(&self, person: &str, credential: &str) -> Result<Common, Failure> {
+    pub fn statement_header(&self, person: &str, credential: &str) -> Result<StatementHeader, Failure> {
         self.api.engine.governance.statement_header(person, credential)
     }
 
@@ -161,7 +150,7 @@ impl Calls {
 
     /// Returns a snapshot of the governance records.
     #[must_use]
-    pub fn governance_records(&self) -> Arc<Book> {
+    pub fn governance_records(&self) -> Arc<RecordSet> {
         self.api.engine.governance.book()
     }
 

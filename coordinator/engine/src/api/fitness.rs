@@ -2,10 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
-use quorate_proto::internal::{
-    fitness::{FitnessEvidence, FitnessQuery, fitness_server::Fitness},
-    verdict::Assessment,
-};
+use quorate_proto::{v1::{FitnessEvidence, FitnessQuery, fitness_server::Fitness}, verdict::Assessment};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};

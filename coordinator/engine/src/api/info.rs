@@ -4,20 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_core::id::{KeyId, NodeId, PartyIndex};
-use quorate_policy::{
-    address,
-    internal::{OptionalFamilies, transfers::relayers},
-    transaction::WalletKeys as _,
-};
-use quorate_proto::{
-    convert::wallet_keys::PackageKeys,
-    internal::members::{
-        FormerMember, FormerMembers, FormerMembersList, FormerMembersQuery, members_server::Members,
-    },
-    internal::{SNAPSHOT_TIMEOUT, STALLED_WALLET},
-    v1::{self, readiness_server::Readiness, recovery_server::Recovery},
-    versions::{SOFTWARE, Versions},
-};
+use quorate_policy::{address, optional_families::OptionalFamilies, document::relayer::relayers, transaction::WalletKeys as _};
+use quorate_proto::{convert::wallet_keys::PackageKeys, v1::{FormerMember, FormerMembers, FormerMembersList, FormerMembersQuery, members_server::Members, self, readiness_server::Readiness, recovery_server::Recovery}, metadata::{SNAPSHOT_TIMEOUT, STALLED_WALLET}, versions::{SOFTWARE, Versions}};
 use tonic::{Request, Response, Status};
 
 use super::Api;

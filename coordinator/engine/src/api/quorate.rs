@@ -4,11 +4,7 @@ use std::pin::Pin;
 
 use futures_util::{Stream, StreamExt as _};
 use quorate_coordinator_store::store::RequestId;
-use quorate_proto::{
-    convert::protocol,
-    internal::LACKING_NODES,
-    v1::{self, Failure, quorate_server::Quorate},
-};
+use quorate_proto::{convert::protocol, metadata::LACKING_NODES, v1::{self, Failure, quorate_server::Quorate}};
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 

@@ -4,16 +4,8 @@
 use std::fmt::Display;
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    internal::address_book::{EntryId, ListDestination, ListId, MAX_SEARCHED_DESTINATIONS},
-    records::{Record, RecordId},
-    statement::SignedStatement,
-};
-use quorate_proto::{
-    internal::receipts::{self as wire, receipts_server::Receipts},
-    v1::{Failure, FailureCode},
-};
+use quorate_policy::{chain::{Address, Asset, Chain}, records::{addresses::{EntryId, MAX_SEARCHED_DESTINATIONS}, GovernanceRecord, RecordId}, evaluate::destinations::ListDestination, document::address_list::ListId, statement::SignedStatement};
+use quorate_proto::v1::{EntryPosition, EntrySearch, EntryPositions, SignedRecordQuery, SignedRecord, self, receipts_server::Receipts, Failure, FailureCode};
 use tonic::{Request, Response, Status};
 
 use super::Api;
@@ -23,7 +15,7 @@ fn malformed(message: impl Display) -> Failure {
         .hint("use `quorate receipt get` of the coordinator's build")
 }
 
-fn read_destination(given: wire::ListDestination) -> Result<ListDestination, Failure> {
+fn read_destination(given: v1::ListDestination) -> Result<ListDestination, Failure> {
     Ok(ListDestination {
         to: Address::parse(&given.to).map_err(malformed)?,
         chain: Chain::parse(&given.chain).map_err(malformed)?,
@@ -33,8 +25,8 @@ fn read_destination(given: wire::ListDestination) -> Result<ListDestination, Fai
     })
 }
 
-fn show_position(entry: &EntryId) -> wire::EntryPosition {
-    wire::EntryPosition {
+fn show_position(entry: &EntryId) -> EntryPosition {
+    EntryPosition {
         addition: Bytes::copy_from_slice(entry.addition.as_bytes()),
         index: u32::try_from(entry.index).unwrap_or(u32::MAX),
     }
@@ -44,10 +36,10 @@ fn show_position(entry: &EntryId) -> wire::EntryPosition {
 impl Receipts for Api {
     async fn find_entries(
         &self,
-        request: Request<wire::EntrySearch>,
-    ) -> Result<Response<wire::EntryPositions>, Status> {
+        request: Request<EntrySearch>,
+    ) -> Result<Response<EntryPositions>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let wire::EntrySearch { destinations, policy_version, signed_ms } = request.into_inner();
+        let EntrySearch { destinations, policy_version, signed_ms } = request.into_inner();
         if destinations.len() > MAX_SEARCHED_DESTINATIONS {
             let message = format!("it has more than {MAX_SEARCHED_DESTINATIONS} destinations");
             return Err(malformed(message).into());
@@ -57,13 +49,13 @@ impl Receipts for Api {
         let book = self.engine.governance.book();
         let search = move || book.past_entries(&destinations, policy_version, signed_ms);
         let entries = calls.run_address_work(search).await?.iter().map(show_position).collect();
-        Ok(Response::new(wire::EntryPositions { entries }))
+        Ok(Response::new(EntryPositions { entries }))
     }
 
     async fn get_signed_record(
         &self,
-        request: Request<wire::SignedRecordQuery>,
-    ) -> Result<Response<wire::SignedRecord>, Status> {
+        request: Request<SignedRecordQuery>,
+    ) -> Result<Response<SignedRecord>, Status> {
         self.admit_caller(request.extensions())?;
         let id = request.get_ref().id.as_ref().try_into().map(RecordId::from_bytes);
         let id = id.map_err(|_| malformed("a record ID has 32 bytes"))?;
@@ -71,7 +63,7 @@ impl Receipts for Api {
         let book = self.engine.governance.book();
         let addition = book.accepted_addition(&id);
         let signed = match book.accepted(&id) {
-            Some((Record::Policy(signed), _)) if addition.is_some() => Some(signed),
+            Some((GovernanceRecord::Policy(signed), _)) if addition.is_some() => Some(signed),
             found => found.and_then(|(record, _)| record.version()),
         };
         let signed = signed.ok_or_else(|| {
@@ -86,7 +78,7 @@ impl Receipts for Api {
             signers.is_none_or(|all| all.iter().any(|id| id.as_str() == one.person()))
         };
         let signatures = signed.signatures.iter().filter(has_counted);
-        Ok(Response::new(wire::SignedRecord {
+        Ok(Response::new(SignedRecord {
             document: Bytes::copy_from_slice(&signed.document),
             signatures: signatures.map(|one| one.encode().into()).collect(),
         }))

@@ -1,6 +1,6 @@
 //! The gRPC service `Readings`: the nodes' signed transaction summaries, for approvers to verify.
 
-use quorate_policy::reading::Verdict;
+use quorate_policy::tally::Verdict;
 use quorate_proto::v1::{self, readings_server::Readings};
 use tonic::{Request, Response, Status};
 

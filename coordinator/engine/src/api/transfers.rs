@@ -22,23 +22,8 @@ use quorate_coordinator_store::{
         TransferRecord, TransferState, UnknownReason, is_transaction_hash, payload_of,
     },
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::Asset,
-    evaluate::Code,
-    id::WalletId,
-    intent::{MAX_IDEMPOTENCY_KEY, SignedIntent},
-    internal::{
-        deposit::wallet_id,
-        format_amount,
-        transfers::{Payload, PrepareError, prepare},
-    },
-};
-use quorate_proto::{
-    convert::protocol,
-    internal::{closings::TransferClosing, quotes::ReceivedAmount},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_policy::{amount::Amount, chain::Asset, evaluate::Code, id::WalletId, intent::{MAX_IDEMPOTENCY_KEY, SignedIntent}, wallet_selector::wallet_id, document::units::format::format_amount, payload::Payload, prepare::{PrepareError, prepare}};
+use quorate_proto::{convert::protocol, v1::{TransferClosing, ReceivedAmount, self, Failure, FailureCode}};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use self::status::Audience;

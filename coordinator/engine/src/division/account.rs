@@ -9,15 +9,13 @@ use quorate_coordinator_store::store::{
     Case,
     bookings::{Booked, EVERYBODY},
 };
-use quorate_policy::{
-    amount::Amount, division::passes, ledger::window_start, meter::Metered, part::Part,
-};
+use quorate_policy::{amount::Amount, division::passes, ledger::window_start, limit_counter::LimitDemand, quota_share::QuotaShare};
 
 use super::Nodes;
 
 /// A request's amount on one limit counter, with the existing reservations.
 pub(super) struct CounterState<'a> {
-    pub(super) asked: &'a Metered,
+    pub(super) asked: &'a LimitDemand,
     pub(super) nodes: &'a Nodes,
     pub(super) case: &'a Case<'a>,
     pub(super) booked: Rc<Booked>,
@@ -44,7 +42,7 @@ impl CounterState<'_> {
     }
 
     /// Returns the reservations that count as refunded, by node number.
-    fn refunded(&self, since_ms: u64) -> BTreeMap<u16, Part> {
+    fn refunded(&self, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
         if !self.nodes.assumes_refunds {
             return BTreeMap::new();
         }
@@ -57,10 +55,10 @@ impl CounterState<'_> {
         &self,
         nodes: &BTreeSet<u16>,
         since_ms: u64,
-    ) -> BTreeMap<u16, Part> {
+    ) -> BTreeMap<u16, QuotaShare> {
         let quota_holders = &self.nodes.quota_holders;
         let now_ms = self.case.now_ms;
-        let limit = Part::of(self.asked.limit, quota_holders.most(since_ms, now_ms));
+        let limit = QuotaShare::of(self.asked.limit, quota_holders.most(since_ms, now_ms));
         let refunded = self.refunded(since_ms);
         let remaining = |node: u16| {
             let kept_ms = quota_holders.since(node, now_ms)?;
@@ -68,9 +66,9 @@ impl CounterState<'_> {
             let is_full = since_ms < kept_ms.max(full_before.unwrap_or_default())
                 || self.nodes.full.contains(&node);
             Some(if is_full {
-                Part::ZERO
+                QuotaShare::ZERO
             } else {
-                let refund = refunded.get(&node).copied().unwrap_or(Part::ZERO);
+                let refund = refunded.get(&node).copied().unwrap_or(QuotaShare::ZERO);
                 limit.saturating_sub(self.booked.since(node, since_ms).saturating_sub(refund))
             })
         };
@@ -88,12 +86,12 @@ impl CounterState<'_> {
         } else {
             self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
         };
-        let refund = self.refunded(since_ms).remove(&EVERYBODY).unwrap_or(Part::ZERO);
+        let refund = self.refunded(since_ms).remove(&EVERYBODY).unwrap_or(QuotaShare::ZERO);
         let spent = spent.saturating_sub(refund);
-        let limit = Part::of(self.asked.limit, 1);
+        let limit = QuotaShare::of(self.asked.limit, 1);
         // Subtraction never exhausts an unbounded limit, so treat an unbounded total as leaving
         // nothing.
-        if spent == Part::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
+        if spent == QuotaShare::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
     }
 
     /// Returns the largest amount that would pass if `up` are reachable and `provers` issue
@@ -102,7 +100,7 @@ impl CounterState<'_> {
         let with_proofs =
             passes(self.remaining_quotas(provers, since_ms).into_values(), self.nodes.highest);
         let signers = self.nodes.committee.intersection(up).copied().collect();
-        let mut alone: Vec<Part> =
+        let mut alone: Vec<QuotaShare> =
             self.remaining_quotas(&signers, since_ms).into_values().collect();
         alone.sort_unstable_by(|one, other| other.cmp(one));
         let threshold = self.nodes.threshold;

@@ -13,10 +13,10 @@ use std::{
 };
 
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::{amount::Amount, meter::Meter};
+use quorate_policy::{amount::Amount, limit_counter::LimitCounter};
 
 /// The amount that a request adds to each budget counter.
-pub(crate) type Charges = BTreeMap<Meter, Amount>;
+pub(crate) type Charges = BTreeMap<LimitCounter, Amount>;
 
 /// The budget charges of the transfers that are ready and have no reserved attempt.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl BudgetQueue {
     }
 
     /// Returns the total on a counter, without the charge of the transfer `except`.
-    pub(crate) fn total(&self, counter: &Meter, except: Option<RequestId>) -> Amount {
+    pub(crate) fn total(&self, counter: &LimitCounter, except: Option<RequestId>) -> Amount {
         let state = self.state();
         let total = state.totals.get(counter).copied().unwrap_or(Amount::ZERO);
         let own = except.and_then(|id| state.transfers.get(&id)?.get(counter));
@@ -79,14 +79,14 @@ impl BudgetQueue {
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::{meter::Counted, time::Period};
+    use quorate_policy::{limit_counter::CountedQuantity, time::Period};
 
     use super::*;
 
     #[test]
     fn a_transfer_counts_once_and_not_against_itself() {
         let day = Period::parse("1d").unwrap();
-        let counter = Meter::named("budget/daily/ETH", day, Counted::Amounts).unwrap();
+        let counter = LimitCounter::named("budget/daily/ETH", day, CountedQuantity::Amounts).unwrap();
         let charge = |amount| Charges::from([(counter.clone(), Amount::from_u64(amount))]);
         let [first, second] = [[1; 32], [2; 32]].map(RequestId::from_bytes);
         let queue = BudgetQueue::default();

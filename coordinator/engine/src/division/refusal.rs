@@ -4,23 +4,17 @@
 use core::fmt;
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    amount::Amount,
-    ledger::unlocks,
-    meter::{Counted, Weighed},
-    part::Part,
-    time::format_utc,
-};
+use quorate_policy::{amount::Amount, ledger::unlocks, limit_counter::{CountedQuantity, LimitOutcome}, quota_share::QuotaShare, time::format_utc};
 
 use super::account::CounterState;
 
-pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> String) -> Weighed {
+pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> String) -> LimitOutcome {
     let (asked, start) = (account.asked, account.start_ms());
     let fits = |since_ms: u64| {
-        Part::of(asked.asked, 1) < Part::ENDLESS && asked.asked <= account.passes(since_ms)
+        QuotaShare::of(asked.asked, 1) < QuotaShare::ENDLESS && asked.asked <= account.passes(since_ms)
     };
     if fits(start) {
-        return Weighed::Fits;
+        return LimitOutcome::Fits;
     }
 
     let (left, now) = (account.left(start), account.passes(start));
@@ -31,15 +25,15 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
         && asked.asked <= left
     {
         let message = format!("{} needs the quota of more nodes: {why}", asked.name);
-        return Weighed::Exceeds {
+        return LimitOutcome::Exceeds {
             message,
             remedy: why.back().map(|back| format!("wait until {back}")),
         };
     }
 
     let mut message = match asked.meter.counted() {
-        Counted::Amounts => amounts(account, left, now, shortfall.as_ref(), format),
-        Counted::Requests => requests(account, left, shortfall.as_ref()),
+        CountedQuantity::Amounts => amounts(account, left, now, shortfall.as_ref(), format),
+        CountedQuantity::Requests => requests(account, left, shortfall.as_ref()),
     };
 
     if let Some(missing) = account.nodes.describe_missing()
@@ -50,7 +44,7 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
     }
 
     let mut ways = Vec::new();
-    if asked.meter.counted() == Counted::Amounts && !now.is_zero() {
+    if asked.meter.counted() == CountedQuantity::Amounts && !now.is_zero() {
         ways.push(format!("ask for at most {}", format(now)));
     }
     let back = shortfall.and_then(|shortfall| shortfall.back());
@@ -61,7 +55,7 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
         ways.push(format!("wait until {later} while nothing else is signed"));
     }
 
-    Weighed::Exceeds { message, remedy: (!ways.is_empty()).then(|| ways.join(", or ")) }
+    LimitOutcome::Exceeds { message, remedy: (!ways.is_empty()).then(|| ways.join(", or ")) }
 }
 
 fn amounts(

@@ -1,12 +1,7 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
 use quorate_coordinator_store::store::bookings::Books;
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    ledger::Ledger,
-    meter::Counted,
-    time::Period,
-};
+use quorate_policy::{chain::{Address, Asset, Chain}, ledger::Ledger, limit_counter::CountedQuantity, time::Period};
 
 use super::*;
 
@@ -25,7 +20,7 @@ struct FakeBooks {
 }
 
 impl Books for FakeBooks {
-    fn booked(&self, _: &Meter, version: Option<[u8; 32]>, _: u64) -> Booked {
+    fn booked(&self, _: &LimitCounter, version: Option<[u8; 32]>, _: u64) -> Booked {
         let mut totals = self.nodes.clone();
         if version.is_none() {
             for (node, units) in &self.earlier {
@@ -42,7 +37,7 @@ impl Books for FakeBooks {
         }
     }
 
-    fn spent(&self, _: &Meter, since_ms: u64) -> Part {
+    fn spent(&self, _: &LimitCounter, since_ms: u64) -> QuotaShare {
         part(if since_ms <= NOW - HOUR { self.spent } else { 0 })
     }
 
@@ -55,8 +50,8 @@ impl Books for FakeBooks {
     }
 }
 
-fn part(units: u64) -> Part {
-    Part::of(Amount::from_u64(units), 1)
+fn part(units: u64) -> QuotaShare {
+    QuotaShare::of(Amount::from_u64(units), 1)
 }
 
 fn set(nodes: &[u16]) -> BTreeSet<u16> {
@@ -65,7 +60,7 @@ fn set(nodes: &[u16]) -> BTreeSet<u16> {
 
 /// Three quota holders, all members of a key with threshold two.
 fn nodes(up: &[u16]) -> Nodes {
-    let mut quota_holders = Keepers::default();
+    let mut quota_holders = QuotaHolderHistory::default();
     quota_holders.change(0, set(&[1, 2, 3]));
     Nodes {
         quota_holders: Arc::new(quota_holders),
@@ -78,11 +73,11 @@ fn nodes(up: &[u16]) -> Nodes {
     }
 }
 
-fn metered(asked: u64, limit: u64) -> Metered {
+fn metered(asked: u64, limit: u64) -> LimitDemand {
     let scope = ScopeKey::Asset { chain: Chain::SolanaDevnet, asset: Asset::Native };
     let day = Period::parse("1d").unwrap();
-    Metered {
-        meter: Meter::new(&scope, day, Counted::Amounts),
+    LimitDemand {
+        meter: LimitCounter::new(&scope, day, CountedQuantity::Amounts),
         name: "1d limit of native on solana:devnet".to_owned(),
         asked: Amount::from_u64(asked),
         limit: Amount::from_u64(limit),
@@ -101,19 +96,19 @@ fn with<T>(books: &FakeBooks, nodes: &Nodes, work: impl FnOnce(&QuotaPlanner<'_>
     work(&QuotaPlanner::new(&case, nodes))
 }
 
-fn weigh(books: &FakeBooks, nodes: &Nodes, asked: &Metered) -> Weighed {
+fn weigh(books: &FakeBooks, nodes: &Nodes, asked: &LimitDemand) -> LimitOutcome {
     with(books, nodes, |planner| planner.weigh(asked, &[]).unwrap())
 }
 
-fn exceeds(message: &str, remedy: &str) -> Weighed {
-    Weighed::Exceeds { message: message.to_owned(), remedy: Some(remedy.to_owned()) }
+fn exceeds(message: &str, remedy: &str) -> LimitOutcome {
+    LimitOutcome::Exceeds { message: message.to_owned(), remedy: Some(remedy.to_owned()) }
 }
 
 #[test]
 fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
     let books = FakeBooks::default();
     let two = nodes(&[1, 2]);
-    assert_eq!(weigh(&books, &two, &metered(20, 30)), Weighed::Fits);
+    assert_eq!(weigh(&books, &two, &metered(20, 30)), LimitOutcome::Fits);
     assert_eq!(
         weigh(&books, &two, &metered(25, 30)),
         exceeds(
@@ -122,7 +117,7 @@ fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
         )
     );
     let three = nodes(&[1, 2, 3]);
-    assert_eq!(weigh(&books, &three, &metered(30, 30)), Weighed::Fits);
+    assert_eq!(weigh(&books, &three, &metered(30, 30)), LimitOutcome::Fits);
     assert_eq!(
         weigh(&books, &three, &metered(31, 30)),
         exceeds(
@@ -139,7 +134,7 @@ fn an_exhausted_window_reports_when_quota_returns() {
         spent: 30,
         ..FakeBooks::default()
     };
-    let Weighed::Exceeds { message, remedy } = weigh(&books, &nodes(&[1, 2, 3]), &metered(1, 30))
+    let LimitOutcome::Exceeds { message, remedy } = weigh(&books, &nodes(&[1, 2, 3]), &metered(1, 30))
     else {
         panic!("the limit should be exceeded");
     };
@@ -153,8 +148,8 @@ fn an_exhausted_window_reports_when_quota_returns() {
 fn spending_counts_even_if_nodes_report_no_reservations() {
     let books = FakeBooks { spent: 25, ..FakeBooks::default() };
     let all = nodes(&[1, 2, 3]);
-    assert_eq!(weigh(&books, &all, &metered(5, 30)), Weighed::Fits);
-    assert!(matches!(weigh(&books, &all, &metered(6, 30)), Weighed::Exceeds { .. }));
+    assert_eq!(weigh(&books, &all, &metered(5, 30)), LimitOutcome::Fits);
+    assert!(matches!(weigh(&books, &all, &metered(6, 30)), LimitOutcome::Exceeds { .. }));
 }
 
 #[test]
@@ -177,7 +172,7 @@ fn small_requests_need_no_proofs_and_large_ones_use_all_quotas() {
 fn without_reservation_proofs_only_the_signers_quota_is_available() {
     let books = FakeBooks::default();
     let mute = Nodes { mute: set(&[1, 2, 3]), ..nodes(&[1, 2, 3]) };
-    assert_eq!(weigh(&books, &mute, &metered(20, 30)), Weighed::Fits);
+    assert_eq!(weigh(&books, &mute, &metered(20, 30)), LimitOutcome::Fits);
     let plan = with(&books, &mute, |planner| planner.divide(&[metered(20, 30)], &[]).unwrap());
     assert!(!plan.vouched);
     assert_eq!(
@@ -227,11 +222,11 @@ fn a_replacement_of_any_amount_strands_no_quota() {
             let shares = &plan.divisions[0].parts;
             let remaining = [1, 2, 3].map(|node| {
                 let before = part(books.earlier.get(&node).copied().unwrap_or(0));
-                let after = shares.get(&node).copied().unwrap_or(Part::ZERO);
+                let after = shares.get(&node).copied().unwrap_or(QuotaShare::ZERO);
                 assert!(after <= part(200) && after.times(2) <= part(asked));
                 part(200).saturating_sub(before.max(after))
             });
-            let sum = shares.values().copied().fold(Part::ZERO, Part::saturating_add);
+            let sum = shares.values().copied().fold(QuotaShare::ZERO, QuotaShare::saturating_add);
             assert_eq!(sum, part(asked));
             let usable = division::passes(remaining, 2);
             assert_eq!(
@@ -255,18 +250,18 @@ fn a_replacement_keeps_its_signers_if_quotas_stay_balanced_or_proofs_are_unavail
 
 #[test]
 fn new_and_restored_nodes_have_no_quota() {
-    let mut quota_holders = Keepers::default();
+    let mut quota_holders = QuotaHolderHistory::default();
     quota_holders.change(0, set(&[1, 2]));
     quota_holders.change(NOW - HOUR, set(&[1, 2, 3]));
     let new = Nodes { quota_holders: Arc::new(quota_holders), ..nodes(&[1, 2, 3]) };
     // Each of the two nodes that have held quota for a day has a third.
-    assert_eq!(weigh(&FakeBooks::default(), &new, &metered(20, 30)), Weighed::Fits);
+    assert_eq!(weigh(&FakeBooks::default(), &new, &metered(20, 30)), LimitOutcome::Fits);
     assert!(matches!(
         weigh(&FakeBooks::default(), &new, &metered(21, 30)),
-        Weighed::Exceeds { .. }
+        LimitOutcome::Exceeds { .. }
     ));
     let restored =
         FakeBooks { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..FakeBooks::default() };
     let two = nodes(&[1, 2]);
-    assert!(matches!(weigh(&restored, &two, &metered(1, 30)), Weighed::Exceeds { .. }));
+    assert!(matches!(weigh(&restored, &two, &metered(1, 30)), LimitOutcome::Exceeds { .. }));
 }

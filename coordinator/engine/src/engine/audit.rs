@@ -5,10 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use quorate_audit::{Kind, LogKey, Trust};
 use quorate_coordinator_store::store::Store;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::{
-    config::read_leaf,
-    event::{Event, Part},
-};
+use quorate_proto::channel::{config::read_leaf, event::{Event, ConfigSection}};
 use quorate_service::record::{OpenError, Recorder, Start, coordinator_seed};
 use tokio::sync::{
     Mutex,
@@ -150,7 +147,7 @@ impl Audit {
     async fn record_channel_events(&self, mut events: broadcast::Receiver<Event>) {
         loop {
             match events.recv().await {
-                Ok(Event::FilesReplaced(Part::Credential)) | Err(RecvError::Lagged(_)) => {
+                Ok(Event::FilesReplaced(ConfigSection::Credential)) | Err(RecvError::Lagged(_)) => {
                     self.record_certificate();
                 }
                 Ok(event) => self.recorder.note_channel(&event),

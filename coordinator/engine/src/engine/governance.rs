@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::{failure::from_store, store::Store};
-use quorate_policy::{cluster::ClusterFile, governance::Installed, keepers::Keepers};
+use quorate_policy::{cluster::ClusterFile, governance::Installed, quota_holders::QuotaHolderHistory};
 use quorate_proto::v1::Failure;
 use tokio_util::sync::CancellationToken;
 
@@ -90,7 +90,7 @@ impl Governance {
     }
 
     /// Returns the current and past quota holders.
-    pub(super) fn quota_holders(&self) -> Arc<Keepers> {
+    pub(super) fn quota_holders(&self) -> Arc<QuotaHolderHistory> {
         self.policies.quota_holders()
     }
 

@@ -21,7 +21,7 @@ use quorate_coordinator_store::{
     store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
     transfer_machine::{is_being_closed, is_ready, kind_of},
 };
-use quorate_policy::{cluster::ClusterFile, internal::transfers::PayloadKind};
+use quorate_policy::{cluster::ClusterFile, payload::PayloadKind};
 use quorate_proto::v1::{self, Failure};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;

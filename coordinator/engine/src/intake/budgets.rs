@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::store::{Case, Decision, Judgement, RequestId};
-use quorate_policy::internal::transfers::PayloadKind;
+use quorate_policy::payload::PayloadKind;
 use quorate_proto::v1;
 
 use super::{Intake, is_limit};

@@ -6,7 +6,7 @@
 //! one is merely silent.
 
 use quorate_coordinator_store::store::{Decision, Judgement};
-use quorate_policy::internal::transfers::PayloadKind;
+use quorate_policy::payload::PayloadKind;
 use quorate_proto::v1;
 
 use super::{Stage, TOO_FEW_HOLDERS, is_escalated, is_limit};

@@ -14,19 +14,8 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
-use quorate_policy::{document::PolicyHash, internal::OptionalFamilies};
-use quorate_proto::{
-    internal::{
-        cause::Cause,
-        link::{
-            Answer, Call, CapacityQuery, Close, CoordinatorFrame, SigningCapacity, node_query,
-            node_reply, status_digest, transfer_call,
-        },
-        non_signing::NonSigningSubject,
-    },
-    v1::{self, coordinator_frame, node_frame},
-    versions::Versions,
-};
+use quorate_policy::{document::PolicyHash, optional_families::OptionalFamilies};
+use quorate_proto::{cause::Cause, frames::{Answer, Call, status_digest}, v1::{CapacityQuery, Close, CoordinatorFrame, SigningCapacity, node_query, node_reply, transfer_call, self, coordinator_frame, node_frame}, non_signing::NonSigningSubject, versions::Versions};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -399,9 +388,9 @@ impl Link {
         sharing: v1::Sharing,
         deadline: Duration,
     ) -> Result<Bytes, CallError> {
-        let pending = self.start(Call::waive(self.version, subject, sharing))?;
+        let pending = self.start(Call::non_signing(subject, sharing))?;
         match pending.answer(from_now(deadline)).await? {
-            node_frame::Body::Waiver(answer) => Ok(answer.waiver),
+            node_frame::Body::NonSigning(answer) => Ok(answer.waiver),
             _ => Err(CallError::WrongKind),
         }
     }

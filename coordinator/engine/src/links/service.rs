@@ -3,11 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use quorate_coordinator_store::log;
-use quorate_proto::{
-    channel::identity::{Peer, Role},
-    internal::link::{Answer, CoordinatorFrame, NodeFrame, node_link_server::NodeLink},
-    v1::{Failure, FailureCode, node_frame},
-};
+use quorate_proto::{channel::identity::{Peer, Role}, frames::Answer, v1::{CoordinatorFrame, NodeFrame, node_link_server::NodeLink, Failure, FailureCode, node_frame}};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};

@@ -11,7 +11,7 @@ use std::{
 };
 
 use quorate_coordinator_store::store::FailedSet;
-use quorate_proto::internal::states::{PairSetupState, Stateful as _};
+use quorate_proto::states::{PairSetupState, Stateful as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::entries::SignerSet;

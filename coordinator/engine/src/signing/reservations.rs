@@ -9,12 +9,8 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{log, store::bookings::Plan};
-use quorate_policy::part::Part;
-use quorate_proto::{
-    convert::reshare::{sharing_of, sharing_to_wire},
-    link::Voucher,
-    v1::{self, FailureCode, coordinator_frame, node_frame},
-};
+use quorate_policy::quota_share::QuotaShare;
+use quorate_proto::{convert::reshare::{sharing_of, sharing_to_wire}, link::ReservationProof, v1::{self, FailureCode, coordinator_frame, node_frame}};
 
 use super::{SILENT_MS, Signing, SigningJob, reserves_nothing};
 use crate::{
@@ -59,11 +55,11 @@ fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
 }
 
 /// Converts a limit counter to its wire type.
-pub(crate) fn counter_to_wire(meter: &quorate_policy::meter::Meter) -> v1::Meter {
+pub(crate) fn counter_to_wire(meter: &quorate_policy::limit_counter::LimitCounter) -> v1::Meter {
     v1::Meter {
         scope: meter.scope().to_owned(),
         window_ms: meter.window().as_ms(),
-        requests: meter.counted() == quorate_policy::meter::Counted::Requests,
+        requests: meter.counted() == quorate_policy::limit_counter::CountedQuantity::Requests,
     }
 }
 
@@ -198,7 +194,7 @@ impl Signing {
     /// Returns whether a proof is signed by this node, is for this request and sharing, and covers
     /// everything the node was asked to reserve.
     fn is_valid_proof(&self, job: &SigningJob, link: &Link, bytes: &[u8]) -> bool {
-        let Some(proof) = Voucher::decode(bytes) else {
+        let Some(proof) = ReservationProof::decode(bytes) else {
             return false;
         };
         let package = &job.key.package;
@@ -209,7 +205,7 @@ impl Signing {
         });
         let covers = job.plan.divisions.iter().all(|division| {
             let asked = division.parts.get(&link.index()).copied();
-            asked.unwrap_or(Part::ZERO) <= proof.part(&division.meter.digest())
+            asked.unwrap_or(QuotaShare::ZERO) <= proof.part(&division.meter.digest())
         });
         proof.intent == *job.id.as_bytes()
             && proof.node_id == *link.node().as_bytes()

@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_core::id::Purpose;
-use quorate_policy::{internal::deposit::wallet_id, keepers::Keepers};
+use quorate_policy::{wallet_selector::wallet_id, quota_holders::QuotaHolderHistory};
 
 use super::{Signing, SigningJob};
 use crate::{clock, division::Nodes, keys::Key, links::Link};
@@ -57,7 +57,7 @@ impl Signing {
         &self,
         key: &Key,
         wallet: &str,
-        quota_holders: Arc<Keepers>,
+        quota_holders: Arc<QuotaHolderHistory>,
         cluster_threshold: u16,
     ) -> Nodes {
         let now_ms = clock::now_ms();

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{amount::Amount, ledger::bucket_ms, meter::Meter, part::Part};
+use quorate_policy::{amount::Amount, ledger::bucket_ms, limit_counter::LimitCounter, quota_share::QuotaShare};
 
 use super::RequestId;
 
@@ -18,11 +18,11 @@ pub const EVERYBODY: u16 = 0;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Division {
     /// The limit counter.
-    pub meter: Meter,
+    pub meter: LimitCounter,
     /// The request's amount on it.
     pub asked: Amount,
     /// Quota shares by node number.
-    pub parts: BTreeMap<u16, Part>,
+    pub parts: BTreeMap<u16, QuotaShare>,
 }
 
 /// The split of a request among the quota holders.
@@ -46,7 +46,7 @@ pub struct Plan {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Booked {
     /// By node number: the start of each time bucket and the amount reserved in it.
-    pub steps: BTreeMap<u16, Vec<(u64, Part)>>,
+    pub steps: BTreeMap<u16, Vec<(u64, QuotaShare)>>,
     /// By node number: the start of the node's known history. It has no quota in windows that start
     /// earlier.
     pub full_before: BTreeMap<u16, u64>,
@@ -58,32 +58,32 @@ pub struct Booked {
 impl Booked {
     /// Returns a node's total since `since_ms`, which is the start of a bucket.
     #[must_use]
-    pub fn since(&self, node: u16, since_ms: u64) -> Part {
+    pub fn since(&self, node: u16, since_ms: u64) -> QuotaShare {
         let steps = self.steps.get(&node).into_iter().flatten();
         let counting = steps.filter(|(at_ms, _)| *at_ms >= since_ms);
-        counting.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part))
+        counting.fold(QuotaShare::ZERO, |sum, (_, part)| sum.saturating_add(*part))
     }
 }
 
 /// A [`Judge`](super::Judge)'s access to the reservations, and the receiver of its split.
 pub trait Books {
     /// Returns the reservations on a counter since a time. `version` is that of [`Plan::version`].
-    fn booked(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Booked;
+    fn booked(&self, meter: &LimitCounter, version: Option<[u8; 32]>, since_ms: u64) -> Booked;
 
     /// Returns the total that other requests spent on a counter since a time, counting every
     /// version. Covers periods for which [`Booked`] is incomplete.
-    fn spent(&self, meter: &Meter, since_ms: u64) -> Part;
+    fn spent(&self, meter: &LimitCounter, since_ms: u64) -> QuotaShare;
 
     /// Like [`spent`](Self::spent), but counts only the largest of the requests that share a
     /// version, and none of `version`.
-    fn spent_by_payments(&self, meter: &Meter, _version: Option<[u8; 32]>, since_ms: u64) -> Part {
+    fn spent_by_payments(&self, meter: &LimitCounter, _version: Option<[u8; 32]>, since_ms: u64) -> QuotaShare {
         self.spent(meter, since_ms)
     }
 
     /// Returns the reservations on a counter since a time that outstanding refunds may release, by
     /// node number.
     #[doc(hidden)]
-    fn refundable(&self, _meter: &Meter, _since_ms: u64) -> BTreeMap<u16, Part> {
+    fn refundable(&self, _meter: &LimitCounter, _since_ms: u64) -> BTreeMap<u16, QuotaShare> {
         BTreeMap::new()
     }
 
@@ -115,11 +115,11 @@ pub trait Books {
 }
 
 /// A node's report of its reservations on a limit counter: times and amounts.
-pub type Told = (Meter, Vec<(u64, Part)>);
+pub type Told = (LimitCounter, Vec<(u64, QuotaShare)>);
 
 /// Returns the start of the counter's time bucket that contains `at_ms`.
 #[must_use]
-pub const fn step_ms(meter: &Meter, at_ms: u64) -> u64 {
+pub const fn step_ms(meter: &LimitCounter, at_ms: u64) -> u64 {
     let step = bucket_ms(meter.window());
     match at_ms.checked_rem(step) {
         Some(into) => at_ms.saturating_sub(into),
@@ -129,7 +129,7 @@ pub const fn step_ms(meter: &Meter, at_ms: u64) -> u64 {
 
 /// Returns the first time at which a reservation made at `at_ms` has left the counter's window.
 #[must_use]
-pub const fn until_ms(meter: &Meter, at_ms: u64) -> u64 {
+pub const fn until_ms(meter: &LimitCounter, at_ms: u64) -> u64 {
     let next = step_ms(meter, at_ms).saturating_add(bucket_ms(meter.window()));
     next.saturating_add(meter.window().as_ms())
 }
@@ -149,7 +149,7 @@ impl Plan {
     #[must_use]
     pub fn of_others(&self, nodes: &[u16], threshold: u16) -> Self {
         let division = |division: &Division| {
-            let part = Part::of(division.asked, threshold);
+            let part = QuotaShare::of(division.asked, threshold);
             Division { parts: nodes.iter().map(|node| (*node, part)).collect(), ..division.clone() }
         };
         Self { divisions: self.divisions.iter().map(division).collect(), ..self.clone() }
@@ -158,14 +158,14 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::{ledger::window_start, meter::Counted, time::Period};
+    use quorate_policy::{ledger::window_start, limit_counter::CountedQuantity, time::Period};
 
     use super::*;
 
     #[test]
     fn a_reservation_counts_until_the_window_has_left_its_bucket() {
         let hour = Period::from_ms(3_600_000);
-        let meter = Meter::named("wallet/hot/native", hour, Counted::Amounts).unwrap();
+        let meter = LimitCounter::named("wallet/hot/native", hour, CountedQuantity::Amounts).unwrap();
         let at_ms = 1_796_083_200_000 + 61_000;
         assert_eq!(step_ms(&meter, at_ms), at_ms - 1_000);
         let end = until_ms(&meter, at_ms);

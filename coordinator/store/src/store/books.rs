@@ -8,10 +8,7 @@ mod cursor;
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
-use quorate_proto::{
-    books::{ChainProgress, Page, PageHash, Row, RowKind, SignedAmount},
-    internal::books::{AddressBalances, SignedPage, SignedPages},
-};
+use quorate_proto::{books::{ChainProgress, BooksPage, PageHash, Row, RowKind, SignedAmount}, v1::{AddressBalances, SignedPage, SignedPages}};
 
 pub use self::cursor::{RowPosition, StatementCursor};
 use super::{
@@ -35,7 +32,7 @@ pub struct BookChoice {
 /// A page whose signature and fields have been verified.
 #[derive(Clone, Debug)]
 pub struct VerifiedPage {
-    pub page: Page,
+    pub page: BooksPage,
     pub hash: PageHash,
     pub signed: SignedPage,
 }

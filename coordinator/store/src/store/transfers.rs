@@ -20,16 +20,8 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    chain::Address, intent::SignedIntent, internal::transfers::SignedObservation,
-};
-use quorate_proto::{
-    internal::{
-        link::CopyCursor,
-        quotes::{Quote, QuoteQuery},
-    },
-    v1,
-};
+use quorate_policy::{chain::Address, intent::SignedIntent, payload::SignedObservation};
+use quorate_proto::v1::{CopyCursor, Quote, QuoteQuery, self};
 
 use super::{
     Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,

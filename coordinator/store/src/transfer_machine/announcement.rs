@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_proto::internal::cause::Cause;
+use quorate_proto::cause::Cause;
 
 use super::{
     ClosingObstacle, Transition, TransitionError,

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::RoundEnd;
+use quorate_policy::payload::RoundEnd;
 use quorate_proto::v1;
 
 use super::{TransferRecord, TransferState, record::Round};

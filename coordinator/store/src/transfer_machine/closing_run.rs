@@ -12,10 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::{
-    ClosingCommitment, MAX_ROUNDS, RoundEnd, verify_closing,
-};
-use quorate_proto::internal::{cause::Cause, non_signing::NonSigningSubject};
+use quorate_policy::{transfers::closing::{ClosingCommitment, verify_closing}, payload::{MAX_ROUNDS, RoundEnd}};
+use quorate_proto::{cause::Cause, non_signing::NonSigningSubject};
 
 use super::{
     ClosingObstacle, ClosingOutcome, TransferRecord, UnknownReason,

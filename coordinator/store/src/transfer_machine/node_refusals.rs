@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::internal::transfers::acknowledgement_quorum;
-use quorate_proto::internal::cause::Cause;
+use quorate_policy::transfers::rounds::acknowledgement_quorum;
+use quorate_proto::cause::Cause;
 
 use super::{ClosingObstacle, UnknownReason};
 use crate::store::RequestId;

@@ -15,14 +15,8 @@
 //! share.
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{
-    intent::SignedIntent,
-    internal::transfers::{Payload, PayloadKind, SignedObservation, TransferIntent},
-};
-use quorate_proto::{
-    internal::quotes::ReceivedAmount,
-    v1::{self, RequestState},
-};
+use quorate_policy::{intent::SignedIntent, payload::{Payload, PayloadKind, SignedObservation, TransferIntent}};
+use quorate_proto::v1::{ReceivedAmount, self, RequestState};
 
 use super::{Closing, ReportOutcome, TransferState};
 use crate::{

@@ -9,11 +9,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{evaluate::MAX_SKEW_MS, internal::deposit::wallet_id};
-use quorate_proto::{
-    internal::quotes::{Quote, ReceivedAmount, UnpaidRound},
-    v1,
-};
+use quorate_policy::{evaluate::MAX_SKEW_MS, wallet_selector::wallet_id};
+use quorate_proto::v1::{Quote, ReceivedAmount, UnpaidRound, self};
 use serde_json::json;
 
 use super::{

@@ -10,10 +10,7 @@
 //! such proof.
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    intent::SignedIntent,
-    internal::transfers::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation},
-};
+use quorate_policy::{intent::SignedIntent, payload::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation}};
 use serde_json::json;
 
 use super::{ReportOutcome, StoreWrite, TransferRecord, Transition, TransitionError, is_ready};

@@ -16,7 +16,7 @@
 //! | has any other answer from the nodes | failed |
 //! | has no answer yet | stays announced |
 
-use quorate_policy::internal::transfers::MAX_ROUNDS;
+use quorate_policy::payload::MAX_ROUNDS;
 use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 

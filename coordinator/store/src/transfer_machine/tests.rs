@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::internal::transfers::MAX_ROUNDS;
-use quorate_proto::{internal::cause::Cause, v1};
+use quorate_policy::payload::MAX_ROUNDS;
+use quorate_proto::{cause::Cause, v1};
 
 use self::driver::{
     Driver,

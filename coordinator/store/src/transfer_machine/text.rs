@@ -9,8 +9,8 @@
 //! *retry* is a request to begin another round. `obstacle()` is the status of the request that
 //! holds the transfer up: its own, or else a retry's.
 
-use quorate_policy::{evaluate::Code, internal::transfers::round_id};
-use quorate_proto::{internal::AWAITS_REPETITION, v1};
+use quorate_policy::{evaluate::Code, payload::round_id};
+use quorate_proto::{states::AWAITS_REPETITION, v1};
 
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
 use crate::state::State;

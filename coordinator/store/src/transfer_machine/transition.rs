@@ -5,7 +5,7 @@
 //! *Closing* collects the nodes' commitments never to sign a transfer that has stopped.
 
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::{Claim, SignedObservation};
+use quorate_policy::payload::{Claim, SignedObservation};
 use quorate_proto::v1;
 use serde_json::Value;
 

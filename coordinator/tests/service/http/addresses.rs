@@ -1,7 +1,7 @@
 //! The address book's operations.
 
 use quorate_cluster_testkit::people::common;
-use quorate_policy::{internal::address_book::AddressRecord, statement::Statement};
+use quorate_policy::{records::addresses::AddressRecord, statement::Statement};
 use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 

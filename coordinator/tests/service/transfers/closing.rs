@@ -5,24 +5,8 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::KeyShare};
-use quorate_policy::{
-    intent::{Intent, SignedIntent},
-    internal::transfers::{ClosingCommitment, RoundEnd},
-};
-use quorate_proto::{
-    channel::identity::Role,
-    internal::{
-        cause::Cause,
-        link::{
-            Answer, Call, Close, Closing, NodeFrame, node_link_client::NodeLinkClient,
-            transfer_call::Kind,
-        },
-        non_signing::NonSigningSubject,
-    },
-    link::hello_digest,
-    v1::{self, FailureCode, RequestState, coordinator_frame, node_frame},
-    versions::GREETING,
-};
+use quorate_policy::{intent::{Intent, SignedIntent}, transfers::closing::ClosingCommitment, payload::RoundEnd};
+use quorate_proto::{channel::identity::Role, cause::Cause, frames::{Answer, Call}, v1::{Close, Closing, NodeFrame, node_link_client::NodeLinkClient, transfer_call::Kind, self, FailureCode, RequestState, coordinator_frame, node_frame}, non_signing::NonSigningSubject, link::hello_digest, versions::GREETING};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -86,7 +70,7 @@ impl ClosingNode {
                 let subject = NonSigningSubject { signed, round: call.round.try_into().ok() };
                 let commitment =
                     QuotaLedger::default().waive(&self.identity, self.share.public(), &subject);
-                node_frame::Body::Waiver(v1::Waiver { waiver: commitment.ok()?.into() })
+                node_frame::Body::NonSigning(v1::NonSigningAnswer { waiver: commitment.ok()?.into() })
             }
             (Call::Query(query), _) => return Some(answer_query(&query)),
             _ => return Some(refuse(FailureCode::Malformed, Cause::Unspecified)),

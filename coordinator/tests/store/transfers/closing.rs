@@ -1,14 +1,6 @@
 //! Tests of closing in the store: publication, the schedule, and the rows of earlier releases.
 
-use coordinator::{
-    internal::{
-        ClosingObstacle, ClosingOutcome, TransferId,
-        TransferState::{Failed, Unknown, Void, Waiting},
-        UnknownReason::{self, HistoryLost, KeyTaken, MayBeSigned, NodesUnavailable},
-    },
-    state::{Event, State},
-    store::{Postgres, Reach},
-};
+use coordinator::{transfer_machine::{ClosingObstacle, ClosingOutcome, TransferState::{Failed, Unknown, Void, Waiting}, UnknownReason::{self, HistoryLost, KeyTaken, MayBeSigned, NodesUnavailable}}, ids::TransferId, state::{Event, State}, store::{Postgres, Reach}};
 use quorate_policy::intent::SignedIntent;
 use quorate_testkit::postgres::database;
 

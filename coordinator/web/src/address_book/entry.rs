@@ -2,18 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain, Family, Misspelt},
-    document::Document,
-    internal::{
-        Units,
-        address_book::{AddressList, AddressListEntry, Recipient},
-        implementation,
-        pasted::{PasteError, PastedAddress, parse_bare, trim},
-        token_address, token_at,
-    },
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain, Family, SpellingError, implementation, token_address, token_at}, document::{Document, units::Units, address_list::AddressList, address_book::entry::{AddressListEntry, Recipient}}, pasted::{PasteError, PastedAddress, parse_bare, trim}};
 
 use super::table::is_rounded_number;
 
@@ -205,12 +194,12 @@ fn read_asset(units: &Units<'_>, text: &str) -> Result<Asset, FieldError> {
         return Ok(token);
     }
     let id = match address {
-        Err(Misspelt::Unknown(_)) if text.eq_ignore_ascii_case("native") => "native".to_owned(),
-        Err(Misspelt::Unknown(_)) => text.to_owned(),
+        Err(SpellingError::Unknown(_)) if text.eq_ignore_ascii_case("native") => "native".to_owned(),
+        Err(SpellingError::Unknown(_)) => text.to_owned(),
         _ => format!("erc20:{text}"),
     };
     let cause = match Asset::read(&id) {
-        Ok(asset) | Err(Misspelt::Case(asset)) => return Ok(asset),
+        Ok(asset) | Err(SpellingError::Case(asset)) => return Ok(asset),
         Err(error) if id.contains(':') => error.to_string(),
         Err(_) => match units.asset_named(text) {
             Ok(asset) => return Ok(asset),

@@ -3,14 +3,7 @@
 use std::sync::Arc;
 
 use base64::prelude::*;
-use quorate_policy::{
-    document::PolicyHash,
-    internal::address_book::{
-        AddressListEntry, AddressRecord, Header, ListId, Recipient, RecordKind, Removal,
-    },
-    records::RecordId,
-    statement::{SignedStatement, Statement, signed_hash},
-};
+use quorate_policy::{document::{PolicyHash, address_book::{entry::{AddressListEntry, Recipient}, record::{Header, RecordKind, Removal}}, address_list::ListId}, records::{addresses::AddressRecord, RecordId}, statement::{SignedStatement, Statement, signed_hash}};
 use quorate_proto::v1::{self, FailureCode};
 use serde::Deserialize;
 use serde_json::json;

@@ -4,12 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::try_join_all;
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::{
-    approval::Decision,
-    internal::passkeys::{MAX_BATCH, challenge_of, sign_batch},
-    passkey::AssertionError,
-    statement::{SignedStatement, Statement},
-};
+use quorate_policy::{approval::Decision, statement::{batch::{MAX_BATCH, challenge_of}, signing::sign_batch, SignedStatement, Statement}, passkey::AssertionError};
 use serde::Deserialize;
 use serde_json::json;
 

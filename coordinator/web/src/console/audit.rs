@@ -1,11 +1,11 @@
 //! Audit entries for sign-ins and sign-outs.
 
-use quorate_audit::{Entry, Kind};
+use quorate_audit::{AuditEntry, Kind};
 
 use super::{sessions::Holder, visit::Guest};
 use crate::http::Problem;
 
-fn from(guest: &Guest, entry: Entry) -> Entry {
+fn from(guest: &Guest, entry: AuditEntry) -> AuditEntry {
     entry.with("source_ip", guest.remote.map(|remote| remote.0.to_string()))
 }
 

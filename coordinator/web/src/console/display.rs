@@ -10,15 +10,7 @@ use quorate_coordinator_store::{
     state::State,
     store::search::{Payment, Transfer},
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain, Kind},
-    document::{Clause, Document, Requirement, Wallet},
-    id::WalletId,
-    internal::{deposit::wallet_id, format_amount, implementation, kind_class, network_unit},
-    reading::Labels,
-    time::{Period, format_utc},
-};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain, Kind, implementation, kind_class}, document::{Clause, Document, Requirement, Wallet, units::format::{format_amount, network_unit}}, id::WalletId, wallet_selector::wallet_id, labels::Labels, time::{Period, format_utc}};
 
 use super::text::Text;
 

@@ -2,7 +2,7 @@
 
 use quorate_coordinator_engine::api::books::{ListedRow, MAX_ROWS, RowFilter};
 use quorate_coordinator_store::store::search::Search;
-use quorate_policy::chain::{Address, Misspelt};
+use quorate_policy::chain::{Address, SpellingError};
 use quorate_proto::books::{Row, RowKind};
 
 use super::{
@@ -38,7 +38,7 @@ fn conditions(search: &Search) -> Option<(RowFilter, Vec<&Search>)> {
 
     let mut amounts = Vec::new();
     if let Some(text) = &search.text {
-        if let Ok(address) | Err(Misspelt::Case(address)) = Address::read(text) {
+        if let Ok(address) | Err(SpellingError::Case(address)) = Address::read(text) {
             if search.recipient.is_some_and(|recipient| recipient != address) {
                 return None;
             }

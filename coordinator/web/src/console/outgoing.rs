@@ -7,23 +7,8 @@ use quorate_coordinator_store::{
     state::State,
     store::search::{Payment, Transfer},
 };
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    document::Wallet,
-    intent::SignedIntent,
-    internal::{
-        deposit::{WalletSelector, children_of},
-        implementation, token_accounts, token_address,
-    },
-};
-use quorate_proto::{
-    books::RowKind,
-    internal::{
-        quotes::ReceivedAmount,
-        states::{Stateful as _, TransferState},
-    },
-    v1,
-};
+use quorate_policy::{chain::{Address, Asset, Chain, implementation, token_accounts, token_address}, document::{Wallet, children::children_of}, intent::SignedIntent, wallet_selector::WalletSelector};
+use quorate_proto::{books::RowKind, v1::{ReceivedAmount, self}, states::{Stateful as _, TransferState}};
 
 use super::{display, run_blocking, visit::Visit};
 use crate::http::Problem;

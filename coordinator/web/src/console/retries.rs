@@ -4,16 +4,8 @@
 
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::transfer_machine::UnknownReason;
-use quorate_policy::{
-    chain::Chain,
-    intent::{Intent, SignedIntent},
-    internal::transfers::{MAX_ROUNDS, RoundKey, relayer_of},
-    time::format_utc,
-};
-use quorate_proto::{
-    internal::closings::TransferClosing,
-    v1::{self, FailureCode},
-};
+use quorate_policy::{chain::Chain, intent::{Intent, SignedIntent}, payload::{MAX_ROUNDS, RoundKey}, document::relayer::relayer_of, time::format_utc};
+use quorate_proto::v1::{TransferClosing, self, FailureCode};
 use serde::Deserialize;
 use serde_json::json;
 

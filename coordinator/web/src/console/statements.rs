@@ -3,11 +3,7 @@
 
 use quorate_coordinator_engine::collection::{Collection, Subject, unfreeze_statement};
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::{
-    approval::Decision,
-    internal::address_book::AddressRecord,
-    statement::{Common, Freeze, PolicyConsent, SignedStatement, Statement, Suspend, signed_hash},
-};
+use quorate_policy::{approval::Decision, records::addresses::AddressRecord, statement::{StatementHeader, Freeze, PolicyConsent, SignedStatement, Statement, Suspend, signed_hash}};
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
@@ -88,7 +84,7 @@ pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
 }
 
 /// Builds the statement with which a person consents to a change.
-async fn consent(visit: &Visit, change: &Collection, common: Common) -> Result<Statement, Problem> {
+async fn consent(visit: &Visit, change: &Collection, common: StatementHeader) -> Result<Statement, Problem> {
     Ok(match &change.subject {
         Subject::Unfreeze(freezes) => unfreeze_statement(freezes, common),
         Subject::Policy { version, .. } => Statement::Policy(PolicyConsent {

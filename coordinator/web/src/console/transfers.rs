@@ -6,20 +6,7 @@
 use std::{fmt::Display, time::Duration};
 
 use quorate_coordinator_engine::clock;
-use quorate_policy::{
-    chain::Asset,
-    document::{Effect, Rule},
-    id::WalletId,
-    intent::Intent,
-    internal::{
-        deposit::wallet_id,
-        escalation_rules, format_amount, lifetime_with_delay,
-        passkeys::{authorize, transfer_challenge},
-        pasted::{PastedAddress, pasted_recipient},
-        transfers::{self, PrepareError, TransferIntent},
-    },
-    reading::Labels,
-};
+use quorate_policy::{chain::Asset, document::{Effect, Rule, units::format::format_amount, relayer::relayer_of}, id::WalletId, intent::Intent, wallet_selector::wallet_id, rule_keys::escalation_rules, lifetime::lifetime_with_delay, transfers::{initiation::{authorize, transfer_challenge}, terms}, pasted::PastedAddress, prepare::{pasted_recipient, self, PrepareError}, payload::TransferIntent, labels::Labels};
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
@@ -88,7 +75,7 @@ impl Visit {
         wallet
             .parse::<WalletId>()
             .is_ok_and(|id| sets.any(|set| set.is_none_or(|set| set.contains(&id))))
-            && transfers::relayer_of(self.document(), wallet).is_some()
+            && relayer_of(self.document(), wallet).is_some()
     }
 }
 
@@ -103,7 +90,7 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     let prepared = PastedAddress::parse(&recipient)
         .map_err(PrepareError::Recipient)
         .and_then(|pasted| pasted_recipient(document, &wallet, &amount, &pasted))
-        .and_then(|to| transfers::prepare(document, &wallet, &amount, &to.to_string(), &fee_cap));
+        .and_then(|to| prepare::prepare(document, &wallet, &amount, &to.to_string(), &fee_cap));
     let prepared = prepared.map_err(|error| {
         let field = match error {
             PrepareError::Amount(_) => "amount",
@@ -138,7 +125,7 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     let lifetime = lifetime_with_delay(LIFETIME, rules, &intent.wallet, &intent.initiator);
 
     let wallet = display::wallet(document, &intent.wallet);
-    let fee_cap = wallet.map(|wallet| transfers::fee_cap(wallet, &transfer));
+    let fee_cap = wallet.map(|wallet| terms::fee_cap(wallet, &transfer));
     let labels = Labels::new(document).with_address_book(created_ms);
     Ok(json(&json!({
         "cluster": intent.cluster_id,

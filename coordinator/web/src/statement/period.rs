@@ -1,10 +1,7 @@
 //! The period of a statement, and the time zone of its days.
 
 use jiff::{Timestamp, fmt::temporal::DateTimeParser, tz::TimeZone};
-use quorate_policy::{
-    internal::parse_instant,
-    time::{MAX_INSTANT_MS, parse_utc},
-};
+use quorate_policy::time::{instant::parse_instant, MAX_INSTANT_MS, parse_utc};
 
 use super::ScopeError;
 

@@ -1,10 +1,6 @@
 //! The wallet, asset and period of a statement.
 
-use quorate_policy::{
-    chain::{Asset, Chain},
-    document::Document,
-    internal::{Units, deposit::WalletSelector, network_unit},
-};
+use quorate_policy::{chain::{Asset, Chain}, document::{Document, units::{Units, format::network_unit}}, wallet_selector::WalletSelector};
 
 use super::{Period, Zone};
 

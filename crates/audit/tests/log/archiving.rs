@@ -1,7 +1,6 @@
 //! Moving old entries to archives.
 
-use audit::internal::archive;
-use audit::{Error, Query, Reader};
+use audit::{archive, Error, Query, Reader};
 
 use super::cosigning::{ask, witness};
 use super::*;

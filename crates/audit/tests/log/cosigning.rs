@@ -1,17 +1,17 @@
 //! Witnesses and proofs.
 
-use audit::{Checkpoint, Cosignature, Error, Invalid, Offer, Proof, Refusal, Witness};
+use audit::{Checkpoint, Cosignature, Error, Invalid, Offer, Proof, CosigningRefusal, Witness};
 
 use super::*;
 
 /// Runs one cosigning round through the text formats.
-pub(super) fn ask(log: &Log, witness: &Witness) -> Result<Cosignature, Refusal> {
+pub(super) fn ask(log: &Log, witness: &Witness) -> Result<Cosignature, CosigningRefusal> {
     let offer = |held: Option<&Checkpoint>| {
         let offer = log.offer(&log.checkpoint(), held).unwrap();
         witness.cosign(&offer.to_string().parse().unwrap(), &trust(), 5000)
     };
     let cosignature = match offer(None) {
-        Err(Refusal::Stale { held }) => offer(held.as_deref()),
+        Err(CosigningRefusal::Stale { held }) => offer(held.as_deref()),
         other => other,
     }?;
     log.cosigned(&cosignature.to_string().parse()?, &trust())?;
@@ -27,7 +27,7 @@ pub(super) fn witness(node: u8) -> (TempDir, Log, Witness) {
 async fn events(log: &Log) -> Vec<String> {
     log.flush().await.unwrap();
     let reader = log.reader().unwrap();
-    let event = |record: audit::Record| record.entry.text("event").unwrap().to_owned();
+    let event = |record: audit::IndexedEntry| record.entry.text("event").unwrap().to_owned();
     reader.entries(0).map(Result::unwrap).map(event).collect()
 }
 
@@ -91,17 +91,17 @@ async fn a_log_that_was_rolled_back_is_never_cosigned_again() {
     fill(&log, 5..9).await;
     ask(&log, &node).unwrap();
     let back = open(before.path(), 1);
-    assert_eq!(ask(&back, &node), Err(Refusal::Shrink { first: true }));
+    assert_eq!(ask(&back, &node), Err(CosigningRefusal::Shrink { first: true }));
     drop((node, own));
     let own = open(folder.path(), 2);
     let node = Witness::open(&own).unwrap();
     assert!(matches!(Witness::open(&own), Err(Error::Locked(_))));
     for more in [100..104, 104..110] {
         fill(&back, more).await;
-        assert_eq!(ask(&back, &node), Err(Refusal::Fork { first: false }));
+        assert_eq!(ask(&back, &node), Err(CosigningRefusal::Fork { first: false }));
     }
     assert_eq!((node.forks(), node.held()), (vec![log.origin().clone()], vec![log.checkpoint()]));
-    let evidence = &audit::Held::read_all(folder.path()).unwrap()[0].dir;
+    let evidence = &audit::WitnessedLog::read_all(folder.path()).unwrap()[0].dir;
     let read = |name| fs::read_to_string(evidence.join(name)).unwrap();
     assert_eq!(read("fork-held"), log.checkpoint().to_string());
     assert_eq!(read("fork-offer").parse::<Offer>().unwrap().checkpoint().size(), 5);
@@ -118,7 +118,7 @@ async fn a_relay_cannot_frame_a_log() {
     let old = log.offer(&log.checkpoint(), None).unwrap();
     fill(&log, 3..7).await;
     let held = ask(&log, &node).unwrap();
-    assert!(matches!(node.cosign(&old, &trust(), 0), Err(Refusal::Stale { .. })));
+    assert!(matches!(node.cosign(&old, &trust(), 0), Err(CosigningRefusal::Stale { .. })));
     let again = log.offer(old.checkpoint(), Some(held.checkpoint())).unwrap();
     assert_eq!(node.cosign(&again, &trust(), 0).unwrap().checkpoint().size(), 7);
 
@@ -127,7 +127,7 @@ async fn a_relay_cannot_frame_a_log() {
     let mut spoiled = serde_json::to_value(&offer).unwrap();
     spoiled["proof"].as_array_mut().unwrap().pop();
     let refusal = node.cosign(&spoiled.to_string().parse().unwrap(), &trust(), 0);
-    assert!(matches!(refusal, Err(Refusal::Invalid(_))));
+    assert!(matches!(refusal, Err(CosigningRefusal::Invalid(_))));
     let made_up = held.checkpoint().to_string().replace("\n7\n", "\n70\n");
     assert!(log.offer(&log.checkpoint(), Some(&made_up.parse().unwrap())).is_err());
     assert_eq!(node.forks(), []);
@@ -143,7 +143,7 @@ fn only_other_nodes_of_the_cluster_count() {
         assert!(matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_)))), "{party}");
     }
     let ((_other, outsider), node) = (fresh(4), witness(2));
-    assert!(matches!(ask(&outsider, &node.2), Err(Refusal::Invalid(Invalid::Untrusted(_)))));
+    assert!(matches!(ask(&outsider, &node.2), Err(CosigningRefusal::Invalid(Invalid::Untrusted(_)))));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn new_logs_cannot_evict_witness_state() {
         let offer = log.offer(&log.checkpoint(), None).unwrap();
         node.cosign(&offer, &trust(), 0).err()
     });
-    assert_eq!(answers.flatten().collect::<Vec<_>>(), [Refusal::TooManyLogs]);
+    assert_eq!(answers.flatten().collect::<Vec<_>>(), [CosigningRefusal::TooManyLogs]);
     let (_dir, log) = fresh(1);
     ask(&log, &node).unwrap();
     assert_eq!(node.held().len(), 65);

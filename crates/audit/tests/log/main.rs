@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use audit::{Entry, Kind, Log, LogKey, Options, Trust};
+use audit::{AuditEntry, Kind, Log, LogKey, Options, Trust};
 use ed25519_dalek::{Signer as _, SigningKey};
 use tempfile::TempDir;
 
@@ -60,8 +60,8 @@ fn request(n: u64) -> [u8; 32] {
     [u8::try_from(n % 100).unwrap(); 32]
 }
 
-fn entry(n: u64) -> Entry {
-    Entry::new(Kind::SHARE, 1000 * n).request(request(n)).with("n", n)
+fn entry(n: u64) -> AuditEntry {
+    AuditEntry::new(Kind::SHARE, 1000 * n).request(request(n)).with("n", n)
 }
 
 async fn fill(log: &Log, range: Range<u64>) {

@@ -19,7 +19,7 @@ async fn searches_find_the_same_with_and_without_the_index() {
     let (dir, log) = fresh(1);
     fill(&log, 0..600).await;
     // The clock has jumped back.
-    log.append(Entry::new(Kind::new("later"), 300_500).actor("ann").with("note", "Say \"Grüße\""));
+    log.append(AuditEntry::new(Kind::new("later"), 300_500).actor("ann").with("note", "Say \"Grüße\""));
     drop(log);
     let index = dir.path().join("index");
     let whole = fs::read(&index).unwrap();
@@ -98,14 +98,14 @@ fn oversized_details_are_truncated_and_listed() {
     let long = "é".repeat(40_000);
     let deep = (0..200).fold(json!(1), |inner, _| json!([inner]));
     let whole = entry(1).with("data", long.as_str()).with("deep", deep);
-    let read = Entry::parse(&whole.to_bytes()).unwrap();
+    let read = AuditEntry::parse(&whole.to_bytes()).unwrap();
     assert_eq!((&read.details["n"], read.request), (&json!(1), whole.request));
     assert!(long.starts_with(read.text("data").unwrap()));
     let hash = hex::encode(Sha256::digest(format!("\"{long}\"")));
     assert_eq!(read.cut["details.data"], json!({"bytes": 80_002, "sha256": hash}));
     assert!(read.cut.contains_key("details.deep"));
-    let later = Entry::parse(br#"{"v":2,"at_ms":1,"kind":"new","more":[]}"#);
-    assert_eq!(later, Ok(Entry::new(Kind::new("new"), 1)));
+    let later = AuditEntry::parse(br#"{"v":2,"at_ms":1,"kind":"new","more":[]}"#);
+    assert_eq!(later, Ok(AuditEntry::new(Kind::new("new"), 1)));
 }
 
 proptest! {
@@ -113,13 +113,13 @@ proptest! {
     #[test]
     fn every_entry_fits(word in 0..20_000_usize, sizes in prop::collection::vec((0..3000_usize, 0..3000_usize), 0..12)) {
         let costly = |length| "\u{1}".repeat(length);
-        let mut whole = Entry::new(Kind::new(&costly(word)), u64::MAX).actor(costly(word)).request([1; 32]);
+        let mut whole = AuditEntry::new(Kind::new(&costly(word)), u64::MAX).actor(costly(word)).request([1; 32]);
         for (key, value) in sizes {
             whole = whole.with(&costly(key), costly(value));
         }
         let bytes = whole.to_bytes();
         prop_assert!(bytes.len() <= MAX_ENTRY);
-        let read = Entry::parse(&bytes).unwrap();
+        let read = AuditEntry::parse(&bytes).unwrap();
         prop_assert_eq!(read == whole, read.cut.is_empty());
     }
 }
@@ -127,7 +127,7 @@ proptest! {
 #[tokio::test]
 async fn exports_escape_user_input() {
     let (_dir, log) = fresh(1);
-    let entry = Entry::new(Kind::SIGN_IN, 1_679_315_147_050).actor("=cmd()");
+    let entry = AuditEntry::new(Kind::SIGN_IN, 1_679_315_147_050).actor("=cmd()");
     let entry = entry.with("outcome", "refused").with("source_ip", "192.0.2.1");
     log.append(entry.with("reason", "a,\"b\"\r\n;@c"));
     log.flush().await.unwrap();
@@ -152,9 +152,9 @@ async fn exports_escape_user_input() {
 async fn an_id_that_begins_with_zeros_reads_no_entries_without_a_request() {
     let (dir, log) = fresh(1);
     for _ in 0..256 {
-        log.append(Entry::new(Kind::CLOCK, 5000));
+        log.append(AuditEntry::new(Kind::CLOCK, 5000));
     }
-    log.append(Entry::new(Kind::SHARE, 5000).request([0; 32]));
+    log.append(AuditEntry::new(Kind::SHARE, 5000).request([0; 32]));
     drop(log);
     Reader::open(dir.path()).unwrap().verify().unwrap();
     // Remove the bundle, so that reading those entries would fail.

@@ -17,7 +17,7 @@ use quorate_policy::{
     },
     time::format_utc,
 };
-use quorate_relayer::internal::{Allowance, AllowanceList, Allowances, Initiator};
+use quorate_relayer::{Allowance, AllowanceList, Allowances, Initiator};
 use serde_json::{Value, json};
 
 use super::transfer::{active_policy, open_initiator};

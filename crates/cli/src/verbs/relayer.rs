@@ -8,7 +8,7 @@ use std::path::Path;
 
 use quorate_node_cli::{config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
-use quorate_relayer::internal::{self as relayer, Config, Initiator, RunError};
+use quorate_relayer::{self as relayer, Config, Initiator, RunError};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 

@@ -9,7 +9,7 @@ use quorate_policy::{
     document::Document,
     internal::{Units, format_amount, network_unit},
 };
-use quorate_relayer::internal::{
+use quorate_relayer::{
     ChainReserves, FundedAddresses, Initiator, PendingSignature, ProofOutcome, RESERVES_STATEMENT,
     ReserveProof, ReserveReport, is_provable,
 };

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration};
 use quorate_client::TransferState;
 use quorate_node_cli::{config::ConfigFile, service};
 use quorate_policy::time::format_utc;
-use quorate_relayer::internal::{
+use quorate_relayer::{
     AnomalyRule, FlaggedRequest, RiskGate, RiskGateError, RiskGateSettings, RiskReplay,
     RiskReplayQuery, RiskRules,
 };

@@ -9,7 +9,7 @@ use std::{
 
 use quorate_client::order::DEFAULT_LIFETIME;
 use quorate_node_cli::{service, signals::StopSignals};
-use quorate_relayer::internal::{RpcServer, RpcServerError, RpcServerSettings};
+use quorate_relayer::{RpcServer, RpcServerError, RpcServerSettings};
 use quorate_service::internal::{SecretOwner, check_secret};
 use zeroize::Zeroizing;
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_client::Client;
-use quorate_policy::{chain::Chain, internal::deposit::wallet_id};
+use quorate_policy::{chain::Chain, wallet_selector::wallet_id};
 
 use crate::chains::{
     driver::{Account, Driver, DriverFactory},

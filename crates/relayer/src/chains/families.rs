@@ -1,6 +1,6 @@
 //! The driver and the error table of each chain family.
 
-use quorate_policy::{chain::Chain, internal::implementation};
+use quorate_policy::chain::{Chain, implementation};
 
 use crate::chains::{
     driver::DriverFactory,

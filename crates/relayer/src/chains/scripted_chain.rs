@@ -16,12 +16,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use quorate_client::admin::Wallet;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain},
-    intent::{Intent, SignedIntent},
-    internal::transfers::TransferIntent,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, intent::{Intent, SignedIntent}, payload::TransferIntent};
 use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;

@@ -5,7 +5,7 @@ mod endpoint;
 
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
-use quorate_policy::{chain::Chain, internal::transfers::MAX_CLAIMS};
+use quorate_policy::{chain::Chain, payload::MAX_CLAIMS};
 use quorate_proto::settings::Reader;
 
 use self::defaults::ChainDefaults;

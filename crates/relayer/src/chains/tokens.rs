@@ -2,11 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    chain::{Asset, Chain},
-    document::{Document, Effect, Rule, Wallet},
-    internal::token_address,
-};
+use quorate_policy::{chain::{Asset, Chain, token_address}, document::{Document, Effect, Rule, Wallet}};
 
 /// Returns whether a rule can apply to a wallet.
 pub(crate) fn covers(rule: &Rule, wallet: &Wallet) -> bool {

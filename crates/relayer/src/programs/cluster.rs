@@ -10,17 +10,8 @@ use std::{
 
 use prost::Message as _;
 use quorate_client::{Ask, Client, Error, Fix, Options, Prepared, Stop, internal};
-use quorate_policy::{
-    document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
-    internal::transfers::report_hash,
-};
-use quorate_proto::{
-    internal::{
-        quotes::RelayerReportAdditions,
-        states::{Stateful as _, TransferState},
-    },
-    v1,
-};
+use quorate_policy::{document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent, report::report_hash};
+use quorate_proto::{v1::{RelayerReportAdditions, self}, states::{Stateful as _, TransferState}};
 use tokio::sync::Semaphore;
 
 use crate::{

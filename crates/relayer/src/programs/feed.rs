@@ -6,21 +6,8 @@ use std::{
 };
 
 use quorate_client::Error;
-use quorate_policy::{
-    amount::Amount,
-    document::Document,
-    evaluate::Code,
-    id::WalletId,
-    intent::SignedIntent,
-    internal::{
-        deposit::{WalletSelector, wallet_id},
-        transfers::{MAX_ROUNDS, RoundEnd, TransferIntent, authenticate, fee_cap},
-    },
-};
-use quorate_proto::{
-    internal::{AWAITS_REPETITION, states::TransferState},
-    v1,
-};
+use quorate_policy::{amount::Amount, document::Document, evaluate::Code, id::WalletId, intent::SignedIntent, wallet_selector::{WalletSelector, wallet_id}, payload::{MAX_ROUNDS, RoundEnd, TransferIntent}, transfers::{initiator::authenticate, terms::fee_cap}};
+use quorate_proto::{states::{AWAITS_REPETITION, TransferState}, v1};
 
 use crate::programs::{
     cluster::{Cluster, RETRY_PAUSE},

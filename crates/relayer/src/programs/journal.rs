@@ -11,7 +11,7 @@ use std::path::Path;
 
 use prost::Message as _;
 use quorate_file_guard::LostFile;
-use quorate_policy::{intent::SignedIntent, internal::transfers::Attempt};
+use quorate_policy::{intent::SignedIntent, payload::Attempt};
 use quorate_proto::v1;
 use rusqlite::{ErrorCode, OptionalExtension as _, Transaction, params};
 

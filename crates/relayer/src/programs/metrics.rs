@@ -5,41 +5,41 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use quorate_service::metrics::{Figure, Milliseconds, Scrape};
+use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 
 use crate::{
     chains::{configured::Chains, driver::Problem},
     time::now_ms,
 };
 
-const POLLED: Figure = Figure::gauge(
+const POLLED: MetricDescriptor = MetricDescriptor::gauge(
     "relayer_last_poll_time_seconds",
     "Time of the last successful poll of the coordinator",
 );
-const STANDBY: Figure = Figure::gauge("relayer_standby", "1 while another instance is active");
-const OPEN: Figure =
-    Figure::gauge("relayer_open_transfers", "Transfers that the relayer is sending or tracking");
-const BLOCKED: Figure =
-    Figure::gauge("relayer_blocked_transfers", "Transfers that cannot be sent, by problem");
-const EVENTS: Figure =
-    Figure::counter("relayer_events", "Attempts, reorgs and outcomes of rounds, by kind");
-const UP: Figure =
-    Figure::gauge("relayer_rpc_up", "1 unless the last call to an RPC endpoint has failed");
-const QUORUM: Figure = Figure::gauge("relayer_rpc_quorum", "RPC endpoints that must agree");
-const CALLS: Figure = Figure::counter("relayer_rpc_calls", "Calls to an RPC endpoint");
-const FAILURES: Figure =
-    Figure::counter("relayer_rpc_failures", "Failures after which an RPC endpoint was paused");
-const RATE: Figure =
-    Figure::gauge("relayer_rpc_call_budget", "Calls a second that an RPC endpoint may get now");
-const QUEUED: Figure =
-    Figure::gauge("relayer_rpc_queued_calls", "Calls that wait for an RPC endpoint");
-const HEIGHT: Figure = Figure::gauge("relayer_chain_height", "Highest block that a quorum has");
-const FINAL_HEIGHT: Figure =
-    Figure::gauge("relayer_chain_final_height", "Highest block that is final at a quorum");
-const FEE_RATE: Figure =
-    Figure::gauge("relayer_chain_fee_rate", "Market fee rate, in the unit of min_fee_rate");
-const STALLED: Figure =
-    Figure::gauge("relayer_chain_stalled", "1 while the chain has no new block");
+const STANDBY: MetricDescriptor = MetricDescriptor::gauge("relayer_standby", "1 while another instance is active");
+const OPEN: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_open_transfers", "Transfers that the relayer is sending or tracking");
+const BLOCKED: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_blocked_transfers", "Transfers that cannot be sent, by problem");
+const EVENTS: MetricDescriptor =
+    MetricDescriptor::counter("relayer_events", "Attempts, reorgs and outcomes of rounds, by kind");
+const UP: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_rpc_up", "1 unless the last call to an RPC endpoint has failed");
+const QUORUM: MetricDescriptor = MetricDescriptor::gauge("relayer_rpc_quorum", "RPC endpoints that must agree");
+const CALLS: MetricDescriptor = MetricDescriptor::counter("relayer_rpc_calls", "Calls to an RPC endpoint");
+const FAILURES: MetricDescriptor =
+    MetricDescriptor::counter("relayer_rpc_failures", "Failures after which an RPC endpoint was paused");
+const RATE: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_rpc_call_budget", "Calls a second that an RPC endpoint may get now");
+const QUEUED: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_rpc_queued_calls", "Calls that wait for an RPC endpoint");
+const HEIGHT: MetricDescriptor = MetricDescriptor::gauge("relayer_chain_height", "Highest block that a quorum has");
+const FINAL_HEIGHT: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_chain_final_height", "Highest block that is final at a quorum");
+const FEE_RATE: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_chain_fee_rate", "Market fee rate, in the unit of min_fee_rate");
+const STALLED: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_chain_stalled", "1 while the chain has no new block");
 
 /// A counted event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,7 +117,7 @@ impl Metrics {
         // Deposit addresses are unbounded, so they count under their wallet.
         let mut wallets: BTreeMap<&str, AccountLoad> = BTreeMap::new();
         for (account, load) in &state.accounts {
-            let total = wallets.entry(quorate_policy::internal::deposit::wallet_id(account));
+            let total = wallets.entry(quorate_policy::wallet_selector::wallet_id(account));
             let total = total.or_default();
             total.open = total.open.saturating_add(load.open);
             for (problem, count) in &load.blocked {

@@ -23,7 +23,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{chain::Asset, initiator::InitiatorKey, internal::transfers::relayers};
+use quorate_policy::{chain::Asset, initiator::InitiatorKey, document::relayer::relayers};
 use tokio::{
     sync::{Notify, mpsc},
     task::JoinSet,

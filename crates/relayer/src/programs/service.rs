@@ -5,12 +5,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use quorate_client::Error;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::internal::bounded;
-use quorate_service::{
-    internal::report_tls_files,
-    metrics::{Exporter, Scrape},
-    systemd,
-};
+use quorate_proto::bounded;
+use quorate_service::{metrics::{tls::report_tls_files, Exporter, Scrape}, systemd};
 
 use crate::{
     chains::configured::Chains,

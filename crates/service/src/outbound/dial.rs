@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_proto::internal::tcp::connect_any;
+use quorate_proto::tcp::connect_any;
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::{TlsConnector, client::TlsStream};

@@ -4,10 +4,7 @@
 
 use std::path::Path;
 
-use quorate_proto::{
-    internal::{bounded, text},
-    settings::check_readable,
-};
+use quorate_proto::{bounded, text, settings::check_readable};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 

@@ -6,10 +6,7 @@
 mod listener;
 
 use quorate_audit::Kind;
-use quorate_proto::{
-    channel::{dial::DialError, identity::Leaf},
-    internal::HandshakeRefusal,
-};
+use quorate_proto::channel::{dial::DialError, identity::Leaf, event::HandshakeRefusal};
 
 use super::{Recorder, lock};
 

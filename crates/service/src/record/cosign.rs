@@ -14,9 +14,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_audit::{
-    Checkpoint, Cosignature, Kind, Offer, Origin, Party, Witness, internal::CosigningRefusal,
-};
+use quorate_audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Witness, CosigningRefusal};
 use quorate_proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
 use super::{Health, OpenLog, Recorder, lock, prove};

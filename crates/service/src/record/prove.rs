@@ -1,7 +1,7 @@
 //! Finds the audit entries about one request, and proves that each is in the log.
 
 use quorate_audit::{Kind, Log};
-use quorate_proto::{internal::OLDEST_ENTRY, v1::LogProofs};
+use quorate_proto::{convert::OLDEST_ENTRY, v1::LogProofs};
 
 /// An upper bound on the wire overhead per proof, in bytes.
 const FRAMING: usize = 8;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_proto::{internal::disk::with_suffix, settings::Reader};
+use quorate_proto::{disk::with_suffix, settings::Reader};
 
 use crate::sinks;
 

@@ -14,7 +14,7 @@ use std::{
 };
 
 use quorate_audit::{Cursor, Error, Reader};
-use quorate_proto::internal::{bounded, disk::write_and_rename};
+use quorate_proto::{bounded, disk::write_and_rename};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The maximum size of either file, in bytes.

@@ -6,11 +6,7 @@
 
 use std::{io, time::Duration};
 
-use quorate_audit::{
-    Kind, Origin,
-    export::{Format, is_failure},
-    internal::IndexedEntry,
-};
+use quorate_audit::{Kind, Origin, export::{Format, is_failure}, IndexedEntry};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_util::either::Either;
 

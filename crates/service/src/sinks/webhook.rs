@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_audit::{Origin, export::Format, internal::IndexedEntry};
-use quorate_proto::internal::bounded;
+use quorate_audit::{Origin, export::Format, IndexedEntry};
+use quorate_proto::bounded;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
@@ -86,7 +86,8 @@ impl Key {
 }
 
 /// Returns the value of `webhook-signature` for `content`, which is `ID.TIMESTAMP.BODY`.
-pub(crate) fn signatures(keys: &[Key], endpoint_id: Option<&str>, content: &str) -> String {
+#[must_use]
+pub fn signatures(keys: &[Key], endpoint_id: Option<&str>, content: &str) -> String {
     let mut all: Vec<_> = keys.iter().map(|key| key.sign("v1a", content.as_bytes())).collect();
     if let Some(endpoint_id) = endpoint_id {
         let digest = Sha256::digest(format!("{endpoint_id}.{content}"));

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_audit::{Cursor, Error, Log, internal::IndexedEntry};
+use quorate_audit::{Cursor, Error, Log, IndexedEntry};
 
 use super::{
     Failure, Outlet, Sink,

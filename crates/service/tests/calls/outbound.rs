@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use service::internal::caller_with_limit;
+use service::outbound::large::caller_with_limit;
 use service::outbound::{CallError, Caller, MAX_ANSWER, Target};
 
 use crate::server::{Action, Server, certify, status};

@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use quorate_audit::{Entry, Kind};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_proto::settings::Reader;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
@@ -16,8 +16,8 @@ use crate::{
 const TRANSFER: [u8; 32] = [0xab; 32];
 const CONSOLE: &str = "console = 'https://pay.example.com/'";
 
-fn entry(event: &str) -> Entry {
-    Entry::new(Kind::REQUEST, AT_MS).request(TRANSFER).actor("backend").with("event", event)
+fn entry(event: &str) -> AuditEntry {
+    AuditEntry::new(Kind::REQUEST, AT_MS).request(TRANSFER).actor("backend").with("event", event)
 }
 
 /// Appends every payment event, between entries that are not payment events.
@@ -37,7 +37,7 @@ async fn append_events(host: &Host, text: &str) {
         host.log.append(payment);
         host.log.append(entry("release"));
     }
-    host.log.append(Entry::new(Kind::SIGN_IN, AT_MS).with("event", "payment-final"));
+    host.log.append(AuditEntry::new(Kind::SIGN_IN, AT_MS).with("event", "payment-final"));
     host.log.flush().await.unwrap();
 }
 
@@ -51,7 +51,7 @@ async fn stalls_and_recoveries_reach_webhooks_and_chat() {
     for format in ["payments", "slack"] {
         let (host, server) = (Host::new(), Server::start([], None).await);
         for (event, has_quorum) in [("watcher-stalled", false), ("watcher-recovered", true)] {
-            let alert = Entry::new(Kind::ALERT, AT_MS).with("event", event);
+            let alert = AuditEntry::new(Kind::ALERT, AT_MS).with("event", event);
             host.log.append(alert.with("has_quorum", has_quorum));
         }
         host.log.flush().await.unwrap();
@@ -69,11 +69,11 @@ async fn stalls_and_recoveries_reach_webhooks_and_chat() {
 #[tokio::test]
 async fn deposits_and_alerts_are_events_without_a_console_link() {
     let (host, server) = (Host::new(), Server::start([], None).await);
-    let deposit = Entry::new(Kind::DEPOSIT, AT_MS).with("event", "deposit-confirmed");
+    let deposit = AuditEntry::new(Kind::DEPOSIT, AT_MS).with("event", "deposit-confirmed");
     host.log.append(
         deposit.with("movement", "ab").with("confirmations", 6).with("marks", ["lookalike"]),
     );
-    host.log.append(Entry::new(Kind::ALERT, AT_MS).with("event", "outflow-unsigned"));
+    host.log.append(AuditEntry::new(Kind::ALERT, AT_MS).with("event", "outflow-unsigned"));
     host.log.flush().await.unwrap();
     caught_up(&host.hook(&server, &format!("format = 'payments'\n{CONSOLE}"))).await;
     let bodies = bodies(&server);

@@ -5,7 +5,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_audit::{Entry, Kind, Log, LogKey, Options};
+use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options};
 use quorate_proto::settings::Reader;
 use quorate_testkit::files::write_private;
 use quorate_testkit::http::StubRequest;
@@ -47,8 +47,8 @@ impl Host {
     async fn append(&self, numbers: Range<u64>) {
         for n in numbers {
             let entry = match n % 2 {
-                0 => Entry::new(Kind::SIGN_IN, AT_MS).with("outcome", "refused"),
-                _ => Entry::new(Kind::FREEZE, AT_MS),
+                0 => AuditEntry::new(Kind::SIGN_IN, AT_MS).with("outcome", "refused"),
+                _ => AuditEntry::new(Kind::FREEZE, AT_MS),
             };
             self.log.append(entry.with("n", n).with("note", NOTE));
         }
@@ -314,7 +314,7 @@ async fn a_sink_never_skips_archived_entries_unless_it_is_new() {
     host.append(0..2).await;
     caught_up(&host.start(file)).await;
     host.append(2..600).await;
-    quorate_audit::internal::archive(host.log.dir(), &host.path("archive"), 600, &mut || ())
+    quorate_audit::archive(host.log.dir(), &host.path("archive"), 600, &mut || ())
         .unwrap();
     std::fs::remove_file(host.path("lines")).unwrap();
     let sinks = host.start(file);

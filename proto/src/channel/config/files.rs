@@ -124,7 +124,7 @@ fn read(file: FileKind, path: &Path) -> Result<Vec<u8>, ConfigError> {
 
     match u64::try_from(length) {
         // Editors may save PEM as UTF-16 or with a byte-order mark; the parser needs plain UTF-8.
-        Ok(length) if length <= MAX_FILE => Ok(crate::internal::text::to_utf8(bytes)),
+        Ok(length) if length <= MAX_FILE => Ok(crate::text::to_utf8(bytes)),
         _ => Err(ConfigError::TooLarge(file)),
     }
 }

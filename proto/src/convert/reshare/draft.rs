@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::{keys::PublicKeyPackage, roster::Roster};
-use quorate_policy::{
-    internal::CommitteeMember,
-    statement::{Plan, reshare::ReshareKey},
-};
+use quorate_policy::statement::{reshare::{CommitteeMember, ReshareKey}, Plan};
 
 use super::{PlanError, by_number, key_ref, seats};
 

@@ -4,8 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use quorate_audit::Kind;
-use quorate_audit::internal::AuditEntry;
+use quorate_audit::{Kind, AuditEntry};
 
 use super::AuditLog;
 use crate::engine::inbox::{list_files, open_folder, read_file, write_file};

@@ -20,7 +20,7 @@ use quorate_core::roster::{Member, Roster};
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::time::{NowExt as _, TimeSpan, WallTime};
-use quorate_proto::internal::states::CeremonyStage;
+use quorate_proto::states::CeremonyStage;
 use quorate_proto::v1::{DkgCertificate, DkgProgress, FailureCode, StartDkg};
 use rand_core::UnwrapErr;
 

@@ -35,7 +35,7 @@ use quorate_node_state::time::TimeSpan;
 use quorate_policy::governance::MAX_STATEMENTS;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::array;
-use quorate_proto::internal::states::CeremonyStage;
+use quorate_proto::states::CeremonyStage;
 use quorate_proto::limits;
 use quorate_proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,

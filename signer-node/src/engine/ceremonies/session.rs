@@ -14,7 +14,7 @@ use quorate_core::session::{Effects, Inbound, Outbound, Ready, Session, Step, Wr
 use quorate_core::{Error, Fault, Rejection};
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::states::CeremonyStage;
+use quorate_proto::states::CeremonyStage;
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 use tokio::sync::{MutexGuard, mpsc};
 

@@ -14,7 +14,7 @@ use quorate_core::id::KeyId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::time::WallTime;
-use quorate_proto::internal::disk::{with_suffix, write_and_rename};
+use quorate_proto::disk::{with_suffix, write_and_rename};
 use rustix::fs::{Mode, OFlags};
 
 /// Maximum file size in bytes: enough for far more keys than a node may have.

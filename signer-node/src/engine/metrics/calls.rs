@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::cause::Cause;
+use quorate_proto::cause::Cause;
 use quorate_proto::v1::{FailureCode, coordinator_frame};
-use quorate_service::internal::MetricDescriptor;
-use quorate_service::metrics::{Scrape, Tally, Timings};
+use quorate_service::metrics::{MetricDescriptor, Scrape, Tally, Timings};
 
 const SIGN_CALLS: MetricDescriptor = MetricDescriptor::counter(
     "sign_calls",

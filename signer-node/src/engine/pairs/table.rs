@@ -13,7 +13,7 @@ use quorate_core::id::{NodeId, PairId};
 use quorate_core::pair::PairRecord;
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::time::WallTime;
-use quorate_proto::internal::states::PairSetupState;
+use quorate_proto::states::PairSetupState;
 use quorate_proto::v1::PairState;
 
 use super::record::{PairFailure, PairLogRecord, pair_label};

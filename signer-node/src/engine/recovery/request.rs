@@ -18,8 +18,7 @@ use prost::Message as _;
 use quorate_node_state::codec::{Malformed, Reader, Writer};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::{GovernanceAttestation, GovernanceRecord};
-use quorate_policy::records::RecordId;
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, RecordId};
 use quorate_proto::v1::{self, FailureCode};
 
 /// The extension of a request in the inbox.

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_policy::internal::catch_up::HistoryReport;
-use quorate_policy::internal::{GovernanceRecord, RecordSet};
-use quorate_policy::records::RecordId;
+use quorate_policy::records::book::catch_up::HistoryReport;
+use quorate_policy::records::{GovernanceRecord, RecordSet, RecordId};
 use quorate_proto::v1;
 
 use super::wire::{MAX_WANTED, Message, PAGE_RECORDS, Query, Reply};

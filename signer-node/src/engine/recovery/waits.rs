@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::internal::catch_up::Obstacle;
-use quorate_proto::internal::states::RecoveryStage;
+use quorate_policy::records::book::catch_up::Obstacle;
+use quorate_proto::states::RecoveryStage;
 use quorate_proto::v1::{FailureCode, RecoveryWait};
 
 use super::Recovery;

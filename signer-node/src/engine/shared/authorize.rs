@@ -16,7 +16,7 @@ use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::implementation;
+use quorate_policy::chain::implementation;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 

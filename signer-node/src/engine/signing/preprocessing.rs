@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::batch::MAX_CALLS;
+use quorate_proto::batch::MAX_CALLS;
 use quorate_proto::v1::{FillPool, PoolEntries};
 
 use crate::config::Limits;

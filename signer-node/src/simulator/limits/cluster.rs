@@ -14,11 +14,11 @@ use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::limits::proofs::Refund;
 use quorate_node_state::time::{NowExt as _, WitnessedTime};
-use quorate_policy::internal::LimitCounter;
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::limit_counter::LimitCounter;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::window_start;
-use quorate_proto::internal::ReservationProof;
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::link::ReservationProof;
+use quorate_proto::non_signing::NonSigningSubject;
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
 

@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 
 use quorate_core::testing::rng;
 use quorate_policy::amount::Amount;
-use quorate_policy::internal::QuotaShare;
-use quorate_policy::{
-    division::{Quorum, divide, passes},
-    internal::RemainingQuotas,
-};
+use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::division::{Quorum, divide, passes, RemainingQuotas};
 
 use super::WINDOW_MS;
 use super::cluster::Cluster;

@@ -7,9 +7,9 @@ use std::io::{Seek as _, Write as _};
 use std::process::Command;
 
 use quorate_policy::amount::Amount;
-use quorate_policy::internal::QuotaShare;
-use quorate_policy::internal::transfers::acknowledgement_quorum;
-use quorate_proto::internal::ReservationProof;
+use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::transfers::rounds::acknowledgement_quorum;
+use quorate_proto::link::ReservationProof;
 use quorate_testkit::skip;
 use tonic::codegen::Bytes;
 

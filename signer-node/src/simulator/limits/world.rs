@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use quorate_core::frost::Commitment;
 use quorate_node_state::id::RequestDigest;
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::quota_share::QuotaShare;
 use tonic::codegen::Bytes;
 
 use self::attack::Attack;

@@ -9,11 +9,8 @@ use quorate_node_state::governance::replication::Unaccepted;
 use quorate_node_state::governance::voting::evaluate_vote;
 use quorate_node_state::keyring::known_key::DisableReason;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::internal::KeyOperation;
-use quorate_policy::{
-    internal::GovernanceRecord,
-    records::{Origin, RecordId, Role},
-};
+use quorate_policy::governance::KeyOperation;
+use quorate_policy::records::{GovernanceRecord, Origin, RecordId, Role};
 use quorate_proto::convert::records::certificates;
 use quorate_proto::v1::Records;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::id::KeyId;
-use quorate_policy::{internal::GovernanceRecord, records::RecordId};
+use quorate_policy::records::{GovernanceRecord, RecordId};
 
 use super::governors::Draft;
 

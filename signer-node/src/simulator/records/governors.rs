@@ -5,11 +5,8 @@ use std::sync::LazyLock;
 use quorate_cluster_testkit::people::{person_tables, sign_statement, signed_document};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::{internal::GovernanceRecord, records::RecordId};
-use quorate_policy::{
-    internal::{NamedUnfreeze, StatementHeader},
-    statement::{Freeze, KeyRef, Retire, Retirement, Statement, Suspend, Unfreeze},
-};
+use quorate_policy::records::{GovernanceRecord, RecordId};
+use quorate_policy::statement::{NamedUnfreeze, StatementHeader, Freeze, KeyRef, Retire, Retirement, Statement, Suspend, Unfreeze};
 
 use super::{HOUR_MS, LIFE_MS};
 use crate::simulator::treasury::CLUSTER;

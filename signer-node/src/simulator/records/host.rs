@@ -1,6 +1,6 @@
 //! A machine of the governance model: its clocks, and the node that runs on it.
 
-use quorate_policy::internal::RecordSet;
+use quorate_policy::records::RecordSet;
 
 use super::keys::ClusterKeys;
 use super::rule::Rule;

@@ -6,12 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use quorate_core::id::KeyId;
 use quorate_node_state::governance::replication::Unaccepted;
-use quorate_policy::internal::voting::Certificate;
+use quorate_policy::records::certificate::Certificate;
 use quorate_policy::statement::StatementKind;
-use quorate_policy::{
-    internal::{GovernanceAttestation, GovernanceRecord},
-    records::{Origin, RecordId},
-};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordId};
 use quorate_proto::convert::records::record_names;
 use quorate_proto::v1::{Records, RecordsQuery};
 use tonic::codegen::Bytes;

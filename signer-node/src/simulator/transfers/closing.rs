@@ -1,6 +1,6 @@
 //! Scenarios for closing: one for each rule, the cases that must close, and the documented limits.
 
-use quorate_proto::internal::cause::Cause;
+use quorate_proto::cause::Cause;
 use quorate_proto::v1::FailureCode;
 
 use super::requests::Transfer;

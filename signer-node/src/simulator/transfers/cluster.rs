@@ -15,8 +15,8 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::idempotency::sign_acknowledgement;
 use quorate_node_state::requests::intents::SeenIntent;
 use quorate_node_state::time::{WallTime, WitnessedTime};
-use quorate_policy::internal::transfers::{ClosingCommitment, verify_closing};
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_policy::transfers::closing::{ClosingCommitment, verify_closing};
+use quorate_proto::non_signing::NonSigningSubject;
 use tonic::codegen::Bytes;
 
 use super::requests::{Request, RequestBuilder, Transfer};

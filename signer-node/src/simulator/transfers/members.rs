@@ -1,6 +1,6 @@
 //! Scenarios for changes of a key's members, in which two sharings can sign at the same time.
 
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::non_signing::NonSigningSubject;
 
 use super::rule::Rule;
 use super::script::{ScriptedRun, assert_needed, assert_violates};

@@ -5,8 +5,8 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
 use quorate_node_state::requests::sync::{decode_bindings, merge_keys};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::cause::Cause;
+use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 

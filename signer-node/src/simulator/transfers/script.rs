@@ -1,8 +1,8 @@
 //! Scripted runs for one payout, which the model chain checks as it does the random ones.
 
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::internal::transfers::RoundEnd;
-use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_policy::payload::RoundEnd;
+use quorate_proto::non_signing::NonSigningSubject;
 use tonic::codegen::Bytes;
 
 use super::chain::ModelChain;

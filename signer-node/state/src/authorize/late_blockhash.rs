@@ -5,10 +5,9 @@
 //! That holds for the whole key as long as any two sets of signers share a node that remembers it.
 
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::chain::Chain;
+use quorate_policy::chain::{Chain, implementation};
 use quorate_policy::evaluate::Approved;
-use quorate_policy::internal::implementation;
-use quorate_policy::internal::transfers::transaction_of;
+use quorate_policy::payload::transaction_of;
 use quorate_proto::v1::FailureCode;
 
 use crate::id::{RequestDigest, key_id_of};

@@ -14,10 +14,12 @@ use prost::bytes::Bytes;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::transfers::{FirstSeen, embedded_intents, obligations};
+use quorate_policy::evaluate::attempt::FirstSeen;
+use quorate_policy::transfers::initiator::embedded_intents;
+use quorate_policy::evaluate::entry::obligations;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::FirstSeenAcknowledgement;
+use quorate_proto::link::FirstSeenAcknowledgement;
 use quorate_proto::v1::FailureCode;
 
 use crate::State;

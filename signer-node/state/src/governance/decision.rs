@@ -8,8 +8,7 @@
 
 use quorate_policy::digest::{self, Tag};
 use quorate_policy::governance::Change as PolicyChange;
-use quorate_policy::internal::{GovernanceRecord, RecordSet};
-use quorate_policy::records::{Moment, Origin, RecordId};
+use quorate_policy::records::{GovernanceRecord, RecordSet, Moment, Origin, RecordId};
 
 use super::freezes::encode_action_row;
 use super::policies::encode_policy_row;

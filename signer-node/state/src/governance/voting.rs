@@ -7,12 +7,10 @@
 //! permits less. The `book` is the set of governance records that this node has accepted.
 
 use quorate_policy::governance::Change;
-use quorate_policy::internal::RecordSet;
-use quorate_policy::internal::voting::Certificate;
-use quorate_policy::records::{Moment, RecordId};
+use quorate_policy::records::{RecordSet, Moment, RecordId};
+use quorate_policy::records::certificate::Certificate;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::link::Ballot;
-use quorate_proto::v1::FailureCode;
+use quorate_proto::v1::{Ballot, FailureCode};
 
 use super::decision::Decision;
 use super::{Governance, id_bytes};

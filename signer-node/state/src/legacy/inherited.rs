@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 
 use quorate_core::id::KeyId;
 use quorate_policy::amount::Amount;
-use quorate_policy::bookings::Share;
+use quorate_policy::reservations::{Share, QuotaReservation};
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::id::WalletId;
-use quorate_policy::internal::{QuotaReservation, QuotaShare};
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::ScopeKey;
 
 use super::ledger::lowest_threshold;

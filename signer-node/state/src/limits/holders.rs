@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::QuotaHolderHistory;
+use quorate_policy::quota_holders::QuotaHolderHistory;
 
 use super::LimitState;
 use crate::governance::Governance;

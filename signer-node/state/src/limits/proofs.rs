@@ -14,10 +14,10 @@ use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::format_utc;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::{NonSigningCommitment, ReservationProof};
+use quorate_proto::link::{NonSigningCommitment, ReservationProof};
 use quorate_proto::v1::{FailureCode, Kept};
 
 use super::LimitState;

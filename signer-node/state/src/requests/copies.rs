@@ -14,11 +14,11 @@
 //! node cannot have missed anything in it by joining late or by losing its store.
 
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::transfers::MAX_ROUNDS;
+use quorate_policy::payload::MAX_ROUNDS;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::COPY_PAGE_ENTRIES;
-use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::link::{CopyCursor, CopyPage, HistoryQuery, TransferHistory};
+use quorate_proto::limits::COPY_PAGE_ENTRIES;
+use quorate_proto::cause::Cause;
+use quorate_proto::v1::{CopyCursor, CopyPage, HistoryQuery, TransferHistory};
 use sha2::{Digest as _, Sha256};
 
 use super::Requests;

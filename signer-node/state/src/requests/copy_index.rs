@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use quorate_proto::internal::link::CopyCursor;
+use quorate_proto::v1::CopyCursor;
 
 use super::intents::SeenIntent;
 use crate::id::{IdempotencyKey, RequestDigest};

@@ -5,11 +5,11 @@ use quorate_cluster_testkit::people::{
 };
 use quorate_core::id::Purpose;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::internal::voting::Certificate;
+use quorate_policy::records::certificate::Certificate;
 use quorate_policy::records::RecordId;
-use quorate_policy::statement::{Common, Freeze, Statement, Unfreeze};
-use quorate_proto::internal::link::{self, node_query, node_reply};
-use quorate_proto::v1;
+use quorate_policy::statement::{StatementHeader, Freeze, Statement, Unfreeze};
+use quorate_proto::v1::{Ballot, BallotQuery, node_query, node_reply};
+use quorate_proto::{frames, v1};
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_testkit::edit::EditText as _;
@@ -91,8 +91,8 @@ impl Cluster {
         )
     }
 
-    pub(crate) fn common(&self, name: &str, nonce: u8) -> Common {
-        Common {
+    pub(crate) fn common(&self, name: &str, nonce: u8) -> StatementHeader {
+        StatementHeader {
             cluster: "c-01".to_owned(),
             person: name.to_owned(),
             credential: "laptop".to_owned(),
@@ -123,11 +123,11 @@ impl Cluster {
     }
 
     /// Returns a node's ballot, with its vote if `vote_for` names a version.
-    pub(crate) async fn ballot(&self, node: usize, vote_for: &[u8]) -> Option<link::Ballot> {
-        let query = link::BallotQuery { vote_for: vote_for.to_vec().into() };
-        let call = link::Call::Query(node_query::Kind::Ballot(query));
-        match signer_node::internal::call(&self.engine(node), call).await? {
-            link::Answer::Reply(node_reply::Kind::Ballot(ballot)) => Some(ballot),
+    pub(crate) async fn ballot(&self, node: usize, vote_for: &[u8]) -> Option<Ballot> {
+        let query = BallotQuery { vote_for: vote_for.to_vec().into() };
+        let call = frames::Call::Query(node_query::Kind::Ballot(query));
+        match crate::engine::cluster::answer_of(&self.engine(node), call).await? {
+            frames::Answer::Reply(node_reply::Kind::Ballot(ballot)) => Some(ballot),
             _ => None,
         }
     }
@@ -159,16 +159,16 @@ impl Cluster {
         self.certify().await;
     }
 
-    pub(crate) fn freeze(&self, name: &str, nonce: u8) -> v1::Order {
+    pub(crate) fn freeze(&self, name: &str, nonce: u8) -> v1::GovernanceAction {
         let statement = Statement::Freeze(Freeze { common: self.common(name, nonce) });
-        v1::Order { statements: vec![sign_statement(&statement).encode().into()] }
+        v1::GovernanceAction { statements: vec![sign_statement(&statement).encode().into()] }
     }
 
-    pub(crate) fn unfreeze(&self, names: &[&str], nonce: u8) -> v1::Order {
+    pub(crate) fn unfreeze(&self, names: &[&str], nonce: u8) -> v1::GovernanceAction {
         let sign = |name: &&str| {
             let statement = Statement::Unfreeze(Unfreeze { common: self.common(name, nonce) });
             sign_statement(&statement).encode().into()
         };
-        v1::Order { statements: names.iter().map(sign).collect() }
+        v1::GovernanceAction { statements: names.iter().map(sign).collect() }
     }
 }

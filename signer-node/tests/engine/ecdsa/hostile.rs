@@ -406,7 +406,7 @@ async fn a86_a_freeze_while_an_entry_is_burned_withholds_the_opening() {
         cluster.open_entry(0, &late),
         async {
             pause(100).await;
-            cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await
+            cluster.call(0, Call::Action(cluster.freeze("alice", 1))).await
         },
         async {
             cluster.until_frozen(0).await;
@@ -473,7 +473,7 @@ async fn a33_an_entry_is_spent_on_nothing_that_the_policy_has_not_approved() {
     // Frozen between the rounds: no second response.
     let first = cluster.open_entry(0, &good).await.unwrap();
     let second = cluster.open_entry(1, &good).await.unwrap();
-    cluster.call(0, Call::Order(cluster.freeze("alice", 8))).await.unwrap();
+    cluster.call(0, Call::Action(cluster.freeze("alice", 8))).await.unwrap();
     let round1 = [first, second];
     assert_eq!(code(cluster.finish_entry(0, &entry, &round1).await), FailureCode::Frozen);
     cluster.finish_entry(1, &entry, &round1).await.unwrap();

@@ -1,7 +1,7 @@
 //! Renewal of pair setups: required for old ones, and signed for poisoned ones.
 
-use quorate_policy::governance::Matter;
-use quorate_policy::internal::PairSetups;
+use quorate_policy::governance::KeyOperation;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_proto::v1::FailureCode;
 use quorate_testkit::edit::EditText as _;
 
@@ -29,7 +29,7 @@ impl Cluster {
     /// The same order, by somebody else.
     fn as_signed_by(&self, person: &str, order: &[u8]) -> tonic::codegen::Bytes {
         let order = SignedStatement::decode(order).unwrap();
-        let matter = Matter::of(order.statement()).unwrap();
+        let matter = KeyOperation::of(order.statement()).unwrap();
         let statement = matter.statement(self.common(person, 8));
         let signed = SignedStatement::sign(&statement, &key(person));
         signed.unwrap().encode().into()

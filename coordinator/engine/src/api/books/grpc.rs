@@ -1,14 +1,7 @@
 //! The gRPC service `Books`.
 
-use quorate_policy::{
-    chain::{Asset, Chain},
-    document::Document,
-    internal::format_amount,
-};
-use quorate_proto::{
-    books::{PageHash, SignedAmount},
-    internal::books::{self as wire, books_server::Books},
-};
+use quorate_policy::{chain::{Asset, Chain}, document::{Document, units::format::format_amount}};
+use quorate_proto::{books::{PageHash, SignedAmount}, v1::{WalletTotalsQuery, SignedPages, NewestPage, self, AddressBalancesQuery, RowPaymentsQuery, RowPayments, AddressBalances, PagesQuery, WalletTotals, RowPayment, books_server::Books}};
 use tonic::{Request, Response, Status};
 
 use super::{ListedRow, RowFilter, WalletTotal, malformed};
@@ -17,9 +10,9 @@ use crate::api::Api;
 /// The rows of one answer. At 16 payments a row and 500 bytes a payment, it stays below 4 MiB.
 const PAYMENT_ROWS: u32 = 400;
 
-fn show_payments(listed: ListedRow) -> impl Iterator<Item = wire::RowPayment> {
+fn show_payments(listed: ListedRow) -> impl Iterator<Item = RowPayment> {
     let row_id = listed.row.id;
-    listed.references.into_iter().map(move |payment| wire::RowPayment {
+    listed.references.into_iter().map(move |payment| RowPayment {
         row_id: row_id.clone(),
         id: payment.id.as_bytes().to_vec().into(),
         is_transfer: payment.is_transfer,
@@ -28,7 +21,7 @@ fn show_payments(listed: ListedRow) -> impl Iterator<Item = wire::RowPayment> {
     })
 }
 
-fn show_total(document: &Document, total: WalletTotal) -> wire::WalletTotal {
+fn show_total(document: &Document, total: WalletTotal) -> v1::WalletTotal {
     let unit = Chain::parse(&total.chain).ok().zip(Asset::parse(&total.asset).ok());
     let text = |amount: SignedAmount| {
         let Some((chain, asset)) = unit else { return amount.to_string() };
@@ -36,7 +29,7 @@ fn show_total(document: &Document, total: WalletTotal) -> wire::WalletTotal {
         format!("{sign}{}", format_amount(document, chain, asset, amount.magnitude()))
     };
     let progress = total.progress.unwrap_or_default();
-    wire::WalletTotal {
+    v1::WalletTotal {
         wallet: total.wallet,
         chain: total.chain,
         asset: total.asset,
@@ -54,11 +47,11 @@ fn show_total(document: &Document, total: WalletTotal) -> wire::WalletTotal {
 impl Books for Api {
     async fn append_pages(
         &self,
-        request: Request<wire::SignedPages>,
-    ) -> Result<Response<wire::NewestPage>, Status> {
+        request: Request<SignedPages>,
+    ) -> Result<Response<NewestPage>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let newest = calls.append_pages(request.into_inner().pages).await?;
-        let newest = newest.map(|newest| wire::NewestPage {
+        let newest = newest.map(|newest| NewestPage {
             hash: newest.hash.to_bytes().to_vec().into(),
             number: newest.number,
         });
@@ -67,10 +60,10 @@ impl Books for Api {
 
     async fn list_pages(
         &self,
-        request: Request<wire::PagesQuery>,
-    ) -> Result<Response<wire::SignedPages>, Status> {
+        request: Request<PagesQuery>,
+    ) -> Result<Response<SignedPages>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let wire::PagesQuery { after, limit } = request.into_inner();
+        let PagesQuery { after, limit } = request.into_inner();
         let after = (!after.is_empty()).then(|| <[u8; 32]>::try_from(after.as_ref())).transpose();
         let after = after.map_err(|_| malformed("invalid page hash", "send 32 bytes, or none"))?;
         Ok(Response::new(calls.book_pages(after.map(PageHash::from), limit).await?))
@@ -78,30 +71,30 @@ impl Books for Api {
 
     async fn list_address_balances(
         &self,
-        request: Request<wire::AddressBalancesQuery>,
-    ) -> Result<Response<wire::AddressBalances>, Status> {
+        request: Request<AddressBalancesQuery>,
+    ) -> Result<Response<AddressBalances>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         Ok(Response::new(calls.address_balances(request.into_inner()).await?))
     }
 
     async fn list_wallet_totals(
         &self,
-        request: Request<wire::WalletTotalsQuery>,
-    ) -> Result<Response<wire::WalletTotals>, Status> {
+        request: Request<WalletTotalsQuery>,
+    ) -> Result<Response<WalletTotals>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let (policy, wallet) = (calls.active_policy()?, request.into_inner().wallet);
         let last_watched_index = calls.last_watched_index(&wallet).await?;
         let totals = calls.wallet_totals((!wallet.is_empty()).then_some(wallet)).await?;
         let totals = totals.into_iter().map(|total| show_total(policy.document(), total));
-        Ok(Response::new(wire::WalletTotals { totals: totals.collect(), last_watched_index }))
+        Ok(Response::new(WalletTotals { totals: totals.collect(), last_watched_index }))
     }
 
     async fn list_row_payments(
         &self,
-        request: Request<wire::RowPaymentsQuery>,
-    ) -> Result<Response<wire::RowPayments>, Status> {
+        request: Request<RowPaymentsQuery>,
+    ) -> Result<Response<RowPayments>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let wire::RowPaymentsQuery { wallet, asset, from_ms, until_ms, page } =
+        let RowPaymentsQuery { wallet, asset, from_ms, until_ms, page } =
             request.into_inner();
         let filter = RowFilter {
             wallet: Some(wallet),
@@ -114,6 +107,6 @@ impl Books for Api {
         let list =
             calls.book_rows(filter, (!page.is_empty()).then_some(page), PAYMENT_ROWS).await?;
         let payments = list.rows.into_iter().flat_map(show_payments).collect();
-        Ok(Response::new(wire::RowPayments { payments, next_page: list.next.unwrap_or_default() }))
+        Ok(Response::new(RowPayments { payments, next_page: list.next.unwrap_or_default() }))
     }
 }

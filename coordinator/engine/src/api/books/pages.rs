@@ -10,12 +10,7 @@ use quorate_policy::{
     document::Document,
     evaluate::MAX_SKEW_MS,
 };
-use quorate_proto::{
-    books::{ChainProgress, MAX_BATCH_BYTES, MAX_BATCH_PAGES, Page, PageHash, Row},
-    convert::at_most,
-    internal::books::SignedPage,
-    v1::{Failure, FailureCode},
-};
+use quorate_proto::{books::{ChainProgress, MAX_BATCH_BYTES, MAX_BATCH_PAGES, BooksPage, PageHash, Row}, convert::at_most, v1::{SignedPage, Failure, FailureCode}};
 
 use super::{malformed, read_selector};
 use crate::{api::Calls, clock, config::is_book_id};
@@ -98,7 +93,7 @@ fn verify(
     Ok(verified)
 }
 
-fn follows(page: &Page, previous: &VerifiedPage) -> bool {
+fn follows(page: &BooksPage, previous: &VerifiedPage) -> bool {
     page.previous == Some(previous.hash)
         && page.number.checked_sub(1) == Some(previous.page.number)
         && page.book == previous.page.book
@@ -109,7 +104,7 @@ fn verify_page(
     signed: SignedPage,
     now_ms: u64,
 ) -> Result<VerifiedPage, Failure> {
-    let page = Page::decode(&signed.page).map_err(|it| malformed(it.to_string(), FORMAT_HINT))?;
+    let page = BooksPage::decode(&signed.page).map_err(|it| malformed(it.to_string(), FORMAT_HINT))?;
     let (hash, number) = (PageHash::of(&signed.page), page.number);
 
     let key = document.guardian_key(&page.watcher);
@@ -157,7 +152,7 @@ fn is_storable(number: u64) -> bool {
     i64::try_from(number).is_ok_and(|number| number < i64::MAX)
 }
 
-fn invalid_page_field(page: &Page, bytes: &[u8]) -> Option<&'static str> {
+fn invalid_page_field(page: &BooksPage, bytes: &[u8]) -> Option<&'static str> {
     let is_valid = |it: &ChainProgress| Chain::parse(&it.chain).is_ok() && is_word(&it.block_hash);
     first_invalid([
         // The parser skips unknown fields without checking their encoding.

@@ -1,13 +1,7 @@
 //! The gRPC services `Transfers`, `Closings` and `Quotes`.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use quorate_proto::{
-    internal::{
-        closings::{TransferClosing, closings_server::Closings},
-        quotes::{self, quotes_server::Quotes},
-    },
-    v1::{self, transfers_server::Transfers},
-};
+use quorate_proto::v1::{TransferClosing, closings_server::Closings, WantedQuotes, WantedQuotesQuery, QuoteAnswer, QuoteQuery, ReceivedAmountQuery, ReceivedAmount, quotes_server::Quotes, self, transfers_server::Transfers};
 use tonic::{Request, Response, Status};
 
 use crate::api::Api;
@@ -104,24 +98,24 @@ impl Transfers for Api {
 impl Quotes for Api {
     async fn get_quote(
         &self,
-        request: Request<quotes::QuoteQuery>,
-    ) -> Result<Response<quotes::QuoteAnswer>, Status> {
+        request: Request<QuoteQuery>,
+    ) -> Result<Response<QuoteAnswer>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         Ok(Response::new(calls.quote(request.get_ref()).await?))
     }
 
     async fn list_wanted_quotes(
         &self,
-        request: Request<quotes::WantedQuotesQuery>,
-    ) -> Result<Response<quotes::WantedQuotes>, Status> {
+        request: Request<WantedQuotesQuery>,
+    ) -> Result<Response<WantedQuotes>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         Ok(Response::new(calls.wanted_quotes(request.get_ref()).await?))
     }
 
     async fn get_received_amount(
         &self,
-        request: Request<quotes::ReceivedAmountQuery>,
-    ) -> Result<Response<quotes::ReceivedAmount>, Status> {
+        request: Request<ReceivedAmountQuery>,
+    ) -> Result<Response<ReceivedAmount>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         Ok(Response::new(calls.received_amount(request.into_inner()).await?))
     }

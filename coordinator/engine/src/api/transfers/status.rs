@@ -7,12 +7,8 @@
 use quorate_coordinator_store::transfer_machine::{
     LinkedRequest, TRANSFER_CLOSED, TransferRecord, UnknownReason,
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::Chain,
-    internal::{implementation, transfers::fee_cap},
-};
-use quorate_proto::{internal::quotes::ReceivedAmount, v1};
+use quorate_policy::{amount::Amount, chain::{Chain, implementation}, transfers::terms::fee_cap};
+use quorate_proto::v1::{ReceivedAmount, self};
 
 use crate::{api::Calls, intake};
 

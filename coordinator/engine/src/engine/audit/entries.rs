@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use prost::bytes::Bytes;
-use quorate_audit::{Entry, Kind};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_coordinator_store::{
     state::State,
     store::{EventRow, Record, RequestId, Store, StoreError, versions::ConflictQuery},
@@ -56,9 +56,9 @@ impl<'e> EntryBuilder<'e> {
         Self { store, released, config, requests: BTreeMap::new() }
     }
 
-    pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
+    pub(super) async fn entry(&mut self, row: &EventRow) -> Result<AuditEntry, StoreError> {
         let word = row.kind.as_str();
-        let mut entry = Entry::new(kind(word), row.at_ms);
+        let mut entry = AuditEntry::new(kind(word), row.at_ms);
         entry.details = serde_json::from_str(&row.detail).unwrap_or_default();
         entry.request = row.request.map(|id| *id.as_bytes());
         let actor = entry.text("person").or_else(|| entry.text("initiator"));
@@ -125,7 +125,7 @@ impl<'e> EntryBuilder<'e> {
     }
 
     /// Adds the warning about another version to the entry of a request that ended unsigned.
-    async fn with_other_version(&self, entry: Entry, record: &Record) -> Result<Entry, StoreError> {
+    async fn with_other_version(&self, entry: AuditEntry, record: &Record) -> Result<AuditEntry, StoreError> {
         let query = ConflictQuery::Stored(record.id);
         let conflicts = conflicts::find(self.store, query).await?;
         let replaces = conflicts::replaced(&record.status, &conflicts);
@@ -162,12 +162,12 @@ fn people(statements: &[Bytes]) -> Vec<String> {
     signed.flatten().map(|one| one.person().to_owned()).collect()
 }
 
-fn by(mut entry: Entry, people: Vec<String>) -> Entry {
+fn by(mut entry: AuditEntry, people: Vec<String>) -> AuditEntry {
     entry.actor = people.first().cloned();
     entry.with("people", people)
 }
 
-fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
+fn about_request(entry: AuditEntry, word: &str, record: &Record) -> AuditEntry {
     let status = &record.status;
     let entry = entry.actor(record.initiator.as_str()).with("wallet", status.wallet.as_str());
     match word {
@@ -192,7 +192,7 @@ fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
     }
 }
 
-fn signatures(entry: Entry, status: &RequestStatus) -> Entry {
+fn signatures(entry: AuditEntry, status: &RequestStatus) -> AuditEntry {
     let all = status.signatures.iter();
     let all = all.fold(Sha256::new(), Sha256::chain_update);
     entry

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{document::Document, internal::OptionalFamilies};
+use quorate_policy::{document::Document, optional_families::OptionalFamilies};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;

@@ -5,13 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
-use quorate_policy::{
-    governance::Phase,
-    internal::suspended_in_policy,
-    records::{Moment, Record, RecordError, RecordId, Suspension},
-    statement::{SignedStatement, Statement, StatementKind},
-    time::format_utc,
-};
+use quorate_policy::{governance::Phase, records::{book::suspended_in_policy, Moment, GovernanceRecord, RecordError, RecordId, Suspension}, statement::{SignedStatement, Statement, StatementKind}, time::format_utc};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
 use super::{Governance, decode_statement, policies::refused, stops::lacking, verify_statement};
@@ -52,7 +46,7 @@ pub(super) async fn send_action(link: &Link, statements: Vec<Bytes>) {
     if statements.is_empty() {
         return;
     }
-    let order = coordinator_frame::Body::Order(v1::Order { statements });
+    let order = coordinator_frame::Body::Action(v1::GovernanceAction { statements });
     if let Err(error) = link.call(order, ACTION_TIMEOUT).await {
         log::warn!(node = link.index(), %error, "failed to send a governance action to the node");
     }
@@ -161,7 +155,7 @@ impl Governance {
             return Err(malformed("a statement is of the wrong kind for this call".to_owned()));
         }
 
-        let record = Record::order(signed);
+        let record = GovernanceRecord::order(signed);
         let record = record.ok_or_else(|| {
             malformed(
                 "a governance action must be one freeze, one suspension, or the unfreezes of a quorum".to_owned(),
@@ -192,7 +186,7 @@ impl Governance {
     /// Stores a governance action, and returns the record for the nodes. For a repeated stop that is
     /// the stored one, because a repetition may carry any signature. The caller holds the
     /// administration lock.
-    async fn store_action(self: &Arc<Self>, record: Record) -> Result<Record, Failure> {
+    async fn store_action(self: &Arc<Self>, record: GovernanceRecord) -> Result<GovernanceRecord, Failure> {
         let (book, now_ms) = (self.book(), clock::now_ms());
         let (id, now, signed) = (record.id(), Moment::of_wall(now_ms), record.statements());
         match book.accepted(&id) {

@@ -5,13 +5,7 @@
 //! counter against replay, since the challenge identifies what is signed.
 
 use quorate_coordinator_store::{failure::from_store, log};
-use quorate_policy::{
-    approval::Decision,
-    intent::SignedIntent,
-    internal::passkeys::{authorization, challenge_of},
-    passkey::{Assertion, Passkey},
-    statement::{SignedStatement, Statement},
-};
+use quorate_policy::{approval::Decision, intent::SignedIntent, transfers::initiation::authorization, statement::{batch::challenge_of, SignedStatement, Statement}, passkey::{Assertion, Passkey}};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;

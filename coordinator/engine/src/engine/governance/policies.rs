@@ -11,15 +11,7 @@ use quorate_coordinator_store::{
     log,
     store::{OrderRow, PolicyRow},
 };
-use quorate_policy::{
-    document::{
-        MAX_DOCUMENT, PolicyHash,
-        restriction::{self, Restriction},
-    },
-    governance::{FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument},
-    internal::{StopError, address_book::RecordKind},
-    records::{self, Moment, Record, RecordError, RecordId},
-};
+use quorate_policy::{document::{MAX_DOCUMENT, PolicyHash, restriction::{self, Restriction}, address_book::record::RecordKind}, governance::{FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument}, records::{book::stops::StopError, self, Moment, GovernanceRecord, RecordError, RecordId}};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 pub(super) use self::cache::RecordCache;
@@ -156,7 +148,7 @@ impl Governance {
     /// A store failure. The coordinator then continues with the records that are stored.
     pub(super) async fn store_records(
         self: &Arc<Self>,
-        after: records::Book,
+        after: records::RecordSet,
         accepted: &[RecordId],
     ) -> Result<(), Failure> {
         let mut rows = Vec::new();
@@ -168,7 +160,7 @@ impl Governance {
             let at_ms = acceptance.at().wall_ms;
             let decision = acceptance.encode().into();
             let stored = match record {
-                Record::Policy(signed) => {
+                GovernanceRecord::Policy(signed) => {
                     let mut versions = after.versions().iter();
                     let version =
                         versions.rfind(|version| version.hash.as_bytes() == id.as_bytes());
@@ -177,7 +169,7 @@ impl Governance {
                     rows.extend((!is_address_record(&row)).then(|| row.clone()));
                     self.store.accept_policy(row, decision).await
                 }
-                Record::Order(statements) => {
+                GovernanceRecord::Order(statements) => {
                     let row = OrderRow {
                         accepted_ms: at_ms,
                         statements: statements

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{keepers::Keepers, records::Version};
+use quorate_policy::{quota_holders::QuotaHolderHistory, records::Version};
 
 type Nodes = BTreeSet<u16>;
 
@@ -47,11 +47,11 @@ impl History {
     }
 
     /// Combines policies and cluster files into the quota holders over time.
-    pub(super) fn quota_holders(&self) -> Keepers {
+    pub(super) fn quota_holders(&self) -> QuotaHolderHistory {
         let of_nodes = self.nodes.iter().map(|(from, _)| *from);
         let of_policies = self.named.iter().map(|(from, _)| *from);
         let times: BTreeSet<u64> = of_nodes.chain(of_policies).collect();
-        let mut quota_holders = Keepers::default();
+        let mut quota_holders = QuotaHolderHistory::default();
         for time in times {
             let named = at(&self.named, time).and_then(Option::as_ref);
             if let Some(nodes) = named.or_else(|| at(&self.nodes, time)) {

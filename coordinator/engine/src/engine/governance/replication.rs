@@ -10,13 +10,7 @@ use std::{
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::log;
-use quorate_policy::{
-    evaluate::MAX_SKEW_MS,
-    governance::{Change, GovernanceError},
-    internal::address_book::{AttestationSet, AttestedBatch, RecordKind, export_cursor},
-    records::{Book, Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony},
-    statement::StatementKind,
-};
+use quorate_policy::{evaluate::MAX_SKEW_MS, governance::{Change, GovernanceError}, records::{pages::{AttestationSet, AttestedBatch, export_cursor}, RecordSet, Disagreement, Moment, GovernanceRecord, RecordError, RecordId, Role, GovernanceAttestation}, document::address_book::record::RecordKind, statement::StatementKind};
 use quorate_proto::{
     convert::records::{attestations, certificates},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
@@ -53,7 +47,7 @@ pub(super) type SharedReplicationState = std::sync::Mutex<ReplicationState>;
 
 /// Returns the accepted records in the order of replication. Vetoed ones are left out: a node that
 /// received one without its veto might apply it.
-fn replicated(book: &Book) -> impl Iterator<Item = (RecordId, &Record)> {
+fn replicated(book: &RecordSet) -> impl Iterator<Item = (RecordId, &GovernanceRecord)> {
     let vetoed = book.vetoed();
     let ids = book.replication_order().into_iter().filter(move |id| !vetoed.contains(id));
     ids.filter_map(|id| Some((id, book.accepted(&id)?.0)))
@@ -130,7 +124,7 @@ impl Governance {
         // A node takes a veto even after its signatures have expired.
         let veto = own.held(&Moment::of_wall(now_ms)).filter(|it| it.change == Change::Tighten);
 
-        let is_due = |(id, record): &(RecordId, &Record)| {
+        let is_due = |(id, record): &(RecordId, &GovernanceRecord)| {
             let mut statements = record.statements().iter();
             let is_fresh = statements.any(|one| now_ms < one.statement().common().expires_ms)
                 || veto.is_some_and(|veto| veto.id == *id);
@@ -160,7 +154,7 @@ impl Governance {
     }
 
     /// Returns everything that a node attests, in one list.
-    fn attestation_of(&self, node: u16) -> Option<Testimony> {
+    fn attestation_of(&self, node: u16) -> Option<GovernanceAttestation> {
         self.attestations().combined(node)
     }
 
@@ -263,7 +257,7 @@ impl Governance {
     }
 
     /// Returns as many of the records as fit, in their order, with the attestations that they need.
-    fn bundle<'a>(&self, wanted: impl Iterator<Item = (RecordId, &'a Record)>) -> v1::Records {
+    fn bundle<'a>(&self, wanted: impl Iterator<Item = (RecordId, &'a GovernanceRecord)>) -> v1::Records {
         let said = self.attestations();
         let mut attestations: Vec<Bytes> = said.main().map(|said| said.encode().into()).collect();
         let used: usize = attestations.iter().map(Bytes::len).sum();
@@ -291,7 +285,7 @@ impl Governance {
         let mut said = attestations(told, &self.cluster);
         // An attestation dated ahead by a wrong clock would hide all later ones.
         said.retain(|said| said.said_ms <= latest_ms);
-        let attestations: Vec<Arc<Testimony>> = {
+        let attestations: Vec<Arc<GovernanceAttestation>> = {
             let book = self.book();
             let newest = &mut self.replication().attestations;
             newest.merge(&said);
@@ -301,7 +295,7 @@ impl Governance {
             newest.iter().chain(said.iter()).cloned().collect()
         };
 
-        let shown = told.records.iter().map(Record::try_from);
+        let shown = told.records.iter().map(GovernanceRecord::try_from);
         let shown = shown.filter_map(|record| {
             let warn = |failure: &Failure| {
                 log::warn!(
@@ -311,7 +305,7 @@ impl Governance {
             };
             record.inspect_err(warn).ok()
         });
-        let shown: Vec<Record> = shown.collect();
+        let shown: Vec<GovernanceRecord> = shown.collect();
 
         let _one_at_a_time = self.lock_administration().await;
         let (before, now_ms) = (self.policies.records(), clock::now_ms());

@@ -1,10 +1,6 @@
 //! Decodes, verifies and drafts signed statements.
 
-use quorate_policy::{
-    governance::Installed,
-    passkey::AssertionError,
-    statement::{AuthenticationError, Common, MAX_SIGNED, SignedStatement},
-};
+use quorate_policy::{governance::Installed, passkey::AssertionError, statement::{AuthenticationError, StatementHeader, MAX_SIGNED, SignedStatement}};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;
@@ -76,10 +72,10 @@ impl Governance {
         &self,
         person: &str,
         credential: &str,
-    ) -> Result<Common, Failure> {
+    ) -> Result<StatementHeader, Failure> {
         let nonce = random_nonce()?;
         let issued_ms = clock::now_ms();
-        Ok(Common {
+        Ok(StatementHeader {
             cluster: self.cluster.cluster_id.to_string(),
             person: person.to_owned(),
             credential: credential.to_owned(),

@@ -5,10 +5,7 @@
 
 use std::sync::Arc;
 
-use quorate_policy::{
-    internal::StopError,
-    records::{Moment, Record},
-};
+use quorate_policy::records::{book::stops::StopError, Moment, GovernanceRecord};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 use super::{
@@ -41,13 +38,13 @@ pub(super) fn stop_failure(error: StopError) -> Failure {
 }
 
 /// Sends a stop to one node. The answer has a failure unless the stop is in force there.
-async fn send_stop(link: &Link, record: &Record) -> v1::NodePolicy {
+async fn send_stop(link: &Link, record: &GovernanceRecord) -> v1::NodePolicy {
     let v1::Record { document, statements } = record.into();
     let answer = match record {
-        Record::Order(_) => {
-            link.call(coordinator_frame::Body::Order(v1::Order { statements }), ACTION_TIMEOUT)
+        GovernanceRecord::Order(_) => {
+            link.call(coordinator_frame::Body::Action(v1::GovernanceAction { statements }), ACTION_TIMEOUT)
         }
-        Record::Policy(_) => {
+        GovernanceRecord::Policy(_) => {
             let install = v1::InstallPolicy { document, signatures: statements };
             link.call(coordinator_frame::Body::InstallPolicy(install), INSTALL_TIMEOUT)
         }
@@ -101,7 +98,7 @@ impl Governance {
     /// `CONFLICT` if the stop has ended; `UNAVAILABLE` if a threshold of nodes lack it.
     pub(super) async fn deliver_stop(
         &self,
-        record: Record,
+        record: GovernanceRecord,
     ) -> Result<Vec<v1::NodePolicy>, Failure> {
         let record = Arc::new(record);
         // A removal that fails for one recipient still removes the others, so the nodes need it.
@@ -116,7 +113,7 @@ impl Governance {
         Ok(nodes)
     }
 
-    async fn check_stop(&self, record: &Arc<Record>) -> Result<(), Failure> {
+    async fn check_stop(&self, record: &Arc<GovernanceRecord>) -> Result<(), Failure> {
         let (book, record) = (self.book(), Arc::clone(record));
         let now = Moment::of_wall(clock::now_ms());
         off_runtime(move || book.check_stop(&record, &now).map_err(stop_failure)).await

@@ -15,15 +15,8 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
-use quorate_policy::{
-    governance::Change,
-    internal::voting::{Certificate, HeldVersion, Voters},
-    records::{Moment, RecordId},
-};
-use quorate_proto::{
-    internal::link::{Ballot, BallotQuery, node_query, node_reply},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_policy::{governance::Change, records::{certificate::{Certificate, Voters}, book::voting::HeldVersion, Moment, RecordId}};
+use quorate_proto::v1::{Ballot, BallotQuery, node_query, node_reply, self, Failure, FailureCode};
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::{Governance, replication::give_records};

@@ -1,14 +1,14 @@
 //! Key metrics.
 
 use quorate_core::id::Purpose;
-use quorate_service::metrics::{Figure, Milliseconds, Scrape};
+use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 
 use super::KeyLifecycle;
 use crate::clock;
 
-const KEYS: Figure = Figure::gauge("keys", "Keys in use");
-const OVERDUE: Figure = Figure::gauge("keys_refresh_overdue", "Keys whose refresh is overdue");
-const OLDEST: Figure = Figure::gauge(
+const KEYS: MetricDescriptor = MetricDescriptor::gauge("keys", "Keys in use");
+const OVERDUE: MetricDescriptor = MetricDescriptor::gauge("keys_refresh_overdue", "Keys whose refresh is overdue");
+const OLDEST: MetricDescriptor = MetricDescriptor::gauge(
     "oldest_sharing_timestamp_seconds",
     "Activation time of the oldest sharing of any key in use",
 );

@@ -14,15 +14,8 @@ use quorate_coordinator_store::{
     store::{KeyOrderRow, StoreError},
 };
 use quorate_core::id::{KeyId, RequestId};
-use quorate_policy::{
-    governance::Matter,
-    statement::{KeyRef, SignedStatement},
-};
-use quorate_proto::{
-    convert::protocol,
-    internal::states::{OperationStage, OperationState, Stateful as _},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_policy::{governance::KeyOperation, statement::{KeyRef, SignedStatement}};
+use quorate_proto::{convert::protocol, states::{OperationStage, OperationState, Stateful as _}, v1::{self, Failure, FailureCode}};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -54,10 +47,10 @@ type OperationId = RequestId;
 type NodeProgress = (u16, v1::ReshareProgress);
 
 /// Returns the subject of an operation's first statement.
-fn subject_of(status: &v1::OrderStatus) -> Option<Matter> {
+fn subject_of(status: &v1::OrderStatus) -> Option<KeyOperation> {
     let first = status.statements.first()?;
     let signed = SignedStatement::decode(first).ok()?;
-    Matter::of(signed.statement())
+    KeyOperation::of(signed.statement())
 }
 
 fn has_ended(key: &v1::OrderKey) -> bool {
@@ -88,7 +81,7 @@ const fn key_id_of(key: &KeyRef) -> KeyId {
 }
 
 impl KeyLifecycle {
-    fn track_operation(&self, id: OperationId, matter: Option<Matter>, status: v1::OrderStatus) {
+    fn track_operation(&self, id: OperationId, matter: Option<KeyOperation>, status: v1::OrderStatus) {
         let mut table = self.operations.table();
         if let Some(entry) = table.get_mut(&id) {
             entry.status.send_replace(status);
@@ -111,14 +104,14 @@ impl KeyLifecycle {
         };
         let lifecycle = Arc::clone(self);
         match matter {
-            Some(Matter::Reshare(plan)) => {
+            Some(KeyOperation::Reshare(plan)) => {
                 self.tasks
                     .spawn(async move { lifecycle.run_reshares(id, Arc::new(plan), stop).await });
             }
-            Some(Matter::Retire(matter)) => {
+            Some(KeyOperation::Retire(matter)) => {
                 self.tasks.spawn(async move { lifecycle.run_retirement(id, matter).await });
             }
-            Some(Matter::Export(matter)) => {
+            Some(KeyOperation::Export(matter)) => {
                 self.tasks.spawn(async move { lifecycle.run_export(id, matter, stop).await });
             }
             None => {}

@@ -9,18 +9,8 @@ use quorate_coordinator_store::{
     store::{Case, Decision, Judgement, RequestId, bookings::EVERYBODY},
     transfer_machine::{is_being_closed, is_ready},
 };
-use quorate_policy::{
-    amount::Amount,
-    document::Document,
-    internal::budgets::{Budget, BudgetCharge, budget_number, budget_of},
-    ledger::{unlocks, window_start},
-    meter::{Counted, Meter, standing},
-    part::Part,
-};
-use quorate_proto::{
-    internal::budgets::{BudgetList, BudgetStatus},
-    v1::{self, Failure},
-};
+use quorate_policy::{amount::Amount, document::{Document, budget::Budget, prices::budget_number}, limit_counter::{budget::{BudgetCharge, budget_of}, CountedQuantity, LimitCounter, standing}, ledger::{unlocks, window_start}, quota_share::QuotaShare};
+use quorate_proto::v1::{BudgetList, BudgetStatus, self, Failure};
 
 use super::{Queries, limits::CheckedBound};
 use crate::{clock, division::budget_queue::BudgetQueue};
@@ -29,10 +19,10 @@ use crate::{clock, division::budget_queue::BudgetQueue};
 const MAX_COUNTERS: usize = 1_000;
 
 /// Formats an amount of a counter as a decimal number in its unit.
-pub(super) fn number(counter: &Meter, amount: Amount) -> String {
+pub(super) fn number(counter: &LimitCounter, amount: Amount) -> String {
     match counter.counted() {
-        Counted::Amounts => budget_number(amount),
-        Counted::Requests => amount.to_string(),
+        CountedQuantity::Amounts => budget_number(amount),
+        CountedQuantity::Requests => amount.to_string(),
     }
 }
 
@@ -62,13 +52,13 @@ pub(super) fn counter_status(
     case: &Case<'_>,
     document: &Document,
     queue: &BudgetQueue,
-    counter: &Meter,
+    counter: &LimitCounter,
     max: Amount,
 ) -> Option<BudgetStatus> {
     let (budget, name) = budget_of(document, counter)?;
     let mut status = match counter.counted() {
-        Counted::Amounts => bare_status(budget, "max"),
-        Counted::Requests => BudgetStatus { unit: String::new(), ..bare_status(budget, "count") },
+        CountedQuantity::Amounts => bare_status(budget, "max"),
+        CountedQuantity::Requests => BudgetStatus { unit: String::new(), ..bare_status(budget, "count") },
     };
     let name = name.unwrap_or_default().to_owned();
     if budget.per() == Some("wallet") {
@@ -84,7 +74,7 @@ pub(super) fn counter_status(
         // A restored coordinator has lost its own total, and knows only the nodes' reports.
         let nodes = booked.steps.keys().filter(|node| **node != EVERYBODY);
         let reported = nodes.map(|node| booked.since(*node, since_ms));
-        let reported = reported.fold(Part::ZERO, Part::saturating_add);
+        let reported = reported.fold(QuotaShare::ZERO, QuotaShare::saturating_add);
         reported.max(booked.since(EVERYBODY, since_ms)).floor().saturating_add(queued)
     };
     let left = max.saturating_sub(used(start_ms));

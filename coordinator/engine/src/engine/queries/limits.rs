@@ -9,20 +9,8 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::{Case, Decision, Judgement, Record},
 };
-use quorate_policy::{
-    amount::Amount,
-    conflict::ConflictKey,
-    document::Document,
-    evaluate::{Facts, Fraction, explain},
-    internal::budgets::BudgetCharge,
-    ledger::{LedgerView, ScopeKey},
-    meter::{Metered, Weighed},
-};
-use quorate_proto::{
-    convert::wallet_keys::PackageKeys,
-    internal::budgets::BudgetStatus,
-    v1::{self, Failure},
-};
+use quorate_policy::{amount::Amount, conflict::ConflictKey, document::Document, evaluate::{Facts, Fraction, explain}, limit_counter::{budget::BudgetCharge, LimitDemand, LimitOutcome}, ledger::{LedgerView, ScopeKey}};
+use quorate_proto::{convert::wallet_keys::PackageKeys, v1::{BudgetStatus, self, Failure}};
 
 use super::{
     Queries,
@@ -36,7 +24,7 @@ use crate::{
 /// A bound that the policy checks for a request.
 pub(super) enum CheckedBound {
     /// A rule's limit, with its remaining quota.
-    Limit(Metered, Amount),
+    Limit(LimitDemand, Amount),
     Budget(Box<BudgetStatus>),
 }
 
@@ -77,7 +65,7 @@ impl LedgerView for RecordingLedger<'_> {
         self.planner.holder(key, now_ms)
     }
 
-    fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
+    fn weigh(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
         let left = self.planner.left(asked, uses);
         let counter = &asked.meter;
         let status = counter_status(self.case, self.document, self.queue, counter, asked.limit);
@@ -87,11 +75,11 @@ impl LedgerView for RecordingLedger<'_> {
                 left: number(counter, left),
                 refills_ms: self.planner.fits_at(asked, uses).unwrap_or_default(),
                 asked: number(counter, asked.asked),
-                is_exceeded: self.planner.weigh(asked, uses) != Some(Weighed::Fits),
+                is_exceeded: self.planner.weigh(asked, uses) != Some(LimitOutcome::Fits),
                 ..status
             })),
         });
-        Some(Weighed::Fits)
+        Some(LimitOutcome::Fits)
     }
 
     fn note_charge(&self, charge: &BudgetCharge<'_>) {
@@ -110,7 +98,7 @@ impl Queries {
     pub(crate) async fn limits_used(
         &self,
         record: &Record,
-    ) -> Result<Vec<(Metered, Amount)>, Failure> {
+    ) -> Result<Vec<(LimitDemand, Amount)>, Failure> {
         // Several rules may have the same limit.
         let mut distinct = BTreeMap::new();
         for bound in self.checked_bounds(record).await? {

@@ -6,13 +6,13 @@ use std::{
 };
 
 use quorate_coordinator_store::{log, store::StoreError};
-use quorate_service::metrics::{Figure, Milliseconds, Scrape};
+use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 use tokio::time::Instant;
 
 use super::Queries;
 use crate::clock;
 
-const NEWEST_PAGE: Figure = Figure::gauge(
+const NEWEST_PAGE: MetricDescriptor = MetricDescriptor::gauge(
     "books_newest_page_timestamp_seconds",
     "The watcher's time in the newest stored page of the books",
 );

@@ -6,10 +6,7 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::{Case, Decision, Judgement, Record, RequestId, bookings::EVERYBODY},
 };
-use quorate_policy::{
-    amount::Amount, internal::summary::decode_intent, ledger::window_start, meter::Meter,
-    transaction::Transaction,
-};
+use quorate_policy::{amount::Amount, reading::summary::decode_intent, ledger::window_start, limit_counter::LimitCounter, transaction::Transaction};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure},
@@ -28,7 +25,7 @@ pub struct Spending {
     pub buckets: Vec<(u64, Amount)>,
 }
 
-fn spending(case: &Case<'_>, meter: &Meter) -> Spending {
+fn spending(case: &Case<'_>, meter: &LimitCounter) -> Spending {
     let since_ms = window_start(case.now_ms, meter.window());
     let booked = case.books.booked(meter, None, since_ms);
     let used = if booked.complete_since.is_some_and(|complete| complete <= since_ms) {
@@ -53,7 +50,7 @@ impl Queries {
     ///
     /// # Errors
     /// `UNAVAILABLE`.
-    pub(crate) async fn spending(&self, meters: Vec<Meter>) -> Result<Vec<Spending>, Failure> {
+    pub(crate) async fn spending(&self, meters: Vec<LimitCounter>) -> Result<Vec<Spending>, Failure> {
         let (sender, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
             let all = Vec::from_iter(meters.iter().map(|meter| spending(case, meter)));

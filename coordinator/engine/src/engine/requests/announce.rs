@@ -28,15 +28,8 @@ use quorate_coordinator_store::{
     store::{Record, RequestId},
     transfer_machine::kind_of,
 };
-use quorate_policy::{
-    evaluate::Approved,
-    internal::transfers::{PayloadKind, acknowledgement_quorum, obligations},
-};
-use quorate_proto::{
-    internal::cause::Cause,
-    link::Receipt,
-    v1::{self, coordinator_frame, node_frame},
-};
+use quorate_policy::{evaluate::{Approved, entry::obligations}, payload::PayloadKind, transfers::rounds::acknowledgement_quorum};
+use quorate_proto::{cause::Cause, link::FirstSeenAcknowledgement, v1::{self, coordinator_frame, node_frame}};
 
 use super::Requests;
 use crate::{
@@ -182,7 +175,7 @@ impl Requests {
         link: &Arc<Link>,
         acknowledgement: v1::Receipt,
     ) {
-        let Some((_, intent)) = Receipt::about(&acknowledgement.signed_receipt) else {
+        let Some((_, intent)) = FirstSeenAcknowledgement::about(&acknowledgement.signed_receipt) else {
             return;
         };
         let (requests, link) = (Arc::clone(self), Arc::clone(link));
@@ -207,7 +200,7 @@ impl Requests {
         let cluster = self.cluster.cluster_id.as_str();
         let member = self.links.roster().get(&link.node());
         let verified =
-            member.and_then(|member| Receipt::decode_time(&bytes, cluster, &member.identity));
+            member.and_then(|member| FirstSeenAcknowledgement::decode_time(&bytes, cluster, &member.identity));
         let is_valid = verified
             .is_some_and(|it| it.intent == *id.as_bytes() && it.node_id == *link.node().as_bytes());
         if !is_valid {

@@ -12,7 +12,7 @@ use quorate_coordinator_store::{
 };
 use quorate_policy::{document::Document, governance::Installed};
 use quorate_proto::v1;
-use quorate_service::metrics::{Figure, Scrape};
+use quorate_service::metrics::{MetricDescriptor, Scrape};
 
 use super::{Requests, transfers::next_check_at};
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
     intake::{Intake, budgets::QueueAccess, is_limit},
 };
 
-const OVER_BUDGET: Figure = Figure::gauge(
+const OVER_BUDGET: MetricDescriptor = MetricDescriptor::gauge(
     "requests_over_budget",
     "Waiting requests and transfers for which a budget has too little left",
 );

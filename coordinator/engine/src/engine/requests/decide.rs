@@ -8,7 +8,7 @@ use quorate_coordinator_store::{
     store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
     transfer_machine::{is_being_closed, kind_of},
 };
-use quorate_policy::internal::deposit::wallet_id;
+use quorate_policy::wallet_selector::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
 use quorate_proto::v1::{Failure, FailureCode};
 

@@ -4,32 +4,32 @@ use std::{collections::BTreeMap, time::Instant};
 
 use quorate_coordinator_store::{state::State, store::Record};
 use quorate_core::id::Purpose;
-use quorate_service::metrics::{Figure, Milliseconds, Scrape, Tally, Timings};
+use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape, Tally, Timings};
 
 use super::Requests;
 use crate::{clock, engine::key_lifecycle::SCHEMES, signing::Outcome};
 
-const ENDED: Figure =
-    Figure::counter("requests_ended", "Requests that this process accepted, by final state");
-const LIVE: Figure = Figure::gauge("requests_live", "Requests that have not ended");
-const LIVE_LIMIT: Figure = Figure::gauge(
+const ENDED: MetricDescriptor =
+    MetricDescriptor::counter("requests_ended", "Requests that this process accepted, by final state");
+const LIVE: MetricDescriptor = MetricDescriptor::gauge("requests_live", "Requests that have not ended");
+const LIVE_LIMIT: MetricDescriptor = MetricDescriptor::gauge(
     "requests_live_limit",
     "Maximum number of live requests; further ones are refused",
 );
-const STUCK: Figure = Figure::gauge(
+const STUCK: MetricDescriptor = MetricDescriptor::gauge(
     "signature_wait_seconds",
     "Waiting time of the oldest approved request that has no signature yet",
 );
-const WAIT: Figure = Figure::histogram(
+const WAIT: MetricDescriptor = MetricDescriptor::histogram(
     "time_to_signature_seconds",
     "From submission to release, approvals and delays included",
 );
-const SIGNING: Figure = Figure::histogram(
+const SIGNING: MetricDescriptor = MetricDescriptor::histogram(
     "signing_duration_seconds",
     "Time from asking the nodes to having all signatures of a request",
 );
-const SIGNERS: Figure =
-    Figure::counter("signer_turns", "Signing requests sent to a node, by result");
+const SIGNERS: MetricDescriptor =
+    MetricDescriptor::counter("signer_turns", "Signing requests sent to a node, by result");
 /// The results of asking a node to sign. `unused` means that it was late or another signer failed.
 const SIGNER_RESULTS: [&str; 5] = ["signed", "no_room", "refused", "alarm", "unused"];
 

@@ -6,10 +6,7 @@ use std::{
 };
 
 use quorate_coordinator_store::{log, store::bookings::Told};
-use quorate_policy::{
-    meter::{Meter, standing},
-    part::Part,
-};
+use quorate_policy::{limit_counter::{LimitCounter, standing}, quota_share::QuotaShare};
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::Requests;
@@ -23,14 +20,14 @@ const MAX_SUMS: usize = 64;
 const LATEST_MS: u64 = u64::MAX >> 1;
 
 /// Parses a node's report. Returns `None` unless it matches the queried counters one to one.
-fn read(counters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
+fn read(counters: &[LimitCounter], booked: &v1::Reservations) -> Option<Vec<Told>> {
     if booked.meters.len() != counters.len() {
         return None;
     }
-    let one = |(counter, reported): (&Meter, &v1::MeterBooked)| -> Option<Told> {
+    let one = |(counter, reported): (&LimitCounter, &v1::CounterReservations)| -> Option<Told> {
         let sums = reported.sums.iter().map(|sum| {
             let share = <[u8; 32]>::try_from(sum.part.as_ref()).ok()?;
-            Some((sum.at_ms, Part::from_be_bytes(share)))
+            Some((sum.at_ms, QuotaShare::from_be_bytes(share)))
         });
         let sums: Vec<_> = sums.collect::<Option<_>>()?;
         (sums.len() <= MAX_SUMS).then(|| (counter.clone(), sums))
@@ -40,7 +37,7 @@ fn read(counters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
 
 impl Requests {
     /// Returns the limit counters of the policy in force, except per-destination ones.
-    pub(super) fn limit_counters(&self) -> Vec<Meter> {
+    pub(super) fn limit_counters(&self) -> Vec<LimitCounter> {
         let Ok(policy) = self.governance.policy() else {
             return Vec::new();
         };
@@ -55,7 +52,7 @@ impl Requests {
     }
 
     /// Queries every connected node. Returns those that gave no report.
-    pub(super) async fn refresh_quota_usage(&self, counters: &[Meter]) -> BTreeSet<u16> {
+    pub(super) async fn refresh_quota_usage(&self, counters: &[LimitCounter]) -> BTreeSet<u16> {
         let links = self.links.all();
         let asked = links.iter().map(|link| async {
             (link.index(), self.refresh_node_quota_usage(link, counters).await)
@@ -69,14 +66,14 @@ impl Requests {
     pub(super) async fn refresh_node_quota_usage(
         &self,
         link: &Arc<Link>,
-        counters: &[Meter],
+        counters: &[LimitCounter],
     ) -> bool {
-        let has_budgets = counters.iter().any(Meter::is_budget);
+        let has_budgets = counters.iter().any(LimitCounter::is_budget);
         for counters in counters.chunks(MAX_COUNTERS) {
-            let query = v1::RoomQuery { meters: counters.iter().map(counter_to_wire).collect() };
-            let body = coordinator_frame::Body::RoomQuery(query);
+            let query = v1::QuotaQuery { meters: counters.iter().map(counter_to_wire).collect() };
+            let body = coordinator_frame::Body::QuotaQuery(query);
             let usage = match link.call(body, self.config.signing.answer_timeout).await {
-                Ok(node_frame::Body::Booked(booked)) => {
+                Ok(node_frame::Body::Reservations(booked)) => {
                     read(counters, &booked).map(|usage| (usage, booked.since_ms))
                 }
                 Ok(_) => None,

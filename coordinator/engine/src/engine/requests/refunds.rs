@@ -13,12 +13,7 @@ use quorate_coordinator_store::{
     transfer_machine::closing_run::NonSigningOutcome,
 };
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::{
-    convert::reshare::{sharing_of, sharing_to_wire},
-    internal::{cause::Cause, non_signing::NonSigningSubject},
-    link::Waiver,
-    v1::{self, FailureCode, coordinator_frame, node_frame},
-};
+use quorate_proto::{convert::reshare::{sharing_of, sharing_to_wire}, cause::Cause, non_signing::NonSigningSubject, link::NonSigningCommitment, v1::{self, FailureCode, coordinator_frame, node_frame}};
 
 use super::Requests;
 use crate::{
@@ -147,7 +142,7 @@ impl Requests {
         link: &Link,
         commitment: &[u8],
     ) -> bool {
-        let Some(commitment) = Waiver::decode(commitment) else {
+        let Some(commitment) = NonSigningCommitment::decode(commitment) else {
             return false;
         };
         let member = self.links.roster().get(&link.node());
@@ -165,13 +160,13 @@ impl Requests {
     /// Sends all commitments to every connected node. Returns until when each still holds a
     /// reservation; zero for none.
     async fn broadcast_refund(&self, id: RequestId, commitments: Vec<Bytes>) -> BTreeMap<u16, u64> {
-        let give_back = v1::GiveBack {
+        let give_back = v1::Refund {
             intent_digest: Bytes::copy_from_slice(id.as_bytes()),
             waivers: commitments,
         };
         let links = self.links.all();
         let asked = links.iter().map(|link| {
-            let body = coordinator_frame::Body::GiveBack(give_back.clone());
+            let body = coordinator_frame::Body::Refund(give_back.clone());
             async move { (link.index(), link.call(body, NODE_TIMEOUT).await) }
         });
         let mut kept = BTreeMap::new();

@@ -11,7 +11,7 @@ use quorate_coordinator_store::{
     store::{Decision, EvidenceRow, Move, Record, Release, RequestId, StoreError},
 };
 use quorate_policy::governance::Installed;
-use quorate_policy::internal::deposit::wallet_id;
+use quorate_policy::wallet_selector::wallet_id;
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},

@@ -17,18 +17,9 @@ use quorate_coordinator_store::{
     state::State,
     store::{NewApproval, Record, RequestId, StoreError},
 };
-use quorate_policy::{
-    document::Gate,
-    evaluate::Code,
-    gate::{Answer, Said, question},
-    internal::summary::decode_intent,
-    statement::MACHINE_CREDENTIAL,
-};
+use quorate_policy::{document::Gate, evaluate::Code, gate::{Answer, SignedGateAnswer, question}, reading::summary::decode_intent, statement::MACHINE_CREDENTIAL};
 use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
-use quorate_service::{
-    metrics::{Figure, Scrape, Tally},
-    outbound::Caller,
-};
+use quorate_service::{metrics::{MetricDescriptor, Scrape, Tally}, outbound::Caller};
 use tokio::sync::Semaphore;
 
 use super::Requests;
@@ -38,7 +29,7 @@ use crate::{clock, config::Config, engine::deadlines::Wake, error::RunError};
 const MAX_CONCURRENT: usize = 64;
 /// Delay before retrying to store an answer.
 const STORE_RETRY: Duration = Duration::from_millis(200);
-const ANSWERS: Figure = Figure::counter("gate_answers", "Queries to the risk gate, by its answer");
+const ANSWERS: MetricDescriptor = MetricDescriptor::counter("gate_answers", "Queries to the risk gate, by its answer");
 
 /// The risk gate's client, and the requests already sent to it.
 #[derive(Debug)]
@@ -90,7 +81,7 @@ impl RiskGateClient {
     }
 
     /// Queries the gate. Returns its verified answer, or the reason why there is none.
-    async fn ask(&self, gate: &Gate, question: &str) -> Result<Said, String> {
+    async fn ask(&self, gate: &Gate, question: &str) -> Result<SignedGateAnswer, String> {
         let caller = self.caller.as_ref();
         let caller = caller.ok_or("this coordinator's configuration has no [gate]")?;
         let _place = self.slots.acquire().await;

@@ -16,9 +16,9 @@ use quorate_coordinator_store::{
     store::{Decision, Move, Record, RequestId, bookings::Plan},
     transfer_machine::is_being_closed,
 };
-use quorate_policy::internal::deposit::wallet_id;
-use quorate_policy::meter::Meter;
-use quorate_proto::internal::non_signing::max_evidence;
+use quorate_policy::wallet_selector::wallet_id;
+use quorate_policy::limit_counter::LimitCounter;
+use quorate_proto::non_signing::max_evidence;
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{
@@ -434,7 +434,7 @@ impl Requests {
         let requests = Arc::clone(self);
         let wallet = wallet_id(&job.approved.intent().wallet).to_owned();
         let metered = job.approved.metered().iter();
-        let counters: Vec<Meter> = metered.map(|asked| asked.meter.clone()).collect();
+        let counters: Vec<LimitCounter> = metered.map(|asked| asked.meter.clone()).collect();
         async move {
             if full.is_empty() {
                 return;

@@ -11,7 +11,7 @@ use quorate_coordinator_store::{
     state::State,
     store::{RequestId, versions::ConflictQuery},
 };
-use quorate_policy::internal::transfers::PayloadKind;
+use quorate_policy::payload::PayloadKind;
 use quorate_proto::v1::{self, Failure};
 
 use super::{Requests, release};

@@ -14,14 +14,7 @@ use quorate_coordinator_store::{
     state::State,
     store::{RequestId, StoreError},
 };
-use quorate_policy::{
-    approval::{Approval, Decision},
-    document::PolicyHash,
-    governance::Installed,
-    internal::{outlast_delay, transfers::has_approval_delay},
-    reading::{Lines, Readings, SignedReading},
-    statement::Statement,
-};
+use quorate_policy::{approval::{Approval, Decision}, document::PolicyHash, governance::Installed, statement::{header::outlast_delay, Statement}, evaluate::approval_times::has_approval_delay, reading::{TransactionSummary, SignedNodeSummary}, tally::SummaryComparison};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 
@@ -36,7 +29,7 @@ const CACHE_SIZE: usize = 256;
 /// A node's verified answer.
 #[derive(Clone)]
 struct NodeSummary {
-    signed: SignedReading,
+    signed: SignedNodeSummary,
     /// A node that has restarted may have been repaired, so it is asked again.
     boot_id: [u8; 16],
     /// The digest of the node's governance records. Its address book labels depend on them.
@@ -51,7 +44,7 @@ fn records_digest(link: &Link) -> Option<Bytes> {
 struct RequestSummaries {
     id: RequestId,
     policy: PolicyHash,
-    lines: Lines,
+    lines: TransactionSummary,
     given: Mutex<BTreeMap<u16, NodeSummary>>,
 }
 
@@ -107,7 +100,7 @@ impl SummaryCache {
 ///
 /// # Errors
 /// `SECURITY_ABORT`, naming the nodes whose summary differs.
-pub(super) fn check_agreement(readings: &Readings) -> Result<(), Failure> {
+pub(super) fn check_agreement(readings: &SummaryComparison) -> Result<(), Failure> {
     let Some(objection) = readings.objection() else {
         return Ok(());
     };
@@ -124,7 +117,7 @@ impl Requests {
     /// # Errors
     /// `UNKNOWN`; those of [`crate::intake::read`] if this policy would not accept the request;
     /// `DENIED` if it does not decode.
-    pub(crate) async fn summaries(&self, id: RequestId) -> Result<Readings, Failure> {
+    pub(crate) async fn summaries(&self, id: RequestId) -> Result<SummaryComparison, Failure> {
         let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
         self.collect_summaries(&intake, &policy).await
     }
@@ -179,7 +172,7 @@ impl Requests {
         &self,
         intake: &Intake,
         policy: &Installed,
-    ) -> Result<Readings, Failure> {
+    ) -> Result<SummaryComparison, Failure> {
         let summaries = self.summary_cache.of(intake, policy)?;
         let links = self.links.all();
         let unasked = links.iter().filter(|link| !summaries.has_answer(link));
@@ -194,8 +187,8 @@ impl Requests {
         });
 
         let cluster = policy.document().without_retired_nodes(&self.cluster);
-        let signed: Vec<SignedReading> = given.into_iter().map(|given| given.signed).collect();
-        Ok(Readings::compare(
+        let signed: Vec<SignedNodeSummary> = given.into_iter().map(|given| given.signed).collect();
+        Ok(SummaryComparison::compare(
             &cluster,
             summaries.policy,
             summaries.lines.clone(),
@@ -234,7 +227,7 @@ impl Requests {
 
         let (node, id) = (link.index(), intake.id);
         let signed =
-            SignedReading::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
+            SignedNodeSummary::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
         let Some(signed) = signed.filter(|signed| signed.reading().node() == node) else {
             log::warn!(node, request = %id, "dropped a transaction summary that does not verify");
             return None;
@@ -245,7 +238,7 @@ impl Requests {
 
     /// Records the node's signed summary in the event table, where anyone with the cluster file can
     /// verify it later.
-    async fn alert_summary_mismatch(&self, summaries: &RequestSummaries, signed: &SignedReading) {
+    async fn alert_summary_mismatch(&self, summaries: &RequestSummaries, signed: &SignedNodeSummary) {
         let (node, id) = (signed.reading().node(), summaries.id);
         log::error!(node, request = %id, "alert: a node signed a different transaction summary");
         let detail = json!({

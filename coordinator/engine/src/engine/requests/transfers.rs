@@ -22,16 +22,7 @@ use quorate_coordinator_store::{
     transfer_machine::{TransferRecord, TransferState, is_ready},
 };
 use quorate_core::id::PartyIndex;
-use quorate_policy::{
-    chain::{Asset, Chain},
-    evaluate::Code,
-    governance::Installed,
-    intent::SignedIntent,
-    internal::{
-        format_amount, token_at,
-        transfers::{PayloadKind, TransferIntent, embedded_intents},
-    },
-};
+use quorate_policy::{chain::{Asset, Chain, token_at}, evaluate::Code, governance::Installed, intent::SignedIntent, document::units::format::format_amount, payload::{PayloadKind, TransferIntent}, transfers::initiator::embedded_intents};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use tokio::sync::Semaphore;
 

@@ -7,12 +7,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::{
-    document::{Document, Effect, Wallet},
-    id::WalletId,
-    internal::transfers::{acknowledgement_quorum, is_strict_rule, relayer_of},
-};
-use quorate_proto::internal::link::SigningCapacity;
+use quorate_policy::{document::{Document, Effect, Wallet, relayer::relayer_of}, id::WalletId, transfers::rounds::acknowledgement_quorum};
+use quorate_proto::v1::SigningCapacity;
 
 use super::Supervisor;
 use crate::{clock, links::Link, tasks::join_all};
@@ -119,7 +115,7 @@ impl Supervisor {
             let window_ms = rule.limits.iter().filter_map(|it| Some(it.window?.as_ms())).max();
             let demand = Demand {
                 window_ms,
-                is_strict: is_strict_rule(document, rule),
+                is_strict: rule.is_strict,
                 is_for_large_amounts: rule.matches.amount_over.is_some(),
             };
             let named = rule.matches.wallets.iter().flatten().map(Some);

@@ -3,12 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::relayers;
-use quorate_proto::internal::{
-    fitness::{FailedCheck, FitnessEvidence, NodeStatement},
-    link::{BackupQuery, BackupStatement, node_query, node_reply},
-    verdict::name_nodes,
-};
+use quorate_policy::document::relayer::relayers;
+use quorate_proto::{v1::{FailedCheck, FitnessEvidence, NodeStatement, BackupQuery, BackupStatement, node_query, node_reply}, verdict::name_nodes};
 use quorate_proto::v1::NodeStatus;
 use tokio::{sync::Mutex, time::Instant};
 

@@ -3,36 +3,36 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_service::metrics::{Exporter, Figure, Milliseconds, Scrape, host, record};
+use quorate_service::metrics::{Exporter, MetricDescriptor, Milliseconds, Scrape, host, record};
 
 use super::{Supervisor, readiness::PaymentBlocker};
 use crate::clock;
 
-const CONNECTED: Figure =
-    Figure::gauge("node_connected", "1 while the node is connected to this coordinator");
-const DRAINED: Figure =
-    Figure::gauge("node_drained", "1 while operators keep the node from signing");
-const BEHIND: Figure = Figure::gauge(
+const CONNECTED: MetricDescriptor =
+    MetricDescriptor::gauge("node_connected", "1 while the node is connected to this coordinator");
+const DRAINED: MetricDescriptor =
+    MetricDescriptor::gauge("node_drained", "1 while operators keep the node from signing");
+const BEHIND: MetricDescriptor = MetricDescriptor::gauge(
     "node_behind",
     "1 if the node follows another policy or freeze than this coordinator",
 );
-const ROUND_TRIP: Figure =
-    Figure::gauge("node_round_trip_seconds", "Smoothed round-trip time to the node");
-const OFFSET: Figure = Figure::gauge(
+const ROUND_TRIP: MetricDescriptor =
+    MetricDescriptor::gauge("node_round_trip_seconds", "Smoothed round-trip time to the node");
+const OFFSET: MetricDescriptor = MetricDescriptor::gauge(
     "node_clock_offset_seconds",
     "How far the node's clock is ahead of this coordinator's",
 );
-const VERSION: Figure =
-    Figure::gauge("node_frame_version", "The version of frames on the node's link");
-const SPARE: Figure = Figure::gauge(
+const VERSION: MetricDescriptor =
+    MetricDescriptor::gauge("node_frame_version", "The version of frames on the node's link");
+const SPARE: MetricDescriptor = MetricDescriptor::gauge(
     "spare_nodes",
     "How many more nodes may fail before some key cannot sign or some wallet cannot pay; negative once one cannot",
 );
 
-const READY: Figure = Figure::gauge("payments_ready", "1 if a payment could be signed now");
-const BLOCKED: Figure =
-    Figure::gauge("payments_blocked", "1 while this reason blocks all payments");
-const STOPPED: Figure = Figure::gauge(
+const READY: MetricDescriptor = MetricDescriptor::gauge("payments_ready", "1 if a payment could be signed now");
+const BLOCKED: MetricDescriptor =
+    MetricDescriptor::gauge("payments_blocked", "1 while this reason blocks all payments");
+const STOPPED: MetricDescriptor = MetricDescriptor::gauge(
     "signer_sets_stopped",
     "Signer sets that are no longer used because their signatures did not verify",
 );

@@ -10,7 +10,7 @@ use std::{
 };
 
 use quorate_net::postgres::{CallError, ConnectError, Connection, Connector, PemReader, TlsRules};
-use quorate_service::internal::{certificates, private_key};
+use quorate_service::outbound::pem::{certificates, private_key};
 use tokio_postgres::SimpleQueryMessage;
 
 use super::{

@@ -1,8 +1,6 @@
 //! Finds the request that a new one replaces, and the approvals that it may inherit.
 
-use quorate_policy::{
-    conflict::ConflictKey, intent::SignedIntent, ledger::Earlier, statement::SignedStatement,
-};
+use quorate_policy::{conflict::ConflictKey, intent::SignedIntent, ledger::EarlierRequest, statement::SignedStatement};
 
 use super::{RequestId, StoreError, ledger::View, requests};
 use crate::store::Record;
@@ -28,7 +26,7 @@ fn replaced_by(record: &Record) -> Option<RequestId> {
 impl View<'_> {
     /// Returns the most approved earlier request that shares a conflict key, and records the newest
     /// as the one replaced.
-    pub(super) fn replaced(&self, uses: &[ConflictKey], now_ms: u64) -> Option<Earlier> {
+    pub(super) fn replaced(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
         let digests = Vec::from_iter(uses.iter().map(ConflictKey::digest));
         let found = self.or_full(self.find(&digests, now_ms), None)?;
         self.replaces.replace(Some(found.newest));
@@ -36,7 +34,7 @@ impl View<'_> {
         let signed = SignedIntent::decode(&record.status.signed_intent).ok()?;
         let approvals = record.approvals.iter();
         let approvals = approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok());
-        Some(Earlier {
+        Some(EarlierRequest {
             signed,
             approvals: approvals.collect(),
             first_seen_ms: record.status.created_ms,

@@ -1,9 +1,6 @@
 //! Indexes raw requests and transfers by the hashes of their signed transactions.
 
-use quorate_policy::{
-    chain::Chain, intent::Intent, internal::transfers::transaction_of, message::is_message,
-    transaction_hash::transaction_hash,
-};
+use quorate_policy::{chain::Chain, intent::Intent, payload::transaction_of, message::is_message, transaction_hash::transaction_hash};
 
 use super::{Database, RequestId, StoreError, params};
 

@@ -3,11 +3,7 @@
 use core::cell::RefCell;
 use std::collections::BTreeMap;
 
-use quorate_policy::{
-    amount::Amount,
-    conflict::{ConflictKey, is_held},
-    ledger::{Debit, Earlier, LedgerView, ScopeKey},
-};
+use quorate_policy::{amount::Amount, conflict::{ConflictKey, is_held}, ledger::{Debit, EarlierRequest, LedgerView, ScopeKey}};
 
 use super::{
     Database, Deferred, RequestId, Row, StoreError, duplicates, legacy, params,
@@ -350,7 +346,7 @@ impl LedgerView for View<'_> {
         self.or_full(self.held(key, now_ms), None)?.1
     }
 
-    fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<Earlier> {
+    fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<EarlierRequest> {
         self.replaced(uses, now_ms)
     }
 }

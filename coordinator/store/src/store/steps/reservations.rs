@@ -3,11 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    amount::Amount,
-    meter::{Counted, Meter},
-    part::Part,
-};
+use quorate_policy::{amount::Amount, limit_counter::{CountedQuantity, LimitCounter}, quota_share::QuotaShare};
 
 use super::{
     Database, Deferred, RequestId, Row, StoreError, debit_versions, ledger::View, params,
@@ -20,11 +16,11 @@ use crate::store::bookings::{Booked, Books, EVERYBODY, Plan, Told, step_ms, unti
 struct Entry {
     at_ms: u64,
     until_ms: u64,
-    part: Part,
+    part: QuotaShare,
 }
 
 impl Entry {
-    fn new(meter: &Meter, at_ms: u64, part: Part) -> Self {
+    fn new(meter: &LimitCounter, at_ms: u64, part: QuotaShare) -> Self {
         Self { at_ms: step_ms(meter, at_ms), until_ms: until_ms(meter, at_ms), part }
     }
 
@@ -42,7 +38,7 @@ impl Entry {
         let entry = Self {
             at_ms: row.count(1)?,
             until_ms: row.count(2)?,
-            part: Part::from_be_bytes(row.take(3)?),
+            part: QuotaShare::from_be_bytes(row.take(3)?),
         };
         Ok((row.take(0)?, entry))
     }
@@ -77,14 +73,14 @@ struct TotalKey {
 }
 
 impl TotalKey {
-    fn ask_sum(self, db: &dyn Database, at_ms: u64) -> Result<Deferred<'_, Part>, StoreError> {
+    fn ask_sum(self, db: &dyn Database, at_ms: u64) -> Result<Deferred<'_, QuotaShare>, StoreError> {
         let sum = db.ask_row(
             "SELECT part FROM booked_sum WHERE meter = ? AND node = ? AND at_ms = ?",
             params![self.meter, self.node, to_sql(at_ms)?],
         )?;
         Ok(sum.and_then(|sum| match sum {
-            Some(mut row) => Ok(Part::from_be_bytes(row.take(0)?)),
-            None => Ok(Part::ZERO),
+            Some(mut row) => Ok(QuotaShare::from_be_bytes(row.take(0)?)),
+            None => Ok(QuotaShare::ZERO),
         }))
     }
 
@@ -158,7 +154,7 @@ pub(super) struct Reservation<'db> {
     db: &'db dyn Database,
     counters: Vec<CounterChange<'db>>,
     /// The totals of the current time bucket. Each is removed when its node's totals are written.
-    sums: BTreeMap<TotalKey, Deferred<'db, Part>>,
+    sums: BTreeMap<TotalKey, Deferred<'db, QuotaShare>>,
 }
 
 /// The amounts that a payment counts on one counter, before and after a write of its rows.
@@ -188,7 +184,7 @@ impl<'db> Reservation<'db> {
             )?;
 
             let before = ask_counted(db, &version, &meter)?;
-            let whole = (EVERYBODY, Part::of(division.asked, 1));
+            let whole = (EVERYBODY, QuotaShare::of(division.asked, 1));
             let parts = division.parts.iter().map(|(node, part)| (*node, *part));
             for (node, part) in parts.chain([whole]) {
                 let entry = Entry::new(&division.meter, now_ms, part);
@@ -331,7 +327,7 @@ pub(super) fn learn(
 
         let mut totals = BTreeMap::new();
         for entry in entries {
-            let total = totals.entry(entry.at_ms).or_insert(Entry { part: Part::ZERO, ..entry });
+            let total = totals.entry(entry.at_ms).or_insert(Entry { part: QuotaShare::ZERO, ..entry });
             total.part = total.part.saturating_add(entry.part);
         }
         for total in totals.into_values() {
@@ -358,9 +354,9 @@ pub(super) fn forget(db: &dyn Database, now_ms: u64) -> Result<(), StoreError> {
 }
 
 /// Subtracts a quota share from its bucket, and any shortfall from the nearest buckets.
-fn without(steps: &mut [(u64, Part)], entry: Entry) {
+fn without(steps: &mut [(u64, QuotaShare)], entry: Entry) {
     let mut rest = entry.part;
-    let mut order: Vec<&mut (u64, Part)> = steps.iter_mut().collect();
+    let mut order: Vec<&mut (u64, QuotaShare)> = steps.iter_mut().collect();
     order.sort_by_key(|(at_ms, _)| (at_ms.abs_diff(entry.at_ms), *at_ms));
     for (_, part) in order {
         let less = rest.min(*part);
@@ -372,7 +368,7 @@ fn without(steps: &mut [(u64, Part)], entry: Entry) {
 impl View<'_> {
     fn read_reserved(
         &self,
-        meter: &Meter,
+        meter: &LimitCounter,
         version: Option<[u8; 32]>,
         since_ms: u64,
     ) -> Result<Booked, StoreError> {
@@ -392,7 +388,7 @@ impl View<'_> {
             self.reads.prefetch(self.nodes_query(version))?;
         }
 
-        let mut steps: BTreeMap<u16, Vec<(u64, Part)>> = BTreeMap::new();
+        let mut steps: BTreeMap<u16, Vec<(u64, QuotaShare)>> = BTreeMap::new();
         for mut row in sums.wait()? {
             let (node, entry) = Entry::read(&mut row)?;
             let known = steps.entry(node).or_default();
@@ -418,9 +414,9 @@ impl View<'_> {
 
     fn read_refundable(
         &self,
-        meter: &Meter,
+        meter: &LimitCounter,
         since_ms: u64,
-    ) -> Result<BTreeMap<u16, Part>, StoreError> {
+    ) -> Result<BTreeMap<u16, QuotaShare>, StoreError> {
         let rows = self.reads.rows(BoundQuery::new(
             "SELECT node, at_ms, until_ms, part FROM booked WHERE request IN (SELECT request FROM owed) AND meter = ? AND at_ms >= ?",
             params![meter.digest(), to_sql(since_ms)?],
@@ -428,7 +424,7 @@ impl View<'_> {
         let mut totals = BTreeMap::new();
         for mut row in rows {
             let (node, entry) = Entry::read(&mut row)?;
-            let total = totals.entry(node).or_insert(Part::ZERO);
+            let total = totals.entry(node).or_insert(QuotaShare::ZERO);
             *total = total.saturating_add(entry.part);
         }
         Ok(totals)
@@ -444,21 +440,21 @@ impl View<'_> {
 }
 
 impl Books for View<'_> {
-    fn booked(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Booked {
+    fn booked(&self, meter: &LimitCounter, version: Option<[u8; 32]>, since_ms: u64) -> Booked {
         self.or_full(self.read_reserved(meter, version, since_ms), Booked::default())
     }
 
-    fn spent(&self, meter: &Meter, since_ms: u64) -> Part {
+    fn spent(&self, meter: &LimitCounter, since_ms: u64) -> QuotaShare {
         let spent = self.window(meter.scope(), since_ms);
-        self.or_full(spent.map(|spent| metered(meter, spent)), Part::ENDLESS)
+        self.or_full(spent.map(|spent| metered(meter, spent)), QuotaShare::ENDLESS)
     }
 
-    fn spent_by_payments(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Part {
+    fn spent_by_payments(&self, meter: &LimitCounter, version: Option<[u8; 32]>, since_ms: u64) -> QuotaShare {
         let spent = self.payments_in_window(meter.scope(), version, since_ms);
-        self.or_full(spent.map(|spent| metered(meter, spent)), Part::ENDLESS)
+        self.or_full(spent.map(|spent| metered(meter, spent)), QuotaShare::ENDLESS)
     }
 
-    fn refundable(&self, meter: &Meter, since_ms: u64) -> BTreeMap<u16, Part> {
+    fn refundable(&self, meter: &LimitCounter, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
         self.or_full(self.read_refundable(meter, since_ms), BTreeMap::new())
     }
 
@@ -489,12 +485,12 @@ impl Books for View<'_> {
 pub(super) struct NoReservations<'a>(pub(super) &'a dyn Books);
 
 impl Books for NoReservations<'_> {
-    fn booked(&self, _: &Meter, _: Option<[u8; 32]>, _: u64) -> Booked {
+    fn booked(&self, _: &LimitCounter, _: Option<[u8; 32]>, _: u64) -> Booked {
         Booked::default()
     }
 
-    fn spent(&self, _: &Meter, _: u64) -> Part {
-        Part::ZERO
+    fn spent(&self, _: &LimitCounter, _: u64) -> QuotaShare {
+        QuotaShare::ZERO
     }
 
     fn omits_spending(&self) -> bool {
@@ -509,9 +505,9 @@ impl Books for NoReservations<'_> {
 }
 
 /// Picks the sum or the count, whichever the counter limits.
-fn metered(meter: &Meter, (sum, count): (Amount, u64)) -> Part {
+fn metered(meter: &LimitCounter, (sum, count): (Amount, u64)) -> QuotaShare {
     match meter.counted() {
-        Counted::Amounts => Part::of(sum, 1),
-        Counted::Requests => Part::of(Amount::from_u64(count), 1),
+        CountedQuantity::Amounts => QuotaShare::of(sum, 1),
+        CountedQuantity::Requests => QuotaShare::of(Amount::from_u64(count), 1),
     }
 }

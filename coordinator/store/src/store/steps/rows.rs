@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{internal::address_book::RecordKind, statement::SignedStatement};
+use quorate_policy::{document::address_book::record::RecordKind, statement::SignedStatement};
 use quorate_proto::v1;
 use serde_json::json;
 
@@ -135,7 +135,7 @@ pub(super) fn policies(db: &dyn Database) -> Result<Vec<(PolicyRow, Bytes)>, Sto
 
 pub(super) fn add_order(db: &dyn Database, row: OrderRow, kind: &str) -> Result<(), StoreError> {
     let count = row.statements.len();
-    let body = v1::Order { statements: row.statements }.encode_to_vec();
+    let body = v1::GovernanceAction { statements: row.statements }.encode_to_vec();
     db.change(
         "INSERT INTO person_order (accepted_ms, body, state) VALUES (?, ?, ?)",
         params![to_sql(row.accepted_ms)?, body, row.state.as_ref()],
@@ -147,7 +147,7 @@ pub(super) fn orders(db: &dyn Database) -> Result<Vec<OrderRow>, StoreError> {
     let rows =
         db.rows("SELECT accepted_ms, body, state FROM person_order ORDER BY seq", params![])?;
     let order = |mut row: Row| {
-        let order = v1::Order::decode(row.take::<Bytes>(1)?).map_err(|_| UNREADABLE)?;
+        let order = v1::GovernanceAction::decode(row.take::<Bytes>(1)?).map_err(|_| UNREADABLE)?;
         Ok(OrderRow {
             accepted_ms: row.count(0)?,
             statements: order.statements,

@@ -8,10 +8,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_service::metrics::{Figure, Scrape, Writes};
+use quorate_service::metrics::{MetricDescriptor, Scrape, Writes};
 
-const ROUND_TRIPS: Figure =
-    Figure::counter("store_round_trips", "Round trips of the writer to PostgreSQL");
+const ROUND_TRIPS: MetricDescriptor =
+    MetricDescriptor::counter("store_round_trips", "Round trips of the writer to PostgreSQL");
 
 /// A writer that makes no progress for this long counts as stalled. No timeout of PostgreSQL ends
 /// a commit that waits for a synchronous standby.

@@ -4,10 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_engine::collection::Subject;
-use quorate_policy::{
-    chain::Chain,
-    internal::address_book::{AddressList, EntryId, EntryQuery, EntryState, ListId, ListedEntry},
-};
+use quorate_policy::{chain::Chain, document::address_list::{AddressList, ListId}, records::addresses::{EntryId, EntryQuery, EntryState, ListedEntry}};
 
 use super::inbox::Item;
 use crate::{

@@ -5,12 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use quorate_coordinator_engine::{api::books::WalletTotal, clock};
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    document::Document,
-    internal::{deposit::children_of, transfers},
-};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, children::children_of, relayer}};
 use quorate_proto::{books::SignedAmount, v1};
 
 use crate::{
@@ -135,7 +130,7 @@ impl Balances {
 
         Ok(Self {
             t,
-            has_relayer: transfers::relayers(document).next().is_some(),
+            has_relayer: relayer::relayers(document).next().is_some(),
             books: status.as_ref().map(|it| BooksSource::new(t, it, it.chains.iter())),
             reports: reports.iter().map(|(_, it)| it.reported_ms).min().map(|ms| ReportsSource {
                 relayers: reports.iter().map(|(_, it)| it.reported_by.clone()).collect(),

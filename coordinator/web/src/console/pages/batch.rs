@@ -5,7 +5,7 @@ use std::sync::Arc;
 use askama::Template;
 use futures_util::future::try_join_all;
 use quorate_coordinator_store::state::State;
-use quorate_proto::internal::states::{Stateful as _, TransferState};
+use quorate_proto::states::{Stateful as _, TransferState};
 
 use super::{inbox::Item, recipient_warnings, review::Review};
 use crate::{

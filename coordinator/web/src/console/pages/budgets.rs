@@ -3,12 +3,8 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use quorate_policy::{
-    amount::Amount,
-    internal::{budgets::BUDGET_DECIMALS, group_digits},
-    time::Period,
-};
-use quorate_proto::internal::budgets::{BudgetList, BudgetStatus};
+use quorate_policy::{amount::Amount, document::prices::BUDGET_DECIMALS, digits::group_digits, time::Period};
+use quorate_proto::v1::{BudgetList, BudgetStatus};
 
 use crate::console::{
     display::{self, Mark, Time, Tone},

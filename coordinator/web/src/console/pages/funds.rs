@@ -3,13 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_coordinator_store::store::search::Payment;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    document::Wallet,
-    internal::deposit::WalletSelector,
-};
-use quorate_proto::{books::SignedAmount, internal::books::AddressBalancesQuery, v1};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::Wallet, wallet_selector::WalletSelector};
+use quorate_proto::{books::SignedAmount, v1::{AddressBalancesQuery, self}};
 
 use crate::console::{
     books,

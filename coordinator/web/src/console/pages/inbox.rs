@@ -9,11 +9,7 @@ use quorate_coordinator_store::store::{
     Record,
     search::{MAX_LIMIT, Payment, Search},
 };
-use quorate_policy::{
-    intent::SignedIntent,
-    internal::{passkeys::MAX_BATCH, transfers::Payload},
-    reading::Labels,
-};
+use quorate_policy::{intent::SignedIntent, statement::batch::MAX_BATCH, payload::Payload, labels::Labels};
 use quorate_proto::v1;
 
 use super::{proposal, review::transfer_in, unresolved};

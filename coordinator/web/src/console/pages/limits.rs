@@ -4,14 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_engine::api::Spending;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    document::{Document, Limit, Rule, Scope, Wallet},
-    id::{RuleId, WalletId},
-    internal::format_amount,
-    meter::{Counted, Meter, standing},
-};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, Limit, Rule, Scope, Wallet, units::format::format_amount}, id::{RuleId, WalletId}, limit_counter::{CountedQuantity, LimitCounter, standing}};
 
 use super::chart::Chart;
 use crate::{
@@ -58,7 +51,7 @@ struct LimitRow {
 
 /// A limit counter that applies to a wallet or to a whole chain.
 struct Counter<'d> {
-    meter: &'d Meter,
+    meter: &'d LimitCounter,
     /// `None` for all wallets on the chain.
     wallet: Option<&'d Wallet>,
     chain: Chain,
@@ -66,7 +59,7 @@ struct Counter<'d> {
 }
 
 impl<'d> Counter<'d> {
-    fn new(document: &'d Document, meter: &'d Meter) -> Option<Self> {
+    fn new(document: &'d Document, meter: &'d LimitCounter) -> Option<Self> {
         let mut parts = meter.scope().splitn(3, '/');
         let (kind, owner, asset) = (parts.next()?, parts.next()?, Asset::parse(parts.next()?).ok());
         if kind != "wallet" {
@@ -85,8 +78,8 @@ impl<'d> Counter<'d> {
         };
         let maxima =
             rule.limits.iter().filter(counts).filter_map(|limit| match self.meter.counted() {
-                Counted::Amounts => limit.max,
-                Counted::Requests => limit.count.map(|count| Amount::from_u64(count.into())),
+                CountedQuantity::Amounts => limit.max,
+                CountedQuantity::Requests => limit.count.map(|count| Amount::from_u64(count.into())),
             });
         let is_counted = |id: &WalletId| match self.wallet {
             Some(wallet) => wallet.id == *id,
@@ -99,7 +92,7 @@ impl<'d> Counter<'d> {
 
     fn format(&self, t: Text, document: &Document, amount: Amount) -> String {
         match (self.meter.counted(), self.asset) {
-            (Counted::Amounts, Some(asset)) => format_amount(document, self.chain, asset, amount),
+            (CountedQuantity::Amounts, Some(asset)) => format_amount(document, self.chain, asset, amount),
             (_, Some(asset)) => {
                 let name = display::asset(document, self.chain, asset);
                 t.fill("value.of", &[&t.count("value.payments", amount), &name])
@@ -163,7 +156,7 @@ impl Limits {
     fn new(
         t: Text,
         document: &Document,
-        counters: &[(Meter, Spending)],
+        counters: &[(LimitCounter, Spending)],
         selected: Option<String>,
     ) -> Self {
         let rows = counters.iter().enumerate().filter_map(|(at, (meter, spending))| {

@@ -7,14 +7,7 @@ use std::{
 
 use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
-use quorate_policy::{
-    chain::Asset,
-    document::{Document, Wallet},
-    internal::{
-        address_book::{EntryQuery, EntryState},
-        network_unit, transfers,
-    },
-};
+use quorate_policy::{chain::Asset, document::{Document, Wallet, units::format::network_unit, relayer::relayer_of}, records::addresses::{EntryQuery, EntryState}};
 use quorate_proto::v1::{self, FailureCode};
 
 use crate::{
@@ -58,7 +51,7 @@ fn sources<'a>(t: Text, document: &'a Document, balances: &[v1::Balance]) -> Vec
     let (balances, mut sources) = (BTreeMap::from_iter(balances), Vec::new());
     for wallet in document.wallets().values() {
         let id = wallet.id.as_str();
-        if transfers::relayer_of(document, id).is_none() {
+        if relayer_of(document, id).is_none() {
             continue;
         }
         let own = assets.iter().filter(|(chain, _)| *chain == wallet.chain);

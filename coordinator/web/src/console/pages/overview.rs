@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use askama::Template;
-use quorate_proto::internal::verdict::{Finding, Verdict};
+use quorate_proto::verdict::{Finding, Verdict};
 
 use super::{balances::Balances, budgets::Budgets, limits::Limits};
 use crate::{

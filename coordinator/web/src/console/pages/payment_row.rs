@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::reading::Labels;
+use quorate_policy::labels::Labels;
 use quorate_proto::books::{Row, RowKind};
 
 use crate::console::{

@@ -6,7 +6,7 @@ use askama::Template;
 use axum::http::StatusCode;
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::{state::State, store::search::Search};
-use quorate_policy::{document::Document, reading::Labels, time::Period};
+use quorate_policy::{document::Document, labels::Labels, time::Period};
 
 use super::payment_row::PaymentRow;
 use crate::{

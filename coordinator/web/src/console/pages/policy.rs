@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use askama::Template;
-use quorate_policy::document::{self, Document, Effect, compare::describe};
+use quorate_policy::{document::{self, Document, Effect}, compare::describe};
 
 use super::{
     freeze::{Veto, vetoes},

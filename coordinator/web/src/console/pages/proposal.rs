@@ -6,11 +6,7 @@ use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
 use quorate_coordinator_engine::{clock, collection::Subject};
 use quorate_coordinator_store::store::proposals::Proposal;
-use quorate_policy::{
-    document::Document,
-    internal::address_book::{AddressListEntry, AddressRecord, WarningKind},
-    records::{Moment, RecordId},
-};
+use quorate_policy::{document::{Document, address_book::entry::AddressListEntry}, records::{addresses::{AddressRecord, WarningKind}, Moment, RecordId}};
 
 use super::inbox::addition_title;
 use crate::{

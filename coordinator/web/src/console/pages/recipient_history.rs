@@ -10,11 +10,8 @@ use quorate_coordinator_store::{
         search::{Payment, Search},
     },
 };
-use quorate_policy::internal::format_amount;
-use quorate_proto::{
-    internal::states::{Stateful as _, TransferState},
-    v1,
-};
+use quorate_policy::document::units::format::format_amount;
+use quorate_proto::{states::{Stateful as _, TransferState}, v1};
 
 use crate::console::{
     display::{self, Time},

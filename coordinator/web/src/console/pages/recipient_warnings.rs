@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::log;
-use quorate_policy::{
-    chain::Address,
-    internal::recipients::{KnownAddresses, MarkedAddress, Payee, RecipientWarning},
-};
+use quorate_policy::{chain::Address, recipients::{KnownAddresses, Payee, RecipientWarning}, text::appearance::MarkedAddress};
 
 use super::review::Review;
 use crate::console::{text::Text, visit::Visit};

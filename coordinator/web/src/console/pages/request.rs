@@ -12,26 +12,8 @@ use quorate_coordinator_store::{
     state::State,
     store::{Record, RequestId, search::Payment},
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    document::{Document, Scope},
-    evaluate::Code,
-    internal::{
-        format_amount,
-        transfers::{Payload, RoundKey},
-    },
-    ledger::ScopeKey,
-    meter::{Counted, Metered},
-};
-use quorate_proto::{
-    internal::{
-        budgets::BudgetStatus,
-        closings::TransferClosing,
-        states::{Stateful as _, TransferState},
-    },
-    v1,
-};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, Scope, units::format::format_amount}, evaluate::Code, payload::{Payload, RoundKey}, ledger::ScopeKey, limit_counter::{CountedQuantity, LimitDemand}};
+use quorate_proto::{v1::{BudgetStatus, TransferClosing, self}, states::{Stateful as _, TransferState}};
 
 use super::{
     budgets::BudgetRow,
@@ -241,18 +223,18 @@ fn limits(
     t: Text,
     document: &Document,
     payment: &Payment,
-    used: &[(Metered, Amount)],
+    used: &[(LimitDemand, Amount)],
 ) -> Vec<Limit> {
     let Some(chain) = payment.chain else {
         return Vec::new();
     };
 
     let scopes = scopes(payment, chain);
-    let limit = |(metered, left): &(Metered, Amount)| {
-        let Metered { meter, asked, limit, .. } = metered;
+    let limit = |(metered, left): &(LimitDemand, Amount)| {
+        let LimitDemand { meter, asked, limit, .. } = metered;
         let (scope, asset) = scopes.get(meter.scope())?;
         let said = |amount| match (meter.counted(), asset) {
-            (Counted::Amounts, Some(asset)) => format_amount(document, chain, *asset, amount),
+            (CountedQuantity::Amounts, Some(asset)) => format_amount(document, chain, *asset, amount),
             _ => t.count("value.payments", amount),
         };
 

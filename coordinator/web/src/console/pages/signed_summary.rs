@@ -1,9 +1,6 @@
 //! A request's transaction summary, and which nodes agree with it.
 
-use quorate_policy::{
-    internal::address_book::EntryLabel,
-    reading::{Readings, Verdict},
-};
+use quorate_policy::{document::address_book::labels::EntryLabel, tally::{SummaryComparison, Verdict}};
 
 use crate::console::{
     display::{Mark, Tone},
@@ -30,7 +27,7 @@ pub(super) struct Node {
 }
 
 impl SignedSummary {
-    pub(super) fn new(t: Text, readings: &Readings) -> Self {
+    pub(super) fn new(t: Text, readings: &SummaryComparison) -> Self {
         let (agreeing, all, differing) =
             (readings.agreeing(), readings.nodes().len(), readings.differing());
         let tone = match differing.is_empty() {

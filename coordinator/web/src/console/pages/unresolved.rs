@@ -1,11 +1,8 @@
 //! The inbox's list of transfers whose outcome is unknown.
 
 use quorate_coordinator_engine::clock;
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    reading::Labels,
-};
-use quorate_proto::{internal::states::TransferState, v1};
+use quorate_policy::{chain::{Address, Asset, Chain}, labels::Labels};
+use quorate_proto::{states::TransferState, v1};
 
 use super::inbox::Item;
 use crate::console::{display::Tone, visit::Visit};

@@ -5,7 +5,7 @@ use quorate_coordinator_store::store::{
     RequestId,
     search::{Payment, Version},
 };
-use quorate_policy::{document::Document, reading::Labels};
+use quorate_policy::{document::Document, labels::Labels};
 
 use crate::console::{
     display::{self, Mark, Summary, Time},

@@ -1,10 +1,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use quorate_coordinator_store::state::State;
-use quorate_policy::{
-    chain::Kind,
-    document::compare::{KEYS, PARTS},
-};
+use quorate_policy::{chain::Kind, compare::{KEYS, PARTS}};
 
 use super::*;
 
@@ -47,7 +44,7 @@ fn every_used_key_exists_and_none_is_unused() {
     asked.extend(PARTS.iter().map(|(part, _)| format!("part.{part}")));
     asked.extend(KEYS.iter().map(|(key, _)| format!("key.{key}")));
     asked.extend(State::ALL.map(|state| format!("state.{state}")));
-    asked.extend(quorate_policy::internal::all_kinds().map(|kind: Kind| format!("kind.{kind}")));
+    asked.extend(quorate_policy::chain::all_kinds().map(|kind: Kind| format!("kind.{kind}")));
     assert_eq!(Vec::from_iter(asked.difference(&english)), [""; 0], "missing");
 
     let by_word =

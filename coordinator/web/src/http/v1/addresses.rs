@@ -6,14 +6,7 @@ use quorate_coordinator_engine::{
     api::addresses::{MAX_WARNINGS, random_nonce, show_entry},
     clock,
 };
-use quorate_policy::{
-    chain::Chain,
-    internal::address_book::{
-        AddressListEntry, AddressRecord, EntryId, EntryQuery, EntryState, EntryWarning, Header,
-        ListId, MAX_RECORD_ENTRIES, RecordKind, Removal,
-    },
-    records::RecordId,
-};
+use quorate_policy::{chain::Chain, document::{address_book::{entry::AddressListEntry, record::{Header, RecordKind, Removal}, MAX_RECORD_ENTRIES}, address_list::ListId}, records::{addresses::{AddressRecord, EntryId, EntryQuery, EntryState, EntryWarning}, RecordId}};
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

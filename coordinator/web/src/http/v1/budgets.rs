@@ -1,7 +1,7 @@
 //! The use of the policy's budgets.
 
 use quorate_coordinator_store::store::RequestId;
-use quorate_proto::internal::budgets as wire;
+use quorate_proto::v1;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -64,8 +64,8 @@ struct BudgetStatus {
     exceeded: bool,
 }
 
-impl From<wire::BudgetStatus> for BudgetStatus {
-    fn from(wire: wire::BudgetStatus) -> Self {
+impl From<v1::BudgetStatus> for BudgetStatus {
+    fn from(wire: v1::BudgetStatus) -> Self {
         Self {
             budget: wire.budget,
             bound: wire.bound,

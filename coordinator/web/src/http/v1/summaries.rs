@@ -1,6 +1,7 @@
 //! The nodes' signed transaction summaries (`readings` in the API).
 
 use quorate_coordinator_store::store::RequestId;
+use quorate_policy::tally::CheckedNodeSummary;
 use quorate_policy::reading;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -55,13 +56,13 @@ struct NodeReading {
     signature: Option<Hex>,
 }
 
-impl From<&reading::NodeReading> for NodeReading {
-    fn from(said: &reading::NodeReading) -> Self {
+impl From<&CheckedNodeSummary> for NodeReading {
+    fn from(said: &CheckedNodeSummary) -> Self {
         let signed = said.signed.as_ref();
         Self {
             node: said.node,
             verdict: said.verdict.as_str().to_owned(),
-            text: signed.map(reading::SignedReading::text),
+            text: signed.map(reading::SignedNodeSummary::text),
             signature: signed.map(|signed| Hex::of(signed.signature())),
         }
     }

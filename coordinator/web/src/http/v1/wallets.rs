@@ -4,10 +4,7 @@ use quorate_core::{
     hd::{ChildKey, DerivationPath},
     keys::PublicKeyPackage,
 };
-use quorate_policy::internal::{
-    deposit::{ChildRange, children_of},
-    implementation,
-};
+use quorate_policy::{child_range::ChildRange, document::children::children_of, chain::implementation};
 use quorate_policy::{
     address,
     chain::Chain,

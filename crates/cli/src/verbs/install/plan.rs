@@ -7,7 +7,7 @@ use std::{
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::settings::{ConfigError, read_text};
-use quorate_relayer::internal::Config as RelayerConfig;
+use quorate_relayer::Config as RelayerConfig;
 use quorate_signer_node::internal::backup_settings;
 use zeroize::Zeroizing;
 

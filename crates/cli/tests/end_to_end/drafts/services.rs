@@ -11,7 +11,7 @@ use quorate_policy::{
         transfers::{is_top_up_machine, relayer_of},
     },
 };
-use quorate_relayer::internal::Config;
+use quorate_relayer::Config;
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 

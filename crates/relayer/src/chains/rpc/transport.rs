@@ -3,10 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_service::{
-    internal::{caller_with_limit, post_below},
-    outbound::{CallError, Caller},
-};
+use quorate_service::outbound::{large::{caller_with_limit, post_below}, CallError, Caller};
 
 use super::reply::{MAX_BODY, Reply};
 use crate::chains::settings::{Credentials, EndpointSettings};

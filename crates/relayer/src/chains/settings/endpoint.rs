@@ -7,10 +7,7 @@ use std::{
 
 use quorate_policy::chain::Chain;
 use quorate_proto::settings::Reader;
-use quorate_service::{
-    internal::{Proxy, read_basic_auth, read_secret_line, with_proxy},
-    outbound::Target,
-};
+use quorate_service::{outbound::{proxy::{Proxy, with_proxy}, Target}, secrets::{read_basic_auth, read_secret_line}};
 use zeroize::Zeroizing;
 
 use super::defaults::{ChainDefaults, MAX_CALLS_PER_SECOND};

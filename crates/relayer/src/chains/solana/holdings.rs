@@ -2,11 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset},
-    internal::token_address,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, token_address}};
 
 use super::{
     balances::{BalanceQuery, read_amounts},

@@ -4,14 +4,7 @@ mod amounts;
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset},
-    internal::transfers::{
-        MARKER_LAMPORTS, MIN_COMPUTE_UNITS, SolanaOptions, SolanaToken, round_id, solana_attempt,
-    },
-    solana::{LAMPORTS_PER_SIGNATURE, TokenProgram, associated_token_account},
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset}, solana::{marker::MARKER_LAMPORTS, attempt::{MIN_COMPUTE_UNITS, SolanaOptions, SolanaToken, solana_attempt}, LAMPORTS_PER_SIGNATURE, TokenProgram, associated_token_account}, payload::round_id};
 
 use super::{
     MIN_BALANCE, SolanaDriver,

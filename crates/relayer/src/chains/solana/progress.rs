@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::{amount::Amount, chain::Address, internal::transfers::MAX_NUMBERED_ATTEMPTS};
+use quorate_policy::{amount::Amount, chain::Address, solana::attempt::MAX_NUMBERED_ATTEMPTS};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::json;
 

@@ -1,12 +1,6 @@
 //! Takes back the lamports of markers whose transfers expired more than a week ago.
 
-use quorate_policy::{
-    chain::Address,
-    internal::transfers::{
-        MARKER_LAMPORTS, MIN_COMPUTE_UNITS, Marker, SolanaOptions, solana_reclaim,
-    },
-    solana::LAMPORTS_PER_SIGNATURE,
-};
+use quorate_policy::{chain::Address, solana::{marker::{MARKER_LAMPORTS, Marker}, attempt::{MIN_COMPUTE_UNITS, SolanaOptions, solana_reclaim}, LAMPORTS_PER_SIGNATURE}};
 
 use super::{MIN_BALANCE, SolanaDriver, message::AttemptTerms};
 use crate::chains::{

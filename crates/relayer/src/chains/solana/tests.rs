@@ -7,7 +7,7 @@ use std::sync::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_policy::internal::transfers::{MARKER_LAMPORTS, SolanaOptions, solana_attempt};
+use quorate_policy::solana::{marker::MARKER_LAMPORTS, attempt::{SolanaOptions, solana_attempt}};
 use serde_json::{Value, json};
 
 use super::*;

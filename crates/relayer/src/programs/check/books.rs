@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_policy::{document::Document, internal::deposit::children_of};
+use quorate_policy::document::{Document, children::children_of};
 
 use super::{Check, load::SECONDS_PER_DAY};
 use crate::{

@@ -1,4 +1,4 @@
-use quorate_policy::internal::transfers::RoundEnd;
+use quorate_policy::payload::RoundEnd;
 
 use super::*;
 use crate::fixtures::{EXPIRES_MS, attempt, transfer};

@@ -5,14 +5,8 @@
 use std::{convert::Infallible, time::Duration};
 
 use quorate_client::{Error, Fix, internal};
-use quorate_policy::{
-    chain::Asset,
-    internal::{
-        deposit::{WalletSelector, children_of},
-        transfers::relayer_of,
-    },
-};
-use quorate_proto::internal::quotes::{QuoteQuery, WantedQuotesQuery};
+use quorate_policy::{chain::Asset, wallet_selector::WalletSelector, document::{children::children_of, relayer::relayer_of}};
+use quorate_proto::v1::{QuoteQuery, WantedQuotesQuery};
 use tokio::{sync::mpsc, time::sleep};
 
 use super::Relayer;

@@ -9,10 +9,7 @@ use std::{
 };
 
 use quorate_client::Error;
-use quorate_proto::{
-    internal::quotes::{Quote, RelayerReportAdditions},
-    v1,
-};
+use quorate_proto::v1::{Quote, RelayerReportAdditions, self};
 use tokio::sync::Notify;
 
 use super::worker::{take_received, take_unpaid};

@@ -39,7 +39,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::internal::{deposit::wallet_id, transfers::relayer_of};
+use quorate_policy::{wallet_selector::wallet_id, document::relayer::relayer_of};
 use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 use self::{

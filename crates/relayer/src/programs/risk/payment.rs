@@ -3,17 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Client, Error, RequestId, Status, admin::Wallet};
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain, Kind},
-    document::{self, Document, Effect},
-    intent::SignedIntent,
-    internal::{
-        SummaryVersion, decode_request, deposit::wallet_id, dry_run::outflow_of, format_amount,
-        implementation, kind_class, transfers::PayloadKind,
-    },
-    transaction::Transfer,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain, Kind, implementation, kind_class}, document::{self, Document, Effect, units::format::format_amount}, intent::SignedIntent, context::SummaryVersion, decode::request::decode_request, wallet_selector::wallet_id, evaluate::explanation::outflow_of, payload::PayloadKind, transaction::Transfer};
 
 use super::finding::{AnomalyRule, Finding};
 use crate::{chains::tokens::covers, programs::cluster::parse_policy, text::printable};

@@ -4,10 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use quorate_client::{Client, Error, Fix, RequestId, State, Status, TransferState};
-use quorate_policy::{
-    intent::SignedIntent,
-    internal::{format_amount, transfers::PayloadKind},
-};
+use quorate_policy::{intent::SignedIntent, document::units::format::format_amount, payload::PayloadKind};
 
 use super::{
     finding::AnomalyRule,

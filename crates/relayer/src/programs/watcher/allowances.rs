@@ -9,7 +9,7 @@ use std::{
 
 use prost::Message as _;
 use quorate_client::{Error, admin::Wallet, internal};
-use quorate_policy::internal::watcher::allowance_report_hash;
+use quorate_policy::report::allowance_report_hash;
 use quorate_proto::v1;
 use tokio::time::Instant;
 

@@ -6,10 +6,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Client, Error, Fix, admin::Wallet};
-use quorate_policy::{
-    document::Document,
-    internal::{deposit::max_change_index_of, policy_needs_closing},
-};
+use quorate_policy::{document::{Document, change_bound::max_change_index_of}};
 
 use crate::chains::driver::Digest;
 
@@ -31,7 +28,7 @@ impl ChangeBounds {
     /// next call resumes.
     pub(super) async fn update(&mut self, client: &Client, active: &Document) -> Result<(), Error> {
         // The key needs schema 3, and no later version can lower the schema.
-        if !policy_needs_closing(active) {
+        if active.schema() < 3 {
             return Ok(());
         }
 

@@ -1,11 +1,7 @@
 //! The watcher's events: entries of its audit log, which sinks deliver.
 
-use quorate_audit::{Entry, Kind};
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain, Family},
-    internal::format_amount,
-};
+use quorate_audit::{AuditEntry, Kind};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain, Family}, document::units::format::format_amount};
 use quorate_proto::books::Row;
 
 use super::{
@@ -47,11 +43,11 @@ pub(super) enum OutflowEvent {
     Verified,
 }
 
-pub(super) fn alert(event: &str, now_ms: u64) -> Entry {
-    Entry::new(Kind::ALERT, now_ms).with("event", event)
+pub(super) fn alert(event: &str, now_ms: u64) -> AuditEntry {
+    AuditEntry::new(Kind::ALERT, now_ms).with("event", event)
 }
 
-fn describe(entry: Entry, directory: &Directory, movement: &Movement) -> Entry {
+fn describe(entry: AuditEntry, directory: &Directory, movement: &Movement) -> AuditEntry {
     let value = Asset::parse(&movement.asset).ok().zip(Amount::parse(&movement.amount).ok());
     let format = |(asset, amount)| format_amount(&directory.policy, directory.chain, asset, amount);
     entry
@@ -71,8 +67,8 @@ pub(super) fn deposit(
     movement: &Movement,
     facts: DepositFacts<'_>,
     now_ms: u64,
-) -> Entry {
-    describe(Entry::new(Kind::DEPOSIT, now_ms).with("event", event), directory, movement)
+) -> AuditEntry {
+    describe(AuditEntry::new(Kind::DEPOSIT, now_ms).with("event", event), directory, movement)
         .with("block", facts.height)
         .with("block_hash", facts.block)
         .with("confirmations", facts.confirmations)
@@ -91,9 +87,9 @@ pub(super) fn of_row(
     hash: Option<String>,
     tip: u64,
     now_ms: u64,
-) -> Entry {
+) -> AuditEntry {
     let deposit = |event: &str| {
-        Entry::new(Kind::DEPOSIT, now_ms)
+        AuditEntry::new(Kind::DEPOSIT, now_ms)
             .with("event", event)
             .with("movement", hex::encode(movement))
             .with("transaction_hash", row.transaction_hash.as_deref())
@@ -174,7 +170,7 @@ pub(super) fn outflow(
     outflow: &Outflow,
     endpoints: Vec<String>,
     now_ms: u64,
-) -> Entry {
+) -> AuditEntry {
     let (name, reason, next_step) = match event {
         OutflowEvent::Unsigned => ("outflow-unsigned", cause(outflow), Some(RUNBOOK)),
         OutflowEvent::Unverified if outflow.movement.kind == MovementKind::Opaque => {
@@ -205,7 +201,7 @@ pub(super) fn disagreement(
     height: u64,
     finding: &str,
     now_ms: u64,
-) -> Entry {
+) -> AuditEntry {
     alert("endpoints-disagree", now_ms)
         .with("chain", chain.to_string())
         .with("endpoints", endpoints)
@@ -223,7 +219,7 @@ pub(super) fn unreadable(
     endpoint: &str,
     block: &Block,
     now_ms: u64,
-) -> Entry {
+) -> AuditEntry {
     let mut all = Vec::from_iter(&block.unreadable);
     all.sort_by_key(|tx| tx.addresses.is_empty());
     let listed = all.iter().take(MAX_LISTED).map(|tx| match &tx.id {
@@ -256,7 +252,7 @@ pub(super) fn withheld(
     endpoint: &str,
     blocks: &WithheldAlerts,
     now_ms: u64,
-) -> Entry {
+) -> AuditEntry {
     let WithheldAlerts { count, first, last, .. } = blocks;
     let reason = format!(
         "failed to read transactions in {count} further blocks from {first} to {last} at {endpoint}"

@@ -7,11 +7,8 @@ use std::{
 };
 
 use quorate_policy::chain::Chain;
-use quorate_proto::books::{ChainProgress, Page};
-use quorate_service::{
-    metrics::{Figure, Milliseconds, Scrape},
-    record::Recorder,
-};
+use quorate_proto::books::{ChainProgress, BooksPage};
+use quorate_service::{metrics::{MetricDescriptor, Milliseconds, Scrape}, record::Recorder};
 
 use super::{
     StepError, Task, Wait, Watcher, requests,
@@ -24,40 +21,40 @@ use crate::time::{now_ms, to_ms};
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::metrics";
 
-const UNSIGNED: Figure = Figure::gauge(
+const UNSIGNED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_unsigned_outflows",
     "Outflows of the last 24 hours that the cluster did not sign",
 );
-const UNVERIFIED: Figure = Figure::gauge(
+const UNVERIFIED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_unverified_outflows",
     "Outflows of the last 24 hours that could not be checked in time",
 );
-const UNDECIDED: Figure =
-    Figure::gauge("watcher_undecided_outflows", "Outflows that are being checked");
-const FREEZE_PENDING: Figure =
-    Figure::gauge("watcher_freeze_pending", "1 while a freeze is due but not delivered");
-const HEIGHT: Figure =
-    Figure::gauge("watcher_block_height", "The last block read from an endpoint");
-const CAUGHT_UP: Figure = Figure::gauge(
+const UNDECIDED: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_undecided_outflows", "Outflows that are being checked");
+const FREEZE_PENDING: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_freeze_pending", "1 while a freeze is due but not delivered");
+const HEIGHT: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_block_height", "The last block read from an endpoint");
+const CAUGHT_UP: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_caught_up_time_seconds",
     "Time at which an endpoint's newest block was last read",
 );
-const DISAGREED: Figure = Figure::gauge(
+const DISAGREED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_disagreement_time_seconds",
     "Time of the last reported disagreement between a chain's endpoints",
 );
-const UNREADABLE: Figure = Figure::gauge(
+const UNREADABLE: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_unreadable_time_seconds",
     "Time at which an endpoint of a chain last gave an unreadable transaction",
 );
-const ADDRESSES: Figure = Figure::gauge("watcher_addresses", "Watched addresses");
-const UNWATCHED: Figure =
-    Figure::gauge("watcher_unwatched_wallets", "Wallets whose chain or key is not watched");
-const DELEGATED: Figure =
-    Figure::gauge("watcher_delegated_wallets", "Wallets whose main address has code");
-const BOOKED: Figure =
-    Figure::gauge("watcher_booked_time_seconds", "Time of the last final block in the books");
-const RECONCILED: Figure = Figure::gauge(
+const ADDRESSES: MetricDescriptor = MetricDescriptor::gauge("watcher_addresses", "Watched addresses");
+const UNWATCHED: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_unwatched_wallets", "Wallets whose chain or key is not watched");
+const DELEGATED: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_delegated_wallets", "Wallets whose main address has code");
+const BOOKED: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_booked_time_seconds", "Time of the last final block in the books");
+const RECONCILED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_reconciled_time_seconds",
     "Time of the block through which the books are reconciled",
 );
@@ -122,7 +119,7 @@ impl WatcherMetrics {
         self.state().delegated.insert(chain, count);
     }
 
-    pub(super) fn set_books(&self, newest: &Page) {
+    pub(super) fn set_books(&self, newest: &BooksPage) {
         self.state().books.clone_from(&newest.chains);
     }
 

@@ -7,11 +7,7 @@ use quorate_client::{
     Error, Fix, Retry,
     internal::{deliver_freeze, unfrozen_nodes},
 };
-use quorate_policy::{
-    chain::Chain,
-    statement::{Common, Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement},
-    time::format_utc,
-};
+use quorate_policy::{chain::Chain, statement::{StatementHeader, Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement}, time::format_utc};
 use quorate_proto::v1::ClusterInfo;
 
 use super::{
@@ -76,7 +72,7 @@ impl Responder {
     async fn sign_freeze(watcher: &Watcher) -> Result<SignedStatement, Error> {
         let (cluster, issued_ms, mut nonce) = (&watcher.cluster, now_ms(), [0; 16]);
         getrandom::fill(&mut nonce).map_err(unavailable)?;
-        let common = Common {
+        let common = StatementHeader {
             cluster: cluster.client.cluster_id().to_owned(),
             person: cluster.id.clone(),
             credential: MACHINE_CREDENTIAL.to_owned(),

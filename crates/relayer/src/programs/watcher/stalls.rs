@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use quorate_audit::Entry;
+use quorate_audit::AuditEntry;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -149,7 +149,7 @@ impl StallMonitor {
     }
 
     /// Returns an event for each follower that has stalled or recovered since the last call.
-    fn changes(&mut self) -> Vec<Entry> {
+    fn changes(&mut self) -> Vec<AuditEntry> {
         let references: Vec<u64> = self.followers.iter().map(|it| self.reference(it)).collect();
         let (before, mut causes) = (std::mem::take(&mut self.stalled), Vec::new());
         for (follower, reference) in self.followers.iter_mut().zip(references) {
@@ -162,7 +162,7 @@ impl StallMonitor {
         changed.map(|(follower, cause)| self.event(follower, cause)).collect()
     }
 
-    fn event(&self, follower: &MonitoredFollower, cause: Option<String>) -> Entry {
+    fn event(&self, follower: &MonitoredFollower, cause: Option<String>) -> AuditEntry {
         let MonitoredFollower { endpoint, settings, .. } = follower;
         let working = self.peers(follower).filter(|it| !self.stalled.contains(&it.id)).count();
         let has_quorum = working >= settings.rpc.quorum;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
-use quorate_audit::{Kind, Party, Proof, Record};
+use quorate_audit::{Kind, Party, Proof, IndexedEntry};
 use quorate_client::{Error, Fix, RequestId};
 use quorate_policy::{cluster::ClusterFile, evaluate::MAX_SKEW_MS};
-use quorate_proto::{internal::OLDEST_ENTRY, v1};
+use quorate_proto::{convert::OLDEST_ENTRY, v1};
 
 use super::{
     StepError, Task, Wait, Watcher, requests,
@@ -44,7 +44,7 @@ enum Evidence {
 fn entry_times(
     cluster: &ClusterFile,
     answer: &v1::RequestProof,
-    is_wanted: impl Fn(&Record) -> bool,
+    is_wanted: impl Fn(&IndexedEntry) -> bool,
 ) -> BTreeMap<u16, u64> {
     let trust = trust(cluster);
     let time = |text: &String| {
@@ -67,7 +67,7 @@ fn weigh(
     younger: &BTreeSet<u32>,
 ) -> Evidence {
     let is_share =
-        |it: &Record| it.entry.kind == Kind::SHARE && it.entry.request.as_ref() == Some(request);
+        |it: &IndexedEntry| it.entry.kind == Kind::SHARE && it.entry.request.as_ref() == Some(request);
     let signers = entry_times(cluster, answer, is_share);
     let threshold = usize::from(cluster.threshold);
     if signers.len() >= threshold {
@@ -113,8 +113,8 @@ async fn collect(
 
     let oldest = fetch(watcher, OLDEST_ENTRY).await?;
     // An archive can end right after a share whose initiator's clock was ahead.
-    let margin_ms = |first: &Record| if first.index > 0 { MAX_SKEW_MS } else { 0 };
-    let is_younger = |it: &Record| it.entry.at_ms.saturating_add(margin_ms(it)) >= created_ms;
+    let margin_ms = |first: &IndexedEntry| if first.index > 0 { MAX_SKEW_MS } else { 0 };
+    let is_younger = |it: &IndexedEntry| it.entry.at_ms.saturating_add(margin_ms(it)) >= created_ms;
     let younger = entry_times(cluster, &oldest, is_younger);
     let younger = younger.into_keys().map(u32::from).collect();
     let answer = v1::RequestProof { silent: [answer.silent, oldest.silent].concat(), ..answer };

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::{internal::disk::replace_private, settings::read_text};
+use quorate_proto::{disk::replace_private, settings::read_text};
 use zeroize::Zeroizing;
 
 use super::OpenError;

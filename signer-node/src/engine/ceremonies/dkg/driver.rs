@@ -11,7 +11,7 @@ use quorate_node_state::id::CeremonyId;
 use quorate_node_state::keyring::known_key::{KnownKey, position_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::states::{CeremonyStage, Stateful as _};
+use quorate_proto::states::{CeremonyStage, Stateful as _};
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 
 use super::{KeyGenerator, progress};

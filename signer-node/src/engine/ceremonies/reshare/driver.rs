@@ -15,7 +15,7 @@ use quorate_node_state::id::CeremonyId;
 use quorate_node_state::keyring::known_key::PreparedSharing;
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_proto::internal::states::CeremonyStage;
+use quorate_proto::states::CeremonyStage;
 use quorate_proto::v1::{ReshareProgress, node_frame};
 
 use super::{ApprovedReshare, Resharer, progress};

@@ -10,7 +10,7 @@ use quorate_node_state::keyring::known_key::KnownKey;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::time::{NowExt as _, TimeSpan, WallTime};
 use quorate_policy::governance::{self};
-use quorate_policy::internal::KeyOperation;
+use quorate_policy::governance::KeyOperation;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::reshare::{ordered, standing};
 use quorate_proto::v1::{Failure, FailureCode};

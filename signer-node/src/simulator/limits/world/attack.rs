@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use quorate_policy::internal::QuotaShare;
+use quorate_policy::quota_share::QuotaShare;
 
 use super::World;
 use crate::simulator::limits::policy::{LIMIT_COUNTERS, Request};

@@ -1,8 +1,8 @@
 //! The moves of a coordinator that tries to close transfers, whether or not they can still pay.
 
 use quorate_node_state::id::TransferId;
-use quorate_policy::internal::transfers::ClosingCommitment;
-use quorate_proto::internal::cause::Cause;
+use quorate_policy::transfers::closing::ClosingCommitment;
+use quorate_proto::cause::Cause;
 
 use super::{OpenTransfer, World};
 use crate::simulator::transfers::requests::Transfer;

@@ -14,14 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::conflict::{self, ConflictKey, is_held};
 use quorate_policy::division::{most_believed, own_part};
-use quorate_policy::internal::{
-    CountedQuantity, EarlierRequest, LimitCounter, LimitDemand, LimitOutcome, QuotaHolderHistory,
-    QuotaShare,
-};
-use quorate_policy::ledger::{LedgerView, ScopeKey, unlocks, window_start};
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
+use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start};
+use quorate_policy::quota_holders::QuotaHolderHistory;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::format_utc;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::ReservationProof;
+use quorate_proto::link::ReservationProof;
 
 use super::Ledger;
 use crate::id::RequestDigest;

@@ -6,13 +6,13 @@ use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::id::WalletId;
-use quorate_policy::internal::{
-    CountedQuantity, LimitCounter, LimitDemand, LimitOutcome, QuotaHolderHistory, QuotaShare,
-};
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
+use quorate_policy::quota_holders::QuotaHolderHistory;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::{Debit, LedgerView, ScopeKey};
 use quorate_policy::time::Period;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::ReservationProof;
+use quorate_proto::link::ReservationProof;
 
 use super::check::{LimitCheck, LimitRole};
 use super::row::{LedgerRow, ProofScope, Reservation};

@@ -3,11 +3,7 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::log;
-use quorate_policy::{
-    governance::SignedDocument,
-    internal::address_book::AddressBookError,
-    records::{Book, Moment, Origin, RecordId},
-};
+use quorate_policy::{governance::SignedDocument, records::{addresses::AddressBookError, RecordSet, Moment, Origin, RecordId}};
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{off_runtime, refused, signed_document};
@@ -28,7 +24,7 @@ pub(crate) struct AddressRecordOutcome {
 
 impl Governance {
     /// Returns a snapshot of the governance records.
-    pub(crate) fn book(&self) -> Arc<Book> {
+    pub(crate) fn book(&self) -> Arc<RecordSet> {
         self.policies.records()
     }
 
@@ -93,7 +89,7 @@ impl Governance {
         self: &Arc<Self>,
         id: &RecordId,
         signed: SignedDocument,
-    ) -> Result<(Book, u64), Failure> {
+    ) -> Result<(RecordSet, u64), Failure> {
         let _one_at_a_time = self.lock_administration().await;
         let before = self.book();
         let now_ms = clock::now_ms();

@@ -8,12 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{OrderRow, PolicyRow};
-use quorate_policy::{
-    cluster::ClusterFile,
-    governance::{GovernanceError, Installed},
-    keepers::Keepers,
-    records::{self, Acceptance, Moment, Record, RecordError},
-};
+use quorate_policy::{cluster::ClusterFile, governance::{GovernanceError, Installed}, quota_holders::QuotaHolderHistory, records::{self, Acceptance, Moment, GovernanceRecord, RecordError}};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{is_address_record, no_policy, refused, signed_document};
@@ -29,7 +24,7 @@ pub(in crate::engine::governance) struct RecordCache(RwLock<CacheState>);
 
 #[derive(Debug)]
 pub(super) struct CacheState {
-    pub(super) records: Arc<records::Book>,
+    pub(super) records: Arc<records::RecordSet>,
     /// Cache of the policy in force. Reset when another policy takes effect or a credential is
     /// suspended.
     current: Option<Arc<Installed>>,
@@ -37,7 +32,7 @@ pub(super) struct CacheState {
     pub(super) rows: Vec<PolicyRow>,
     history: History,
     /// Derived from `history`.
-    quota_holders: Arc<Keepers>,
+    quota_holders: Arc<QuotaHolderHistory>,
 }
 
 impl RecordCache {
@@ -63,13 +58,13 @@ impl RecordCache {
             let signed = signed_document(&row.document, &row.signatures);
             let signed = signed.map_err(|failure| mismatch(failure.message))?;
             let at = Moment::of_wall(row.installed_ms);
-            known.push((Record::Policy(signed), at, acceptance(decision)?));
+            known.push((GovernanceRecord::Policy(signed), at, acceptance(decision)?));
         }
 
         for row in actions {
             let statements = row.statements.iter().map(|bytes| decode_statement(bytes));
             let statements = statements.collect::<Result<Vec<_>, _>>().ok();
-            let actions = Record::stored(statements.unwrap_or_default());
+            let actions = GovernanceRecord::stored(statements.unwrap_or_default());
             if actions.is_empty() {
                 let message = "a stored order does not decode";
                 return Err(RunError::Mismatch(message.to_owned()));
@@ -79,7 +74,7 @@ impl RecordCache {
             known.extend(actions.into_iter().map(|action| (action, at, decision.clone())));
         }
 
-        let records = records::Book::restore(cluster.clone(), known).requiring_certificates();
+        let records = records::RecordSet::restore(cluster.clone(), known).requiring_certificates();
         // If a document cannot be parsed, do not fall back to its predecessor, which may permit
         // more.
         let lost = records.left_out().find(|(_, error)| match error {
@@ -136,7 +131,7 @@ impl RecordCache {
     }
 
     /// Returns the current and past quota holders.
-    pub(in crate::engine::governance) fn quota_holders(&self) -> Arc<Keepers> {
+    pub(in crate::engine::governance) fn quota_holders(&self) -> Arc<QuotaHolderHistory> {
         Arc::clone(&self.state().quota_holders)
     }
 
@@ -166,7 +161,7 @@ impl RecordCache {
     }
 
     /// Returns the current records.
-    pub(in crate::engine::governance) fn records(&self) -> Arc<records::Book> {
+    pub(in crate::engine::governance) fn records(&self) -> Arc<records::RecordSet> {
         Arc::clone(&self.state().records)
     }
 
@@ -181,15 +176,15 @@ impl RecordCache {
     /// The reason why the record is refused.
     pub(in crate::engine::governance) fn with(
         &self,
-        record: Record,
+        record: GovernanceRecord,
         now_ms: u64,
-    ) -> Result<records::Book, Failure> {
+    ) -> Result<records::RecordSet, Failure> {
         let after = self.records().with(record, Moment::of_wall(now_ms));
         after.map_err(|error| refused(&error))
     }
 
     /// Replaces the records and adds the rows of new policies.
-    pub(super) fn replace(&self, records: records::Book, rows: Vec<PolicyRow>) {
+    pub(super) fn replace(&self, records: records::RecordSet, rows: Vec<PolicyRow>) {
         let mut state = self.0.write().unwrap_or_else(PoisonError::into_inner);
         state.records = Arc::new(records);
         state.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));

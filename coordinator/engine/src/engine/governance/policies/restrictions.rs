@@ -5,14 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::log;
-use quorate_policy::{
-    document::restriction::{self, Restriction},
-    governance::{Installed, SignedDocument},
-    internal::{OptionalFamilies, StopError},
-    records::{Moment, Record, RecordId, RestrictionError, Room},
-};
+use quorate_policy::{document::restriction::{self, Restriction}, governance::{Installed, SignedDocument}, optional_families::OptionalFamilies, records::{book::stops::StopError, Moment, GovernanceRecord, RecordId, RestrictionError, RestrictionStorage}};
 use quorate_proto::v1::{self, Failure, FailureCode};
-use quorate_service::metrics::{Figure, Scrape};
+use quorate_service::metrics::{MetricDescriptor, Scrape};
 
 use super::{off_runtime, refused, signed_document};
 use crate::{
@@ -23,11 +18,11 @@ use crate::{
     },
 };
 
-const IN_FORCE: Figure = Figure::gauge(
+const IN_FORCE: MetricDescriptor = MetricDescriptor::gauge(
     "restrictions",
     "Denies, limits, delays and block list parts in force in addition to the policy",
 );
-const LISTED: Figure = Figure::gauge("block_list_addresses", "Addresses on all block lists");
+const LISTED: MetricDescriptor = MetricDescriptor::gauge("block_list_addresses", "Addresses on all block lists");
 
 fn restriction_failure(error: &RestrictionError) -> Failure {
     let (code, hint) = match error {
@@ -69,7 +64,7 @@ impl Governance {
         self.store_restriction(&record, &signed).await?;
         Ok(v1::RestrictionAdded {
             record: Bytes::copy_from_slice(record.as_bytes()),
-            nodes: self.deliver_stop(Record::Policy(signed)).await?,
+            nodes: self.deliver_stop(GovernanceRecord::Policy(signed)).await?,
         })
     }
 
@@ -114,7 +109,7 @@ impl Governance {
         let state = self.policies.state();
         let now = Moment::of_wall(clock::now_ms());
         let all = state.records.restrictions(&now).map(|accepted| accepted.takes);
-        let all = all.fold(Room::default(), Room::and);
+        let all = all.fold(RestrictionStorage::default(), RestrictionStorage::and);
         scrape.put(&IN_FORCE, &[], all.restrictions);
         scrape.put(&LISTED, &[], all.addresses);
     }

@@ -4,17 +4,7 @@
 use std::sync::Arc;
 
 use quorate_core::id::KeyId;
-use quorate_policy::{
-    document::{Document, PolicyHash},
-    governance::{Change, Installed, check_keepers, classify},
-    internal::{
-        OptionalFamilies, check_tightening,
-        networks::{NetworkConflict, check_networks},
-    },
-    records::{self, Moment, Record},
-    time::format_utc,
-    transaction::WalletKeys as _,
-};
+use quorate_policy::{document::{Document, PolicyHash}, governance::{Change, Installed, check_keepers, classify::{self, check_tightening}}, optional_families::OptionalFamilies, installed::networks::{NetworkConflict, check_networks}, records::{self, Moment, GovernanceRecord}, time::format_utc, transaction::WalletKeys as _};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
@@ -62,12 +52,12 @@ impl Governance {
         &self,
         request: &v1::InstallPolicy,
         now_ms: u64,
-    ) -> Result<(records::Book, v1::PolicyInfo), Failure> {
+    ) -> Result<(records::RecordSet, v1::PolicyInfo), Failure> {
         let signed = signed_document(&request.document, &request.signatures)?;
         let hash = PolicyHash::of(&signed.document);
         let now = Moment::of_wall(now_ms);
         let before = self.policies.records().in_force(&now).cloned();
-        let after = self.policies.with(Record::Policy(signed.clone()), now_ms)?;
+        let after = self.policies.with(GovernanceRecord::Policy(signed.clone()), now_ms)?;
 
         let is_submitted = |policy: &&Installed| *policy.hash() == hash;
         let pending = after.pending(&now).filter(is_submitted);

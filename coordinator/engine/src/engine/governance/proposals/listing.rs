@@ -12,13 +12,7 @@ use quorate_coordinator_store::{
         proposals::{Consent, Proposal},
     },
 };
-use quorate_policy::{
-    cluster::ClusterFile,
-    document::Clause,
-    governance::{Change, Installed},
-    internal::address_book::{AddressRecord, RecordKind},
-    records::{Book, Moment, Record, RecordId},
-};
+use quorate_policy::{cluster::ClusterFile, document::{Clause, address_book::record::RecordKind}, governance::{Change, Installed}, records::{addresses::AddressRecord, RecordSet, Moment, GovernanceRecord, RecordId}};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use sha2::{Digest as _, Sha256};
 
@@ -99,7 +93,7 @@ fn unfreeze_of(state: &v1::FreezeState) -> ([u8; 32], Vec<RecordId>) {
 
 /// Returns whether a stored proposal can no longer be installed: it was installed by other means,
 /// or it is a loosening of a policy whose successor is already pending.
-fn is_obsolete(book: &Book, proposal: &Proposal, size: Option<&AdditionSize>) -> bool {
+fn is_obsolete(book: &RecordSet, proposal: &Proposal, size: Option<&AdditionSize>) -> bool {
     let has_pending = book.pending(&Moment::of_wall(clock::now_ms())).is_some();
     book.follows(&RecordId::from_bytes(proposal.id))
         || size.is_none() && proposal.loosens && has_pending
@@ -246,7 +240,7 @@ impl Governance {
         let versions = first.into_iter().chain(book.pending(&now)).map(|policy| {
             let (id, loosens) = (policy.hash().as_bytes(), policy.change() == Change::Loosen);
             let signatures = match book.accepted(&RecordId::from_bytes(*id)) {
-                Some((Record::Policy(signed), _)) => signed.signatures.as_slice(),
+                Some((GovernanceRecord::Policy(signed), _)) => signed.signatures.as_slice(),
                 _ => &[],
             };
             let signers: BTreeSet<_> = signatures.iter().map(|it| it.person().to_owned()).collect();

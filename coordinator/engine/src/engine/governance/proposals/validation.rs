@@ -4,19 +4,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use quorate_coordinator_store::store::proposals::Proposal;
-use quorate_policy::{
-    document::{Document, PolicyHash, restriction::Restriction},
-    governance::{
-        Change, GovernanceError, Installed, SignedDocument, check_keepers, classify, install,
-    },
-    internal::{
-        address_book::{AddressRecord, RecordKind},
-        check_sender_history, check_tightening,
-    },
-    records::{Book, Moment, RecordId},
-    statement::{SignedStatement, Statement},
-    time::format_utc,
-};
+use quorate_policy::{document::{Document, PolicyHash, restriction::Restriction, address_book::record::RecordKind}, governance::{Change, GovernanceError, Installed, SignedDocument, check_keepers, classify::{self, check_tightening}, install}, records::{addresses::AddressRecord, RecordSet, Moment, RecordId}, installed::senders::check_sender_history, statement::{SignedStatement, Statement}, time::format_utc};
 use quorate_proto::v1::{Failure, FailureCode};
 use tokio::sync::Semaphore;
 
@@ -53,7 +41,7 @@ fn blocked_by(pending: &Installed) -> Failure {
 /// Validates a policy version, and returns whether it needs the quorum for a loosening.
 fn validate_policy(
     governance: &Governance,
-    book: &Book,
+    book: &RecordSet,
     text: String,
     now_ms: u64,
 ) -> Result<bool, Failure> {

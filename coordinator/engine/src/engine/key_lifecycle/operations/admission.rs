@@ -4,14 +4,8 @@
 use core::slice;
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    governance::{Matter, OrderError},
-    statement::SignedStatement,
-};
-use quorate_proto::{
-    internal::states::{OperationState, Stateful as _},
-    v1::{Failure, FailureCode, OrderStatus},
-};
+use quorate_policy::{governance::{KeyOperation, KeyOperationError}, statement::SignedStatement};
+use quorate_proto::{states::{OperationState, Stateful as _}, v1::{Failure, FailureCode, OrderStatus}};
 
 use super::{
     Operations, refuse,
@@ -39,16 +33,16 @@ pub(crate) enum Submitter {
 /// There are too many, or the sender would be left waiting with a statement that does not count.
 pub(super) fn verified(
     all: Submission,
-    authorise: impl Fn(&[SignedStatement]) -> Result<Matter, OrderError>,
+    authorise: impl Fn(&[SignedStatement]) -> Result<KeyOperation, KeyOperationError>,
 ) -> Result<Submission, Failure> {
     match authorise(&all.signed) {
         Ok(_) => Ok(without_ignored(all, authorise)),
-        Err(OrderError::Quorum { ignored, .. }) if !ignored.is_empty() => {
+        Err(KeyOperationError::Quorum { ignored, .. }) if !ignored.is_empty() => {
             let message = format!("a statement does not count: {}", ignored.join(", "));
             let hint = "sign it with a credential enrolled in the policy";
             Err(refuse(FailureCode::NotAuthorised, message, hint))
         }
-        Err(error @ OrderError::TooMany { .. }) => {
+        Err(error @ KeyOperationError::TooMany { .. }) => {
             Err(refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT))
         }
         // No statement was ignored. The caller handles the error after merging the stored ones.
@@ -59,11 +53,11 @@ pub(super) fn verified(
 /// Drops the ignored statements of a submission that has a quorum. The result still has a quorum.
 fn without_ignored(
     all: Submission,
-    authorise: impl Fn(&[SignedStatement]) -> Result<Matter, OrderError>,
+    authorise: impl Fn(&[SignedStatement]) -> Result<KeyOperation, KeyOperationError>,
 ) -> Submission {
     let is_ignored_alone = |signed: &SignedStatement| {
         let outcome = authorise(slice::from_ref(signed));
-        matches!(outcome, Err(OrderError::Quorum { ignored, .. }) if !ignored.is_empty())
+        matches!(outcome, Err(KeyOperationError::Quorum { ignored, .. }) if !ignored.is_empty())
     };
 
     let mut kept = Submission { matter: all.matter, statements: Vec::new(), signed: Vec::new() };

@@ -13,11 +13,7 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId},
     reshare::Request,
 };
-use quorate_proto::{
-    convert::protocol,
-    internal::states::{CeremonyStage, OperationStage, Stateful as _},
-    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
-};
+use quorate_proto::{convert::protocol, states::{CeremonyStage, OperationStage, Stateful as _}, v1::{self, Failure, FailureCode, coordinator_frame, node_frame}};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 

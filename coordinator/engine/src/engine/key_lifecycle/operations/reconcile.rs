@@ -6,11 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::KeyId;
-use quorate_proto::{
-    convert::protocol,
-    internal::states::{OperationState, ShareState, Stateful as _},
-    v1::{self, coordinator_frame, node_frame},
-};
+use quorate_proto::{convert::protocol, states::{OperationState, ShareState, Stateful as _}, v1::{self, coordinator_frame, node_frame}};
 
 use super::sharings::reported_sharing;
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};

@@ -13,11 +13,7 @@ use quorate_policy::{
     governance::STANDING_ATTEMPTS,
     statement::{Plan, reshare::ReshareKey},
 };
-use quorate_proto::{
-    convert::reshare,
-    internal::states::{OperationStage, OperationState, Stateful as _},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_proto::{convert::reshare, states::{OperationStage, OperationState, Stateful as _}, v1::{self, Failure, FailureCode}};
 use tokio_util::sync::CancellationToken;
 
 use super::{OperationId, has_ended, key_id_of, refuse};

@@ -5,11 +5,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, PartyIndex};
-use quorate_policy::statement::{Exportation, Retirement};
-use quorate_proto::{
-    internal::states::{OperationStage, OperationState, Stateful as _},
-    v1::{self, FailureCode, coordinator_frame, node_frame},
-};
+use quorate_policy::statement::{KeyExport, Retirement};
+use quorate_proto::{states::{OperationStage, OperationState, Stateful as _}, v1::{self, FailureCode, coordinator_frame, node_frame}};
 use tokio_util::sync::CancellationToken;
 
 use super::{OperationId, key_id_of, refuse};
@@ -132,7 +129,7 @@ impl KeyLifecycle {
     pub(super) async fn run_export(
         self: Arc<Self>,
         id: OperationId,
-        matter: Exportation,
+        matter: KeyExport,
         stop: CancellationToken,
     ) {
         let key_id = key_id_of(&matter.key);

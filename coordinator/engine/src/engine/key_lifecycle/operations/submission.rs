@@ -8,15 +8,8 @@ use quorate_coordinator_store::{
     log,
     store::KeyOrderRow,
 };
-use quorate_policy::{
-    governance::{Matter, OrderError, authorise},
-    statement::{Plan, SignedStatement},
-};
-use quorate_proto::{
-    convert::reshare,
-    internal::states::{OperationStage, OperationState, Stateful as _},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_policy::{governance::{KeyOperation, KeyOperationError, authorise}, statement::{Plan, SignedStatement}};
+use quorate_proto::{convert::reshare, states::{OperationStage, OperationState, Stateful as _}, v1::{self, Failure, FailureCode}};
 
 use super::{OperationId, Submitter, admission, key_id_of, refuse, subject_of};
 use crate::{
@@ -35,7 +28,7 @@ pub(super) const MALFORMED_HINT: &str = "correct the list of statements and subm
 
 /// A submitted operation, decoded.
 pub(super) struct Submission {
-    pub(super) matter: Matter,
+    pub(super) matter: KeyOperation,
     pub(super) statements: Vec<Bytes>,
     pub(super) signed: Vec<SignedStatement>,
 }
@@ -44,8 +37,8 @@ fn read(statements: &[Bytes]) -> Result<Submission, Failure> {
     let malformed = |message: &str| refuse(FailureCode::Malformed, message, MALFORMED_HINT);
     let signed =
         statements.iter().map(|bytes| decode_statement(bytes)).collect::<Result<Vec<_>, _>>()?;
-    let matters: Vec<Option<Matter>> =
-        signed.iter().map(|signed| Matter::of(signed.statement())).collect();
+    let matters: Vec<Option<KeyOperation>> =
+        signed.iter().map(|signed| KeyOperation::of(signed.statement())).collect();
     let Some(Some(matter)) = matters.first().cloned() else {
         return Err(malformed("a key operation needs at least one statement about keys"));
     };
@@ -101,8 +94,8 @@ impl KeyLifecycle {
 
         let missing = match check(&signed.signed) {
             Ok(_) => Vec::new(),
-            Err(OrderError::Quorum { missing, .. }) => missing,
-            Err(error @ OrderError::Never) => {
+            Err(KeyOperationError::Quorum { missing, .. }) => missing,
+            Err(error @ KeyOperationError::Never) => {
                 return Err(refuse(
                     FailureCode::Denied,
                     error.to_string(),
@@ -148,7 +141,7 @@ impl KeyLifecycle {
     /// Stores an operation, and starts it if a quorum has signed.
     async fn store_and_start(
         self: &Arc<Self>,
-        matter: Matter,
+        matter: KeyOperation,
         status: v1::OrderStatus,
     ) -> Result<v1::OrderStatus, Failure> {
         let id = OperationId::from_bytes(matter.request());
@@ -183,11 +176,11 @@ impl KeyLifecycle {
     }
 
     /// Checks that an operation matches the current state of its keys.
-    fn check_subject(&self, matter: &Matter) -> Result<(), Failure> {
+    fn check_subject(&self, matter: &KeyOperation) -> Result<(), Failure> {
         match matter {
-            Matter::Export(matter) => self.referenced_key(&matter.key).map(drop),
-            Matter::Retire(matter) => self.referenced_key(&matter.key).map(drop),
-            Matter::Reshare(plan) => {
+            KeyOperation::Export(matter) => self.referenced_key(&matter.key).map(drop),
+            KeyOperation::Retire(matter) => self.referenced_key(&matter.key).map(drop),
+            KeyOperation::Reshare(plan) => {
                 let members = plan.members.iter().map(|seat| seat.node);
                 self.check_not_retired(members.chain(plan.dealers.iter().copied()))?;
                 for one in &plan.keys {
@@ -215,8 +208,8 @@ impl KeyLifecycle {
     }
 
     /// Checks that no other operation is working on any of the operation's keys.
-    fn check_idle(&self, matter: &Matter) -> Result<(), Failure> {
-        let Matter::Reshare(Plan { keys, .. }) = matter else {
+    fn check_idle(&self, matter: &KeyOperation) -> Result<(), Failure> {
+        let KeyOperation::Reshare(Plan { keys, .. }) = matter else {
             return Ok(());
         };
         let busy = self.operations.busy();
@@ -247,9 +240,9 @@ impl KeyLifecycle {
             ..Default::default()
         };
         let keys: Vec<v1::OrderKey> = match &signed.matter {
-            Matter::Export(matter) => vec![queued(&matter.key)],
-            Matter::Retire(matter) => vec![queued(&matter.key)],
-            Matter::Reshare(plan) => plan
+            KeyOperation::Export(matter) => vec![queued(&matter.key)],
+            KeyOperation::Retire(matter) => vec![queued(&matter.key)],
+            KeyOperation::Reshare(plan) => plan
                 .keys
                 .iter()
                 .map(|one| v1::OrderKey {

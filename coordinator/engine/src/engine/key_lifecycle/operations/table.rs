@@ -11,12 +11,8 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId},
     lineage::Sharing,
 };
-use quorate_policy::governance::Matter;
-use quorate_proto::{
-    convert::protocol,
-    internal::states::{OperationState, Stateful as _},
-    v1,
-};
+use quorate_policy::governance::KeyOperation;
+use quorate_proto::{convert::protocol, states::{OperationState, Stateful as _}, v1};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -33,7 +29,7 @@ const KEYS_AT_ONCE: usize = 32;
 pub(super) struct Entry {
     pub(super) status: watch::Sender<v1::OrderStatus>,
     /// `None` for a scheduled refresh.
-    pub(super) matter: Option<Matter>,
+    pub(super) matter: Option<KeyOperation>,
     pub(super) stop: CancellationToken,
     /// Whether this coordinator is running the operation.
     pub(super) runs_here: bool,
@@ -141,7 +137,7 @@ impl Operations {
     }
 
     /// Marks an operation as run by this coordinator. Returns its subject and cancellation token.
-    pub(super) fn claim(&self, id: &OperationId) -> Option<(Option<Matter>, CancellationToken)> {
+    pub(super) fn claim(&self, id: &OperationId) -> Option<(Option<KeyOperation>, CancellationToken)> {
         let mut table = self.table();
         let entry = table.get_mut(id)?;
         entry.runs_here = true;
@@ -214,7 +210,7 @@ impl Operations {
                 status.state(),
                 Some(OperationState::Running | OperationState::Done | OperationState::Failed)
             );
-            if let (true, Some(Matter::Retire(matter))) = (is_authorised, &entry.matter) {
+            if let (true, Some(KeyOperation::Retire(matter))) = (is_authorised, &entry.matter) {
                 ended.insert(key_id_of(&matter.key), status.statements.clone());
             }
         }
@@ -227,7 +223,7 @@ impl Operations {
         let keys = table.values().filter_map(|entry| {
             let has_shares = !entry.status.borrow().exported.is_empty();
             match &entry.matter {
-                Some(Matter::Export(matter)) if has_shares => Some(key_id_of(&matter.key)),
+                Some(KeyOperation::Export(matter)) if has_shares => Some(key_id_of(&matter.key)),
                 _ => None,
             }
         });

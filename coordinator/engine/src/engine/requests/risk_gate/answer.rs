@@ -1,6 +1,6 @@
 //! The risk gate's answer, as it arrives over HTTP.
 
-use quorate_policy::gate::{Answer, Said};
+use quorate_policy::gate::{Answer, SignedGateAnswer};
 use serde::Deserialize;
 
 /// The body of the gate's answer. Unknown fields are ignored.
@@ -12,7 +12,7 @@ struct Body {
 }
 
 /// Parses the gate's answer. The error never quotes the body, because it is logged.
-pub(crate) fn read(body: &[u8]) -> Result<Said, &'static str> {
+pub(crate) fn read(body: &[u8]) -> Result<SignedGateAnswer, &'static str> {
     let body: Body = serde_json::from_slice(body)
         .map_err(|_| "the body is no JSON object with the texts answer and signature")?;
     let answer = Answer::parse(&body.answer).ok_or("answer is none of go, ask and refuse")?;
@@ -20,7 +20,7 @@ pub(crate) fn read(body: &[u8]) -> Result<Said, &'static str> {
     hex::decode_to_slice(&body.signature, &mut signature)
         .map_err(|_| "signature is not 128 hexadecimal digits")?;
     let reason = body.reason.unwrap_or_default();
-    Ok(Said::new(answer, &reason, signature))
+    Ok(SignedGateAnswer::new(answer, &reason, signature))
 }
 
 #[cfg(test)]
@@ -34,7 +34,7 @@ mod tests {
             format!(r#"{{"answer":"{answer}","signature":"{signature}","reason":null,"score":7}}"#)
         };
         let said = read(body("refuse", 64).as_bytes());
-        assert_eq!(said, Ok(Said::new(Answer::Refuse, "", [0xab; 64])));
+        assert_eq!(said, Ok(SignedGateAnswer::new(Answer::Refuse, "", [0xab; 64])));
         for wrong in [body("GO", 64), body("go", 63), "<html>".into(), String::new()] {
             assert!(read(wrong.as_bytes()).is_err(), "{wrong}");
         }

@@ -27,14 +27,8 @@ use quorate_coordinator_store::{
         node_refusals::majority_of,
     },
 };
-use quorate_policy::internal::transfers::ClosingCommitment;
-use quorate_proto::{
-    internal::{
-        cause::Cause,
-        link::{Close, RoundEvidence},
-    },
-    v1::{self, Failure, RequestState},
-};
+use quorate_policy::transfers::closing::ClosingCommitment;
+use quorate_proto::{cause::Cause, v1::{Close, RoundEvidence, self, Failure, RequestState}};
 
 use super::{BACKGROUND_CALLS, recall::RecallOutcome, rounds::RequiredNodes};
 use crate::{

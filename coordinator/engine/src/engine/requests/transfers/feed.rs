@@ -16,7 +16,7 @@ use quorate_coordinator_store::{
     },
     transfer_machine::TransferState,
 };
-use quorate_service::metrics::{Figure, Milliseconds, Scrape, Tally};
+use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape, Tally};
 use tokio::{
     sync::{Notify, watch},
     time::MissedTickBehavior,
@@ -29,12 +29,12 @@ mod stalls;
 /// Interval for updating the metrics, and for finding changes of which no notification came.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-const OPEN: Figure = Figure::gauge("transfers_open", "Transfers that have not ended, by state");
-const OLDEST: Figure = Figure::gauge(
+const OPEN: MetricDescriptor = MetricDescriptor::gauge("transfers_open", "Transfers that have not ended, by state");
+const OLDEST: MetricDescriptor = MetricDescriptor::gauge(
     "transfer_oldest_seconds",
     "Longest time for which an open transfer has been in a state",
 );
-const ENDED: Figure = Figure::counter(
+const ENDED: MetricDescriptor = MetricDescriptor::counter(
     "transfers_ended",
     "Transfers that ended while this coordinator was the leader, by state",
 );

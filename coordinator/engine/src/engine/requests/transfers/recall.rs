@@ -35,14 +35,8 @@ use quorate_coordinator_store::{
     store::{Record, RequestId, StoreError},
     transfer_machine::{TransferRecord, node_refusals::majority_of},
 };
-use quorate_policy::{
-    governance::Installed,
-    internal::transfers::{RoundEnd, SignedObservation},
-};
-use quorate_proto::{
-    internal::link::HistoryQuery,
-    v1::{Failure, FailureCode},
-};
+use quorate_policy::{governance::Installed, payload::{RoundEnd, SignedObservation}};
+use quorate_proto::v1::{HistoryQuery, Failure, FailureCode};
 use tokio::sync::watch;
 
 use self::{

@@ -9,22 +9,8 @@ use quorate_coordinator_store::{
     failure::from_store,
     transfer_machine::{NewReport, ReportOutcome, TransferRecord, is_transaction_hash},
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    document::Document,
-    evaluate::MAX_SKEW_MS,
-    internal::{
-        deposit::WalletSelector,
-        format_amount, network_unit,
-        transfers::{MAX_ROUNDS, Relayer, is_report_signed_by, relayer_key, relayers},
-    },
-};
-use quorate_proto::{
-    convert::{at_most, protocol},
-    internal::quotes::{Quote, ReceivedAmount, RelayerReportAdditions},
-    v1::{self, Failure, FailureCode},
-};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, units::format::{format_amount, network_unit}, relayer::{Relayer, relayer_key, relayers}}, evaluate::MAX_SKEW_MS, wallet_selector::WalletSelector, payload::MAX_ROUNDS, report::is_report_signed_by};
+use quorate_proto::{convert::{at_most, protocol}, v1::{Quote, ReceivedAmount, RelayerReportAdditions, self, Failure, FailureCode}};
 
 use crate::{clock, engine::requests::Requests, intake};
 

@@ -6,7 +6,7 @@
 //! names none.
 
 use quorate_coordinator_store::transfer_machine::TransferRecord;
-use quorate_policy::{intent::SignedIntent, internal::transfers::RoundKey};
+use quorate_policy::{intent::SignedIntent, payload::RoundKey};
 use quorate_proto::{convert::wallet_keys::PackageKeys, v1::Failure};
 
 use crate::engine::requests::Requests;

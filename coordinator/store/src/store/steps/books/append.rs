@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_proto::books::Page;
+use quorate_proto::books::BooksPage;
 use serde_json::json;
 
 use super::{UNREADABLE, batch, first_row, head, index, pages};
@@ -98,7 +98,7 @@ fn store_pages(
 
 /// Refuses a page unless it is of the stored book, or of a book that may take its place.
 fn check_book(
-    page: &Page,
+    page: &BooksPage,
     newest: Option<&BooksStatus>,
     choice: &BookChoice,
 ) -> Result<(), PageRefusal> {
@@ -159,7 +159,7 @@ fn fit(
 }
 
 /// Returns an id that the page has twice, or shares with an earlier page.
-fn duplicate_row(db: &dyn Database, page: &Page) -> Result<Option<String>, StoreError> {
+fn duplicate_row(db: &dyn Database, page: &BooksPage) -> Result<Option<String>, StoreError> {
     let mut ids = BTreeSet::new();
     for row in &page.rows {
         if !ids.insert(index::id_bytes(&row.id)?) {
@@ -206,7 +206,7 @@ fn abandon_for(
 
 fn log_replacement(
     db: &dyn Database,
-    page: &Page,
+    page: &BooksPage,
     newest: &BooksStatus,
     now_ms: u64,
 ) -> Result<(), StoreError> {

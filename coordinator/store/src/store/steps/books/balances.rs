@@ -1,7 +1,7 @@
 //! Reads the balances of wallets and of addresses.
 
 use prost::bytes::Bytes;
-use quorate_proto::internal::books::{AddressBalance, AddressBalances};
+use quorate_proto::v1::{AddressBalance, AddressBalances};
 
 use super::{NO_CHILD, head, join_selector, split_selector, take_amount};
 use crate::store::{

@@ -1,6 +1,6 @@
 //! The newest page of the current book, and the watcher's silence since then.
 
-use quorate_proto::books::{Page, PageHash};
+use quorate_proto::books::{BooksPage, PageHash};
 use serde_json::json;
 
 use super::UNREADABLE;
@@ -26,7 +26,7 @@ pub(in crate::store) fn read(db: &dyn Database) -> Result<Option<BooksStatus>, S
 }
 
 /// Returns the status of a book whose newest page this is.
-pub(super) fn of(page: &Page, hash: PageHash, received_ms: u64) -> BooksStatus {
+pub(super) fn of(page: &BooksPage, hash: PageHash, received_ms: u64) -> BooksStatus {
     BooksStatus {
         watcher: page.watcher.clone(),
         book: page.book.clone(),

@@ -1,6 +1,6 @@
 //! Adds a page's rows to the index, and removes those of the newest page.
 
-use quorate_proto::books::Page;
+use quorate_proto::books::BooksPage;
 
 use super::{
     batch, first_row, lookup_key, rows,
@@ -21,7 +21,7 @@ pub(super) fn id_bytes(id: &str) -> Result<[u8; 32], StoreError> {
     decoded.map(|()| bytes).or(Err(StoreError::Damaged("an id in a page is not hexadecimal")))
 }
 
-pub(super) fn add(db: &dyn Database, page: &Page) -> Result<(), StoreError> {
+pub(super) fn add(db: &dyn Database, page: &BooksPage) -> Result<(), StoreError> {
     let mut sums = RunningSums::load(db, page.rows.iter())?;
     let mut values = Vec::with_capacity(page.rows.len());
     for (number, row) in (first_row(page.number)..).zip(&page.rows) {

@@ -1,10 +1,7 @@
 //! The table of pages.
 
 use prost::bytes::Bytes;
-use quorate_proto::{
-    books::{MAX_BATCH_BYTES, Page, PageHash},
-    internal::books::{SignedPage, SignedPages},
-};
+use quorate_proto::{books::{MAX_BATCH_BYTES, BooksPage, PageHash}, v1::{SignedPage, SignedPages}};
 
 use super::UNREADABLE;
 use crate::store::{
@@ -38,9 +35,9 @@ pub(super) fn number_of(db: &dyn Database, hash: PageHash) -> Result<Option<u64>
     db.row(sql, params![hash.to_bytes()])?.map(|mut row| row.count(0)).transpose()
 }
 
-pub(super) fn decode(db: &dyn Database, hash: PageHash) -> Result<Page, StoreError> {
+pub(super) fn decode(db: &dyn Database, hash: PageHash) -> Result<BooksPage, StoreError> {
     let row = db.row("SELECT page FROM book_page WHERE hash = ?", params![hash.to_bytes()])?;
-    Page::decode(&row.ok_or(UNREADABLE)?.take::<Bytes>(0)?).or(Err(UNREADABLE))
+    BooksPage::decode(&row.ok_or(UNREADABLE)?.take::<Bytes>(0)?).or(Err(UNREADABLE))
 }
 
 /// Adds a page to the current book. It may have been abandoned before.

@@ -3,11 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{
-    amount::Amount,
-    intent::SignedIntent,
-    internal::transfers::{Payload, PayloadKind},
-};
+use quorate_policy::{amount::Amount, intent::SignedIntent, payload::{Payload, PayloadKind}};
 use quorate_proto::books::{Row, RowKind};
 
 use super::{batch, index::id_bytes};

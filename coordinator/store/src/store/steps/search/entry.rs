@@ -3,14 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{
-    chain::Chain,
-    conflict::exclusive_keys,
-    document::Document,
-    intent::{Intent, SignedIntent},
-    internal::{deposit::resolve_sender, summary::decode_intent},
-    transaction::{Transaction, Transfer},
-};
+use quorate_policy::{chain::Chain, conflict::exclusive_keys, document::Document, intent::{Intent, SignedIntent}, deposit::resolve_sender, reading::summary::decode_intent, transaction::{Transaction, Transfer}};
 use quorate_proto::v1;
 
 use crate::store::{

@@ -2,11 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::Address,
-    internal::recipients::{appearance, lookalike_starts},
-};
+use quorate_policy::{amount::Amount, chain::Address, text::appearance::{appearance, lookalike_starts}};
 
 use super::insist_on_indexes;
 use crate::store::{

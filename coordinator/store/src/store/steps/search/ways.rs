@@ -3,11 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Misspelt},
-    internal::{family_of_address, token_accounts, token_address},
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, SpellingError, family_of_address, token_accounts, token_address}};
 
 use super::condition::{Condition, Rows, Sql};
 use crate::{
@@ -43,7 +39,7 @@ pub(super) fn of(
     for interpretation in interpretations(db, text)? {
         ways.extend(recipients.iter().map(|to| way(search, interpretation.clone(), *to)));
     }
-    if let Ok(owner) | Err(Misspelt::Case(owner)) = Address::read(text) {
+    if let Ok(owner) | Err(SpellingError::Case(owner)) = Address::read(text) {
         let named = accounts(db, owner, search, known)?.into_iter().map(Some);
         let named = named.filter(|to| search.recipient.is_none() || recipients.contains(to));
         ways.extend(named.map(|to| way(search, Vec::new(), to)));

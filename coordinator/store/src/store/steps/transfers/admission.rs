@@ -5,7 +5,7 @@
 //! such as a nonce.
 
 use prost::Message as _;
-use quorate_policy::internal::transfers::Payload;
+use quorate_policy::payload::Payload;
 use quorate_proto::v1;
 
 use super::{Database, Record, RequestId, StoreError, TransferBatch, apply, params, related};

@@ -2,7 +2,7 @@
 //!
 //! The column `child` is the index of a deposit address, or -1 for the wallet's main address.
 
-use quorate_policy::internal::deposit::WalletSelector;
+use quorate_policy::wallet_selector::WalletSelector;
 use quorate_proto::v1;
 
 use super::{Database, Row, StoreError, exists, params, to_sql};

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::{intent::SignedIntent, internal::transfers::Payload};
-use quorate_proto::internal::link::CopyCursor;
+use quorate_policy::{intent::SignedIntent, payload::Payload};
+use quorate_proto::v1::CopyCursor;
 
 use super::{Database, RequestId, StoreError, exists, params};
 use crate::ids::{TransferId, request_id_of};

@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::internal::deposit::wallet_id;
-use quorate_proto::internal::quotes::{Quote, QuoteQuery};
+use quorate_policy::wallet_selector::wallet_id;
+use quorate_proto::v1::{Quote, QuoteQuery};
 
 use super::{Database, StoreError, params, to_sql};
 use crate::{store::transfers::StoredQuote, transfer_machine::NewReport};

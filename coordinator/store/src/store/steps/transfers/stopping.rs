@@ -1,6 +1,6 @@
 //! Passes the denial, cancellation or expiry of a transfer or retry to the state machine.
 
-use quorate_policy::internal::transfers::Payload;
+use quorate_policy::payload::Payload;
 
 use super::{Database, Record, StoreError, apply, load, writes};
 use crate::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::U256;
-use quorate_policy::{amount::Amount, chain::Asset, internal::transfers::TransferIntent};
+use quorate_policy::{amount::Amount, chain::Asset, payload::TransferIntent};
 
 use super::Slots;
 use crate::chains::{

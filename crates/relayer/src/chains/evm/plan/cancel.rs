@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use alloy_rpc_types_eth::BlockNumberOrTag;
-use quorate_policy::{chain::Address, internal::transfers::MIN_COIN_GAS};
+use quorate_policy::{chain::Address, ethereum::decoder::attempt::MIN_COIN_GAS};
 
 use super::{
     Planner, Step,

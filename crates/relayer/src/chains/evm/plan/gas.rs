@@ -1,6 +1,6 @@
 //! The gas limit of a payment.
 
-use quorate_policy::internal::transfers::{MIN_COIN_GAS, MIN_TOKEN_GAS};
+use quorate_policy::ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS};
 
 use super::budget::Obstacle;
 use crate::chains::{

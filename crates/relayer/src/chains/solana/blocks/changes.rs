@@ -5,11 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{
-    chain::{Address, Asset},
-    internal::transfers::Marker,
-    solana::{associated_token_account, build::NONCE_ACCOUNT_LAMPORTS},
-};
+use quorate_policy::{chain::{Address, Asset}, solana::{marker::Marker, associated_token_account, build::NONCE_ACCOUNT_LAMPORTS}};
 use quorate_proto::books::SignedAmount;
 
 use super::{Differences, Entry, TokenBalance, address, amount};

@@ -1,8 +1,4 @@
-use quorate_policy::{
-    chain::Chain,
-    internal::transfers::{MARKER_LAMPORTS, Marker, SolanaOptions, solana_reclaim},
-    solana::{TokenProgram, assemble, associated_token_account, build::NONCE_ACCOUNT_LAMPORTS},
-};
+use quorate_policy::{chain::Chain, solana::{marker::{MARKER_LAMPORTS, Marker}, attempt::{SolanaOptions, solana_reclaim}, TokenProgram, assemble, associated_token_account, build::NONCE_ACCOUNT_LAMPORTS}};
 use serde_json::Value;
 
 use super::*;

@@ -1,12 +1,7 @@
 //! Quotes, and the amount that a token delivers.
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset},
-    internal::transfers::{MARKER_LAMPORTS, MIN_COMPUTE_UNITS},
-    solana::TokenProgram,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset}, solana::{marker::MARKER_LAMPORTS, attempt::MIN_COMPUTE_UNITS, TokenProgram}};
 use serde_json::{Value, json};
 
 use crate::chains::{

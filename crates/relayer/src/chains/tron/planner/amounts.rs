@@ -1,11 +1,7 @@
 //! Quotes, and the amount that a token delivers.
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset},
-    internal::transfers::TransferIntent,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset}, payload::TransferIntent};
 
 use super::LIFETIME_MS;
 use crate::{

@@ -10,7 +10,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_client::Error;
-use quorate_policy::{amount::Amount, document::Document, internal::deposit::WalletSelector};
+use quorate_policy::{amount::Amount, document::Document, wallet_selector::WalletSelector};
 
 use super::{
     REPEAT_INTERVALS, Timer, Worker,

@@ -10,13 +10,7 @@
 //! amount received, and the conflict key of an unpaid round.
 
 use quorate_policy::amount::Amount;
-use quorate_proto::{
-    internal::{
-        quotes::{ReceivedAmount, UnpaidRound},
-        states::{ReportOutcome, Stateful as _, TransferState},
-    },
-    v1,
-};
+use quorate_proto::{v1::{ReceivedAmount, UnpaidRound, self}, states::{ReportOutcome, Stateful as _, TransferState}};
 
 use super::{
     is_included,

@@ -13,11 +13,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use quorate_policy::{
-    intent::{Intent, SignedIntent},
-    internal::transfers::Attempt,
-    transaction_hash::transaction_hash,
-};
+use quorate_policy::{intent::{Intent, SignedIntent}, payload::Attempt, transaction_hash::transaction_hash};
 
 use super::{
     Worker,

@@ -19,7 +19,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_policy::internal::transfers::{Claim, TransferIntent};
+use quorate_policy::payload::{Claim, TransferIntent};
 use quorate_proto::v1;
 
 use super::{

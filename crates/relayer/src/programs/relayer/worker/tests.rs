@@ -5,12 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{
-    amount::Amount,
-    chain::Asset,
-    internal::transfers::{MAX_ROUNDS, RoundEnd},
-};
-use quorate_proto::{internal::states::TransferState, v1};
+use quorate_policy::{amount::Amount, chain::Asset, payload::{MAX_ROUNDS, RoundEnd}};
+use quorate_proto::{states::TransferState, v1};
 
 use super::{
     admission::keeps_permit,

@@ -8,7 +8,7 @@
 use std::mem::discriminant;
 
 use quorate_policy::{amount::Amount, chain::Asset};
-use quorate_proto::{internal::states::ReportOutcome, v1};
+use quorate_proto::{states::ReportOutcome, v1};
 use tokio::time::sleep;
 
 use super::{

@@ -8,7 +8,7 @@ use std::{
 };
 
 use quorate_client::{Client, Error, Fix, RequestId, Status};
-use quorate_policy::internal::deposit::wallet_id;
+use quorate_policy::wallet_selector::wallet_id;
 
 use crate::{
     programs::risk::{

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{chain::Asset, internal::token_address};
+use quorate_policy::chain::{Asset, token_address};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::quorum_reader::RereadBlock;

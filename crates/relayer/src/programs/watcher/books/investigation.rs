@@ -13,7 +13,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_policy::{chain::Asset, internal::network_unit};
+use quorate_policy::{chain::Asset, document::units::format::network_unit};
 use quorate_proto::books::{RowKind, SignedAmount};
 
 use super::{

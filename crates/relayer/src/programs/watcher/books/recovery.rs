@@ -4,10 +4,7 @@
 //! rows, and names the hash of the page before it.
 
 use quorate_client::Error;
-use quorate_proto::{
-    books::{Page, PageHash},
-    internal::books::SignedPage,
-};
+use quorate_proto::{books::{BooksPage, PageHash}, v1::SignedPage};
 
 use super::courier::pages_after;
 use crate::programs::{
@@ -82,7 +79,7 @@ pub(crate) async fn recover(
 }
 
 fn is_of_other_watcher(cluster: &Cluster, signed: &SignedPage) -> bool {
-    Page::decode(&signed.page).is_ok_and(|page| page.watcher != cluster.id)
+    BooksPage::decode(&signed.page).is_ok_and(|page| page.watcher != cluster.id)
 }
 
 /// Verifies pages that must follow `newest`, and makes the last of them the newest.
@@ -109,7 +106,7 @@ fn verify(
     signed: &SignedPage,
 ) -> Result<SealedPage, String> {
     let hash = PageHash::of(&signed.page);
-    let page = Page::decode(&signed.page).map_err(|error| error.to_string())?;
+    let page = BooksPage::decode(&signed.page).map_err(|error| error.to_string())?;
 
     let number = newest.map_or(0, |sealed| sealed.page.number.saturating_add(1));
     let previous = newest.map(|sealed| sealed.hash);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_proto::books::Page;
+use quorate_proto::books::BooksPage;
 use tokio::time::Instant;
 
 use crate::{
@@ -51,14 +51,14 @@ impl Sealer {
 }
 
 /// Returns the page after the newest one, or the first page of a new book.
-fn empty_page(tx: &Tx<'_>, cluster_id: String, watcher_id: String) -> Stored<Page> {
+fn empty_page(tx: &Tx<'_>, cluster_id: String, watcher_id: String) -> Stored<BooksPage> {
     if let Some(SealedPage { page, hash }) = pages::newest(tx)? {
         return Ok(page.next(hash, now_ms()));
     }
 
     let mut book = [0; 16];
     getrandom::fill(&mut book).map_err(storage)?;
-    Ok(Page::first(cluster_id, watcher_id, hex::encode(book), now_ms()))
+    Ok(BooksPage::first(cluster_id, watcher_id, hex::encode(book), now_ms()))
 }
 
 impl Task for Sealer {

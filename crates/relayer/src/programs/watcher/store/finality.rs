@@ -9,10 +9,7 @@
 
 use std::collections::HashMap;
 
-use quorate_policy::{
-    chain::{Asset, Chain, Family},
-    internal::deposit::WalletSelector,
-};
+use quorate_policy::{chain::{Asset, Chain, Family}, wallet_selector::WalletSelector};
 use quorate_proto::books::{Row, RowKind};
 
 use super::{

@@ -1,6 +1,6 @@
 //! The events that wait for the audit log.
 
-use quorate_audit::Entry;
+use quorate_audit::AuditEntry;
 
 use super::{NO_VALUES, Stored, Tx, execute, named, query_all};
 use crate::programs::journal::storage;
@@ -8,10 +8,10 @@ use crate::programs::journal::storage;
 /// An event with its position in the queue.
 pub(crate) struct QueuedEvent {
     pub(crate) number: i64,
-    pub(crate) entry: Entry,
+    pub(crate) entry: AuditEntry,
 }
 
-pub(crate) fn queue(tx: &Tx<'_>, event: &Entry) -> Stored<()> {
+pub(crate) fn queue(tx: &Tx<'_>, event: &AuditEntry) -> Stored<()> {
     execute(tx, "INSERT INTO outbox (entry) VALUES (:entry)", named![entry = event.to_bytes()])
 }
 
@@ -22,7 +22,7 @@ pub(crate) fn queued(tx: &Tx<'_>) -> Stored<Vec<QueuedEvent>> {
 
     let mut events = Vec::with_capacity(stored.len());
     for (number, bytes) in stored {
-        events.push(QueuedEvent { number, entry: Entry::parse(&bytes).map_err(storage)? });
+        events.push(QueuedEvent { number, entry: AuditEntry::parse(&bytes).map_err(storage)? });
     }
     Ok(events)
 }

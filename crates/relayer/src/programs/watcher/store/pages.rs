@@ -7,9 +7,7 @@
 //! journal recovers all this from the pages.
 
 use quorate_policy::chain::Chain;
-use quorate_proto::books::{
-    ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, Page, PageHash,
-};
+use quorate_proto::books::{ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, BooksPage, PageHash};
 
 use super::{
     NO_VALUES, Stored, Tx, addresses, entries, execute, exists,
@@ -30,7 +28,7 @@ const NEW_KEYS: &str =
 /// A page with its encoding's hash.
 #[derive(Clone, Debug)]
 pub(crate) struct SealedPage {
-    pub(crate) page: Page,
+    pub(crate) page: BooksPage,
     pub(crate) hash: PageHash,
 }
 
@@ -39,7 +37,7 @@ pub(crate) fn newest(tx: &Tx<'_>) -> Stored<Option<SealedPage>> {
     let stored: Option<(Digest, Vec<u8>)> = query_one(tx, select, NO_VALUES)?;
     let Some((hash, content)) = stored else { return Ok(None) };
 
-    let page = Page::decode(&content).map_err(storage)?;
+    let page = BooksPage::decode(&content).map_err(storage)?;
     Ok(Some(SealedPage { page, hash: hash.into() }))
 }
 
@@ -74,7 +72,7 @@ pub(crate) fn batch(tx: &Tx<'_>, first: u64) -> Stored<Vec<Vec<u8>>> {
 }
 
 /// Stores a page whose encoding is `content`, and that its keys are in a page.
-pub(super) fn insert(tx: &Tx<'_>, page: &Page, content: &[u8]) -> Stored<()> {
+pub(super) fn insert(tx: &Tx<'_>, page: &BooksPage, content: &[u8]) -> Stored<()> {
     let values = named![number = page.number, hash = PageHash::of(content).to_bytes(), content];
     execute(tx, "INSERT INTO page VALUES (:number, :hash, :content)", values)?;
 
@@ -109,7 +107,7 @@ fn has_final_row(tx: &Tx<'_>) -> Stored<bool> {
 }
 
 /// Fills an empty page with the new keys and the oldest final rows, and stores it.
-pub(crate) fn seal(tx: &Tx<'_>, mut page: Page) -> Stored<Page> {
+pub(crate) fn seal(tx: &Tx<'_>, mut page: BooksPage) -> Stored<BooksPage> {
     add_new_keys(tx, &mut page)?;
     add_final_rows(tx, &mut page)?;
     update_progress(tx, &mut page)?;
@@ -118,7 +116,7 @@ pub(crate) fn seal(tx: &Tx<'_>, mut page: Page) -> Stored<Page> {
     Ok(page)
 }
 
-fn add_new_keys(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
+fn add_new_keys(tx: &Tx<'_>, page: &mut BooksPage) -> Stored<()> {
     let keys: Vec<(String, Vec<u8>)> = query_all(tx, NEW_KEYS, named![limit = MAX_KEYS])?;
     for (wallet, key) in keys {
         let mut pin = KeyPin::default();
@@ -129,7 +127,7 @@ fn add_new_keys(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
     Ok(())
 }
 
-fn add_final_rows(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
+fn add_final_rows(tx: &Tx<'_>, page: &mut BooksPage) -> Stored<()> {
     let select = "SELECT number, body FROM entry WHERE state = 'final' \
         ORDER BY number LIMIT :limit";
     let oldest: Vec<(i64, String)> = query_all(tx, select, named![limit = MAX_ROWS])?;
@@ -151,7 +149,7 @@ fn add_final_rows(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
 ///
 /// A recovery resumes after the stated blocks, so no chain advances while final rows are left for
 /// later pages. A chain that no page has stated yet then starts at the block before its books.
-fn update_progress(tx: &Tx<'_>, page: &mut Page) -> Stored<()> {
+fn update_progress(tx: &Tx<'_>, page: &mut BooksPage) -> Stored<()> {
     let has_all_rows = !has_final_row(tx)?;
 
     let started = "SELECT chain FROM ledger WHERE final > opened";
@@ -233,7 +231,7 @@ pub(crate) fn redate(tx: &Tx<'_>, first: u64, now_ms: u64) -> Stored<()> {
         let Some(mut content) = query_value::<Vec<u8>>(tx, select, named![number])? else {
             return Err(storage("a page is missing"));
         };
-        let mut page = Page::decode(&content).map_err(storage)?;
+        let mut page = BooksPage::decode(&content).map_err(storage)?;
 
         if number >= first && (page.issued_ms > now_ms || page.previous != previous_hash) {
             page.previous = previous_hash;

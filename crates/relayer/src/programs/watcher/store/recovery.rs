@@ -5,7 +5,7 @@
 //! The *ledger*, the branch whose blocks are booked, resumes after that block.
 
 use quorate_policy::chain::Chain;
-use quorate_proto::books::{ChainProgress, KeyPin, Page, Row, RowKind};
+use quorate_proto::books::{ChainProgress, KeyPin, BooksPage, Row, RowKind};
 
 use super::{
     NO_VALUES, Stored, Tx, coverage,
@@ -20,7 +20,7 @@ use crate::programs::journal::storage;
 /// A page from the coordinator whose signature is verified.
 #[derive(Debug)]
 pub(crate) struct RecoveredPage {
-    pub(crate) page: Page,
+    pub(crate) page: BooksPage,
     /// The encoding that was signed.
     pub(crate) content: Vec<u8>,
 }

@@ -10,7 +10,7 @@ use quorate_coordinator_store::{
     ids::TransferId, store::StoreError, transfer_machine::TransferState,
 };
 use quorate_policy::{chain::Family, document::Wallet};
-use quorate_service::metrics::{Figure, Milliseconds, Scrape};
+use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
 
 use crate::{clock, engine::requests::Requests};
 
@@ -21,7 +21,7 @@ const BITCOIN_TOLERATED_MS: u64 = 7_200_000;
 /// The most wallets that a readiness report names, which keeps its metadata small.
 const MAX_NAMED: usize = 20;
 
-const STALL: Figure = Figure::gauge(
+const STALL: MetricDescriptor = MetricDescriptor::gauge(
     "wallet_stall_seconds",
     "Time for which a wallet's queue of approved, unmined transfers has not advanced",
 );

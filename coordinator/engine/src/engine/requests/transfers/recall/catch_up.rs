@@ -22,13 +22,7 @@ use quorate_policy::{
     document::Document,
     intent::{Intent, SignedIntent},
 };
-use quorate_proto::{
-    internal::{
-        COPY_PAGE_ENTRIES,
-        link::{CopyCursor, CopyPage, node_query, node_reply},
-    },
-    v1::Failure,
-};
+use quorate_proto::{limits::COPY_PAGE_ENTRIES, v1::{CopyCursor, CopyPage, node_query, node_reply, Failure}};
 
 use super::{AnswerCount, RecallOutcome, still_relearning};
 use crate::{clock, engine::requests::Requests, links::Link, tasks::join_all};

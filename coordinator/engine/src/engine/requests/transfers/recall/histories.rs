@@ -18,7 +18,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{ids::TransferId, transfer_machine::node_refusals::majority_of};
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::internal::link::{HistoryQuery, TransferHistory, node_query, node_reply};
+use quorate_proto::v1::{HistoryQuery, TransferHistory, node_query, node_reply};
 
 use super::AnswerCount;
 use crate::{engine::requests::Requests, links::Link};

@@ -1,7 +1,7 @@
 //! The ledger under endpoints that lie, lag and reorganise, and through the loss of a journal.
 
 use bitcoin::constants::COINBASE_MATURITY;
-use quorate_proto::books::{Page, PageHash, Row, RowKind, SignedAmount};
+use quorate_proto::books::{BooksPage, PageHash, Row, RowKind, SignedAmount};
 use rusqlite::Connection;
 
 use super::*;
@@ -62,13 +62,13 @@ impl<'a> Books<'a> {
         heights.for_each(|height| self.report(followers, &block(height, &[])));
     }
 
-    fn seal(&self) -> Page {
+    fn seal(&self) -> BooksPage {
         let next = pages::newest(&self.tx).unwrap().map(|it| it.page.next(it.hash, NOW_MS));
-        let first = || Page::first("c".to_owned(), "w".to_owned(), "00".repeat(16), NOW_MS);
+        let first = || BooksPage::first("c".to_owned(), "w".to_owned(), "00".repeat(16), NOW_MS);
         pages::seal(&self.tx, next.unwrap_or_else(first)).unwrap()
     }
 
-    fn import(&self, page: &Page) {
+    fn import(&self, page: &BooksPage) {
         let recovered = RecoveredPage { page: page.clone(), content: page.encode() };
         recovery::import(&self.tx, &[recovered]).unwrap();
     }
@@ -77,7 +77,7 @@ impl<'a> Books<'a> {
         let events = outbox::queued(&self.tx).unwrap();
         outbox::dequeue(&self.tx, i64::MAX).unwrap();
         let text =
-            |entry: &quorate_audit::Entry, name| entry.text(name).unwrap_or_default().to_owned();
+            |entry: &quorate_audit::AuditEntry, name| entry.text(name).unwrap_or_default().to_owned();
         let all = events
             .iter()
             .map(|queued| (text(&queued.entry, "event"), text(&queued.entry, "movement")));
@@ -452,7 +452,7 @@ fn pages_from_a_clock_that_was_ahead_are_dated_back() {
     books.seal();
     pages::redate(&books.tx, 1, NOW_MS).unwrap();
     let encoded = pages::batch(&books.tx, 0).unwrap();
-    let all = Vec::from_iter(encoded.iter().map(|it| Page::decode(it).unwrap()));
+    let all = Vec::from_iter(encoded.iter().map(|it| BooksPage::decode(it).unwrap()));
     assert_eq!(all[0], delivered);
     assert_eq!([1, 2].map(|it| all[it].issued_ms.saturating_sub(NOW_MS)), [1, 2]);
     assert_eq!(all[2].previous, Some(PageHash::of(&encoded[1])));

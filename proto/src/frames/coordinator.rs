@@ -1,33 +1,31 @@
 //! The coordinator's side of the node link: builds calls and reads answers.
 
 use prost::Message as _;
-use quorate_policy::internal::OptionalFamilies;
+use quorate_policy::optional_families::OptionalFamilies;
 
-use super::{
-    Answer, Call, CoordinatorFrame, NodeFrame, NodeQuery, TransferCall, WaiveRound, transfer_call,
-};
-use crate::internal::{cause::Cause, compat, non_signing::NonSigningSubject};
+use super::{Answer, Call};
+use crate::cause::Cause;
 use crate::limits::{self, FrameError};
-use crate::v1::{self, coordinator_frame, node_frame};
-use crate::versions::CLOSING;
+use crate::non_signing::NonSigningSubject;
+use crate::v1::{self, CoordinatorFrame, NodeFrame, NodeQuery, TransferCall, coordinator_frame, node_frame, transfer_call};
 
-/// The size limit of a [`Closing`](super::Closing), in bytes. It fits 255 sets of 32 quota holders.
+/// The size limit of a [`Closing`](v1::Closing), in bytes. It fits 255 sets of 32 quota holders.
 const MAX_CLOSING: usize = 256 << 10;
 
 impl Call {
-    /// Builds the call for a non-signing commitment, in the form of a frame version.
+    /// Builds the call for a non-signing commitment.
     #[must_use]
-    pub fn waive(version: u32, subject: &NonSigningSubject, sharing: v1::Sharing) -> Self {
+    pub fn non_signing(subject: &NonSigningSubject, sharing: v1::Sharing) -> Self {
         let sharing = Some(sharing);
+        let signed = subject.signed.encode().into();
         match subject.round {
-            Some(round) if version >= CLOSING => {
-                let signed_transfer = subject.signed.encode().into();
-                let call = WaiveRound { signed_transfer, round: round.into(), sharing };
-                Self::Transfer(transfer_call::Kind::WaiveRound(call))
+            Some(round) => {
+                let call = v1::NonSigningRoundCall { signed_transfer: signed, round: round.into(), sharing };
+                Self::Transfer(transfer_call::Kind::NonSigningRound(call))
             }
-            _ => {
-                let call = v1::Waive { signed_intent: subject.encode().into(), sharing };
-                Self::Body(coordinator_frame::Body::Waive(call))
+            None => {
+                let call = v1::NonSigningCall { signed_intent: signed, sharing };
+                Self::Body(coordinator_frame::Body::NonSigning(call))
             }
         }
     }
@@ -47,25 +45,14 @@ impl CoordinatorFrame {
         }
     }
 
-    /// Announces that another call of the same batch follows. This may change the call id.
-    pub const fn continue_batch(&mut self) {
-        if self.version >= CLOSING {
-            self.continues_batch = true;
-        } else {
-            self.call_id |= compat::CONTINUES_BATCH;
-        }
-    }
 }
 
 impl NodeFrame {
     /// Returns the optional chain families that a node's first frame reports.
     #[must_use]
     pub fn families(&self) -> OptionalFamilies {
-        match (&self.chain_families, &self.body) {
-            (Some(families), _) => families.prefixes.iter().map(String::as_str).collect(),
-            (None, Some(node_frame::Body::Hello(hello))) => compat::families_of(&hello.software),
-            (None, _) => OptionalFamilies::default(),
-        }
+        let prefixes = self.chain_families.iter().flat_map(|families| &families.prefixes);
+        prefixes.map(String::as_str).collect()
     }
 
     /// Checks that the frame has exactly one answer, within the limits of its kind.
@@ -99,7 +86,7 @@ impl NodeFrame {
         match self.body {
             Some(node_frame::Body::Failure(failure)) => {
                 let cause =
-                    self.cause.as_ref().map_or_else(|| compat::cause_of(&failure), Cause::from);
+                    self.cause.as_ref().map_or(Cause::Unspecified, Cause::from);
                 Some(Answer::Refusal(Box::new(failure), cause))
             }
             Some(body) => Some(Answer::Body(body)),

@@ -1,10 +1,10 @@
-//! The gRPC metadata that selects version 2 of transaction summaries. The released messages cannot
-//! gain a field, and older builds ignore unknown metadata.
+//! The gRPC metadata that marks version 2 of transaction summaries. Release 0.1.7 takes a call or a
+//! response without it for version 1.
 //!
 //! A transaction summary is the text that a node derives from a transaction and signs, for
 //! approvers to read.
 
-use quorate_policy::internal::SummaryVersion;
+use quorate_policy::context::SummaryVersion;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 const KEY: &str = "quorate-summary-version";

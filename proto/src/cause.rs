@@ -7,7 +7,7 @@
 //! A *quota holder* is a node that enforces a fraction of each rolling limit. It *closes* a
 //! transfer with a *closing commitment*: a signed promise never to acknowledge or sign it.
 
-use super::link::{CauseKind, RefusalCause};
+use crate::v1::{CauseKind, RefusalCause};
 
 /// The cause of a node's refusal, where the failure code does not determine the next step. It is
 /// that node's unsigned claim.

@@ -1,4 +1,4 @@
-//! The gRPC service `Renewals`, and the check of a certificate that both of its ends apply.
+//! The check of a certificate that both ends of the gRPC service `Renewals` apply.
 
 use quorate_policy::cluster::ClusterFile;
 use rustls::pki_types::{
@@ -6,27 +6,11 @@ use rustls::pki_types::{
 };
 use x509_parser::{prelude::FromDer as _, revocation_list::CertificateRevocationList};
 
-pub use self::generated::*;
 use crate::channel::{
     config::{Trust, now},
     identity::{Leaf, Role, SpkiPin},
 };
 
-/// Generated from `renewals.proto` by `tests/generated.rs`.
-#[allow(
-    missing_docs,
-    clippy::all,
-    clippy::pedantic,
-    clippy::restriction,
-    clippy::allow_attributes,
-    unreachable_pub,
-    unused_qualifications,
-    missing_debug_implementations,
-    reason = "generated code; the .proto file carries the documentation"
-)]
-mod generated {
-    include!("../generated/renewals.rs");
-}
 
 /// The maximum number of requests in a list, and of certificates in a batch.
 pub const MAX_ITEMS: usize = 1024;

@@ -4,7 +4,6 @@
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
-use super::compat;
 use crate::v1::{Failure, FailureCode};
 
 const KEY: &str = "quorate-key-holder-bin";
@@ -14,7 +13,7 @@ pub fn set(status: &mut Status, holder: &[u8; 32]) {
     status.metadata_mut().insert_bin(KEY, MetadataValue::from_bytes(holder));
 }
 
-/// Returns the holder that a conflict names, also if it comes from an older coordinator.
+/// Returns the holder that a conflict names.
 #[must_use]
 pub fn get(status: &Status) -> Option<[u8; 32]> {
     let failure = Failure::from(status);
@@ -22,8 +21,5 @@ pub fn get(status: &Status) -> Option<[u8; 32]> {
         return None;
     }
 
-    match status.metadata().get_bin(KEY) {
-        Some(value) => value.to_bytes().ok()?.as_ref().try_into().ok(),
-        None => compat::key_holder_of(&failure),
-    }
+    status.metadata().get_bin(KEY)?.to_bytes().ok()?.as_ref().try_into().ok()
 }

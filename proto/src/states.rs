@@ -25,7 +25,11 @@ pub trait Stateful {
     }
 }
 
-/// Defines an enum with its released names, and implements [`Stateful`] for the listed fields.
+/// The reason code of a relearnt transfer that gets no attempt until its initiator repeats it.
+/// *Relearnt* means that the coordinator lost the transfer and recovered it from the nodes.
+pub const AWAITS_REPETITION: &str = "awaits_repetition";
+
+/// Defines an enum with its stable names, and implements [`Stateful`] for the listed fields.
 macro_rules! states {
     (
         $(#[$about:meta])*
@@ -43,7 +47,7 @@ macro_rules! states {
             /// Every value, in the order of declaration.
             pub const ALL: [Self; [$($text),+].len()] = [$(Self::$variant),+];
 
-            /// Returns the released name.
+            /// Returns the stable name.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
@@ -51,7 +55,7 @@ macro_rules! states {
                 }
             }
 
-            /// Parses a released name.
+            /// Parses a stable name.
             #[must_use]
             pub fn parse(name: &str) -> Option<Self> {
                 Self::ALL.into_iter().find(|state| state.as_str() == name)

@@ -1,11 +1,8 @@
-//! Batches of signing calls from the coordinator to a node, from frame version [`SIGNING_BATCHES`]
-//! on.
+//! Batches of signing calls from the coordinator to a node.
 //!
 //! A batch is a run of calls that share the node's commits to disk. Both ends count its size in the
 //! same way. Calls for the same request, such as the inputs of one transaction, need not repeat
 //! that request. `link.proto` describes the format.
-//!
-//! [`SIGNING_BATCHES`]: crate::versions::SIGNING_BATCHES
 
 use crate::{limits, v1::coordinator_frame::Body};
 

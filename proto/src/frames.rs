@@ -1,50 +1,27 @@
 //! The frames of the node link, the stream on which a coordinator calls a node and the node
 //! answers.
-//!
-//! The released frame types of [`v1`] cannot grow, so they lack the fields added since frame
-//! version [`CLOSING`]. The types here have all fields. Both have the same encoding and share their
-//! `body` types.
-//!
-//! Converting to [`v1`] drops the added fields, so do it only at released entry points.
 
 #[cfg(not(quorate_node_only))]
 mod coordinator;
 
 use prost::Message as _;
-use quorate_policy::internal::OptionalFamilies;
-use quorate_policy::internal::transfers::MAX_ROUNDS;
+use quorate_policy::optional_families::OptionalFamilies;
+use quorate_policy::payload::MAX_ROUNDS;
 use sha2::{Digest as _, Sha256};
 
-pub use self::generated::*;
-use super::{cause::Cause, compat};
+use crate::cause::Cause;
 use crate::limits::{self, FrameError};
-use crate::v1::{self, coordinator_frame, node_frame};
-use crate::versions::CLOSING;
-
-#[allow(
-    missing_docs,
-    clippy::all,
-    clippy::pedantic,
-    clippy::restriction,
-    clippy::allow_attributes,
-    unreachable_pub,
-    unused_qualifications,
-    missing_debug_implementations,
-    reason = "generated code; the .proto file carries the documentation"
-)]
-mod generated {
-    include!("../generated/link.rs");
-}
+use crate::v1::{self, ChainFamilies, Closing, CoordinatorFrame, NodeFrame, NodeReply, coordinator_frame, node_frame, node_query, node_reply, transfer_call};
 
 /// The content of a coordinator's frame.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "nearly every call is of the larger variant")]
 pub enum Call {
-    /// A message that [`v1`] also has.
+    /// A message of the field `body`.
     Body(coordinator_frame::Body),
-    /// A call about a transfer, from [`CLOSING`] on.
+    /// A call about a transfer.
     Transfer(transfer_call::Kind),
-    /// A query, from [`CERTIFICATES`](crate::versions::CERTIFICATES) on.
+    /// A query.
     Query(node_query::Kind),
 }
 
@@ -52,9 +29,9 @@ pub enum Call {
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "nearly every answer is a body")]
 pub enum Answer {
-    /// A message that [`v1`] also has, other than a failure.
+    /// A message of the field `body`, other than a failure.
     Body(node_frame::Body),
-    /// The answer to [`Close`]: the node's commitment never to acknowledge or sign a transfer.
+    /// The answer to [`v1::Close`]: the node's commitment never to acknowledge or sign a transfer.
     Closing(Closing),
     /// The answer to a query.
     Reply(node_reply::Kind),
@@ -63,16 +40,6 @@ pub enum Answer {
 }
 
 impl CoordinatorFrame {
-    /// Returns whether no further call of the same batch is announced.
-    #[must_use]
-    pub const fn ends_batch(&self) -> bool {
-        if self.version >= CLOSING {
-            !self.continues_batch
-        } else {
-            // Older versions carry the flag in a bit of the call id.
-            self.call_id & compat::CONTINUES_BATCH == 0
-        }
-    }
 
     /// Checks that the frame has exactly one call, within the limits of its kind.
     ///
@@ -96,8 +63,8 @@ impl CoordinatorFrame {
                 limits::count("rounds", call.rounds.len(), MAX_ROUNDS.into())?;
                 limits::check("close", call.encoded_len(), limits::SIGN)
             }
-            transfer_call::Kind::WaiveRound(call) => {
-                limits::check("waive round", call.encoded_len(), limits::REQUEST)
+            transfer_call::Kind::NonSigningRound(call) => {
+                limits::check("non-signing round", call.encoded_len(), limits::REQUEST)
             }
         }
     }
@@ -116,7 +83,7 @@ impl CoordinatorFrame {
 }
 
 impl NodeFrame {
-    /// Builds a frame. A refusal has its cause in every version, because older builds ignore it.
+    /// Builds a frame.
     #[must_use]
     pub fn new(version: u32, call_id: u64, answer: Answer) -> Self {
         let frame = Self { version, call_id, ..Self::default() };
@@ -131,11 +98,9 @@ impl NodeFrame {
         }
     }
 
-    /// Builds a node's first frame. The coordinator's version is still unknown, so the software
-    /// name also reports the optional chain families of this build.
+    /// Builds a node's first frame, which also reports the optional chain families of its build.
     #[must_use]
-    pub fn hello(mut hello: v1::Hello, families: &OptionalFamilies) -> Self {
-        hello.software = compat::software_with_families(&hello.software, families);
+    pub fn hello(hello: v1::Hello, families: &OptionalFamilies) -> Self {
         let prefixes = families.prefixes().map(str::to_owned).collect();
         Self {
             version: crate::versions::GREETING,
@@ -155,24 +120,6 @@ pub fn status_digest(status: &v1::NodeStatus) -> u64 {
 
     let digest = Sha256::digest(stable.encode_to_vec());
     u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default())
-}
-
-impl From<v1::CoordinatorFrame> for CoordinatorFrame {
-    fn from(v1::CoordinatorFrame { version, call_id, body }: v1::CoordinatorFrame) -> Self {
-        Self { version, call_id, body, ..Self::default() }
-    }
-}
-
-impl From<v1::NodeFrame> for NodeFrame {
-    fn from(v1::NodeFrame { version, call_id, body }: v1::NodeFrame) -> Self {
-        Self { version, call_id, body, ..Self::default() }
-    }
-}
-
-impl From<NodeFrame> for v1::NodeFrame {
-    fn from(NodeFrame { version, call_id, body, .. }: NodeFrame) -> Self {
-        Self { version, call_id, body }
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::transfers::{MAX_ROUNDS, PayloadError, PayloadKind, round_id};
+use quorate_policy::payload::{MAX_ROUNDS, PayloadError, PayloadKind, round_id};
 
 use crate::link::NonSigningCommitment;
 
