@@ -31,8 +31,7 @@ use crate::transcript::{self, Tag};
 /// Version of the protocol in every envelope.
 pub const VERSION: u8 = 1;
 
-/// The version byte of an envelope with a batch seal instead of a signature. Older builds see an
-/// unknown version.
+/// The version byte of an envelope with a batch seal instead of a signature.
 const BATCHED: u8 = 0x80 | VERSION;
 
 /// Longest body in bytes.

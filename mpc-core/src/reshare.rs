@@ -133,10 +133,8 @@ impl Resharing {
     /// [`crate::envelope::sign_drafts`] at once, send them, and pass each session its signed vote
     /// with [`Self::note_sent`].
     ///
-    /// If every participant starts a batched session, the certificate has a form that older builds
-    /// of this crate cannot read, and it stays in the key's chain permanently. If one does not, the
-    /// certificate is that of [`Self::start`]; older builds still cannot read this session's
-    /// messages.
+    /// The certificate has the batched form only if every participant starts a batched session.
+    /// Otherwise it is that of [`Self::start`].
     ///
     /// # Errors
     /// As [`Self::start`].

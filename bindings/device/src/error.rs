@@ -107,7 +107,9 @@ const fn wallet_code(error: WalletError) -> ErrorCode {
     match error {
         WalletError::AlreadyReleased => ErrorCode::AlreadyReleased,
         WalletError::AlreadyRestored => ErrorCode::AlreadyRestored,
-        WalletError::ClockNotSet | WalletError::ServerFailed => ErrorCode::Unavailable,
+        WalletError::ClockNotSet | WalletError::OutdatedPeer | WalletError::ServerFailed => {
+            ErrorCode::Unavailable
+        }
         WalletError::CodeMismatch => ErrorCode::CodeMismatch,
         WalletError::CopyRefused | WalletError::InvalidCopy | WalletError::NoCopy => {
             ErrorCode::NoCopy

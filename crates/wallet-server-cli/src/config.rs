@@ -206,8 +206,6 @@ impl Tables<'_> {
         }
         config.recovery_delay = Duration::from_millis(delay_ms?);
         config.allow_http_replicas = allow_http?;
-        // Only devices older than this program ask for it, and it would end their veto.
-        config.allow_identity_release = false;
         Some(config)
     }
 

@@ -25,9 +25,6 @@ pub struct ServerConfig {
     pub allow_http_replicas: bool,
     /// The time between a recovery's notification and its release. Default: 48 hours.
     pub recovery_delay: Duration,
-    /// Allows the deprecated release of a backup with the old device's identity, which only old
-    /// builds request. That device then cannot cancel the recovery. Default: true.
-    pub allow_identity_release: bool,
     /// The time after which a silent connection expires. Default and maximum: 2 minutes.
     pub idle_timeout: Duration,
     /// Open signing channels and wallet exchanges. A new one evicts an idle one. Default: 10,000.
@@ -51,7 +48,6 @@ impl Default for ServerConfig {
             replica_tls: None,
             allow_http_replicas: false,
             recovery_delay: Duration::from_hours(48),
-            allow_identity_release: true,
             idle_timeout: MAX_IDLE_TIMEOUT,
             max_connections: 10_000,
             max_veto_connections: 4096,

@@ -1,6 +1,6 @@
 //! The wallets that release 5a494c80 stored. `tests/compat/README.md` describes the archive.
 
-mod released_device;
+mod outdated_device;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use quorate_core::io::FileStore;
 use quorate_core::party::channel::{Charge, Decline, Item, Outcome, Scheme, Signed};
 use quorate_core::party::remote::RemoteTransport;
 use quorate_core::party::wallet::{
-    ExitKit, GuardianKey, Guardians, RecoveryProgress::Waiting, Wallet, WalletCard,
+    ExitKit, GuardianKey, RecoveryProgress::Waiting, Wallet, WalletCard,
 };
 use quorate_core::party::{NodeKeys, Party};
 use quorate_core::session::{Inbound, Outbound};
@@ -27,7 +27,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use self::released_device::ReleasedDevice;
+use self::outdated_device::OutdatedDevice;
 use crate::cluster::{LIMIT, TestBackend};
 use crate::device::{TIMEOUT_MS, guardians};
 
@@ -40,6 +40,12 @@ const EXIT_KEY: [u8; 32] = [9; 32];
 
 /// A time just after the archived payments: 2027-01-01T08:00:00Z.
 const ARCHIVED_MS: u64 = 1_798_790_400_000;
+
+/// Commands and refusal codes of the wallet protocol.
+const REFRESH: u8 = 3;
+const VETO: u8 = 5;
+const SERVER_FAILED: u8 = 1;
+const INVALID_FRAME: u8 = 6;
 
 type HttpParty = Party<FileStore, RemoteTransport<HttpClient>>;
 
@@ -80,12 +86,9 @@ impl ArchivedWallets {
 
     /// Starts a server without a recovery delay, and returns its URL.
     async fn serve(&self) -> String {
-        self.serve_with(ServerConfig::default()).await
-    }
-
-    async fn serve_with(&self, mut config: ServerConfig) -> String {
         let backend = TestBackend::default();
         backend.state().exit_key = Some(exit_key().public());
+        let mut config = ServerConfig::default();
         config.recovery_delay = Duration::ZERO;
         let server = WalletServer::new(self.storage.clone(), backend, config).await.unwrap();
 
@@ -204,60 +207,46 @@ async fn archived_devices_sign_and_their_cards_recover_the_wallets() {
 }
 
 #[tokio::test]
-async fn a_device_that_speaks_the_released_protocol_recovers_an_archived_wallet() {
+async fn an_outdated_device_vetoes_a_recovery_without_a_login_and_then_signs() {
     let archive = Box::pin(ArchivedWallets::open()).await;
     let url = archive.serve().await;
     let key = GuardianKey::from_seed(RECOVERY_KEY.into());
-    let next = Guardians::single(key.guardian());
 
     for (name, scheme) in WALLETS {
         let wallet = Box::pin(archive.wallet(name)).await;
-        let (card, folder) = (wallet.card(), format!("{name}.released"));
-
-        // The frames of these steps are the same in both builds.
-        let mut party = Box::pin(archive.http_party(&folder, &url, &card)).await;
-        let request = Box::pin(party.request_recovery(&card, &next)).await.unwrap();
+        let card = wallet.card();
+        let mut thief = Box::pin(archive.http_party(&format!("{name}.new"), &url, &card)).await;
+        let request = Box::pin(thief.request_recovery(&card, &guardians())).await.unwrap();
         let approvals = [key.approve(&card, &request, &request.code()).unwrap()];
-        Box::pin(party.start_recovery(&request, &approvals)).await.unwrap();
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        Box::pin(party.release_backup(&request)).await.unwrap();
-        drop(party);
+        Box::pin(thief.start_recovery(&request, &approvals)).await.unwrap();
+        assert!(Box::pin(archive.wallet(name)).await.pending_recovery().is_some());
 
+        let folder = format!("{name}.phone");
         let (_, identity) = archive.device(&folder).await;
-        Box::pin(ReleasedDevice::new(&url, identity, &card).restore(&request, &key)).await;
-        assert_eq!(Box::pin(archive.wallet(name)).await.device(), request.device());
+        let client = HttpClient::new(&url).unwrap();
+        assert_eq!(OutdatedDevice::new(client, identity, &card).send(VETO).await, Ok(()));
+        assert!(Box::pin(archive.wallet(name)).await.pending_recovery().is_none());
 
-        let mut new = Box::pin(archive.http_party(&format!("{name}.new"), &url, &card)).await;
-        while let Waiting { .. } = Box::pin(new.recover_with_key(&card, &key, &next)).await.unwrap()
-        {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        assert_signs(&mut new, &wallet, scheme, "recovered").await;
+        // A channel's frames have no marker, so the library stands in for the outdated build.
+        let mut phone = Box::pin(archive.http_party(&folder, &url, &card)).await;
+        assert_signs(&mut phone, &wallet, scheme, "vetoed").await;
     }
 }
 
 #[tokio::test]
-async fn a_server_can_refuse_to_release_an_identity() {
+async fn only_the_ecdsa_ceremony_of_an_outdated_device_is_refused() {
     let archive = Box::pin(ArchivedWallets::open()).await;
-    let mut config = ServerConfig::default();
-    config.allow_identity_release = false;
-    let (refusing, allowing) = (archive.serve_with(config).await, archive.serve().await);
+    let url = archive.serve().await;
 
-    let key = GuardianKey::from_seed(RECOVERY_KEY.into());
-    let card = Box::pin(archive.wallet("sol")).await.card();
-    let mut party = Box::pin(archive.http_party("sol.released", &refusing, &card)).await;
-    let next = Guardians::single(key.guardian());
-    let request = Box::pin(party.request_recovery(&card, &next)).await.unwrap();
-    let approvals = [key.approve(&card, &request, &request.code()).unwrap()];
-    Box::pin(party.start_recovery(&request, &approvals)).await.unwrap();
-    drop(party);
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    // The command has no envelopes, so a ceremony that starts ends in `INVALID_FRAME`.
+    for (name, refusal) in [("eth", SERVER_FAILED), ("sol", INVALID_FRAME)] {
+        let before = Box::pin(archive.wallet(name)).await;
+        let (_, identity) = archive.device(&format!("{name}.phone")).await;
+        let client = HttpClient::new(&url).unwrap().with_bearer_token(name).unwrap();
+        let device = OutdatedDevice::new(client, identity, &before.card());
 
-    for (url, is_released) in [(refusing, false), (allowing, true)] {
-        let (_, identity) = archive.device("sol.released").await;
-        let device = ReleasedDevice::new(&url, identity, &card);
-        assert_eq!(device.gets_identity(&request).await, is_released);
-        assert_eq!(Box::pin(archive.wallet("sol")).await.is_backup_released(), is_released);
+        assert_eq!(device.send(REFRESH).await, Err(refusal));
+        assert_eq!(Box::pin(archive.wallet(name)).await, before);
     }
 }
 

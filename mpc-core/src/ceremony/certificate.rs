@@ -116,8 +116,7 @@ pub(crate) struct VoteLayout {
     pub(super) dealing: bool,
     /// The curve of the proof of possession, if there is one.
     possession: Option<Suite>,
-    /// Whether the certificate may be bare. Older verifiers would treat a bare one as malformed, so
-    /// it is allowed only in batched envelopes, which they cannot open.
+    /// Whether the certificate may be bare. Only a vote in a batched envelope allows that.
     batched: bool,
 }
 

@@ -14,7 +14,7 @@
 //! ```
 //! The accuser writes the context, so a verifier trusts only what the accused has signed: the
 //! session id of a round 1 message is a hash of signers and pool id, and that of an opening covers
-//! all commitments. Evidence from earlier builds has no pool id.
+//! all commitments. Stored evidence may lack the pool id.
 //!
 //! `t` is the number of signers and `nid` a node id. The *pool id* is a fresh value that identifies
 //! one preprocessing run. The *extension* is the round 1 message that carries a zero share to a

@@ -174,7 +174,6 @@ impl Preprocessing {
 
     /// As [`Self::start`], but the messages of the first step are drafts. Once the step has released
     /// them, sign them with [`crate::envelope::sign_drafts`], together with those of other runs.
-    /// Earlier releases cannot read the result.
     ///
     /// # Errors
     /// Those of [`Self::start`].

@@ -20,8 +20,8 @@ use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
 const IMPORT: &str = "import";
-/// Protocol name for importing a BIP 340 key untweaked. Earlier builds tweaked it, under the name
-/// [`IMPORT`]; the different names keep old and new nodes from completing an import together.
+/// Protocol name for importing a BIP 340 key untweaked. In stored certificates and evidence,
+/// [`IMPORT`] means that such a key was tweaked.
 const IMPORT_UNTWEAKED: &str = "import/as-it-is";
 
 pub(super) const MAX_POINT: usize = 33;

@@ -72,8 +72,7 @@ pub struct Proposal {
 }
 
 impl Request {
-    /// A request that every release of this crate can take part in. Unless a participant runs a
-    /// release without [`Self::with_possession_proofs`], call that too.
+    /// A request without proofs of possession. Call [`Self::with_possession_proofs`] on it.
     ///
     /// # Errors
     /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a
@@ -115,9 +114,8 @@ impl Request {
     /// Makes every member prove that it knows its new share. The proofs become part of the
     /// certificate, which identity keys alone then cannot forge.
     ///
-    /// Builds without this method cannot decode the request, its certificate, or a lineage that
-    /// has seen either. A [`Lineage`](crate::lineage::Lineage) that has signed or activated such a
-    /// reshare requires proofs in all later ones.
+    /// A [`Lineage`](crate::lineage::Lineage) that has signed or activated such a reshare requires
+    /// proofs in all later ones.
     #[must_use]
     pub const fn with_possession_proofs(mut self) -> Self {
         self.possession_proofs = true;

@@ -141,10 +141,6 @@ impl<B: Backend> WalletPolicy for BackendPolicy<'_, B> {
         millis(self.replica.config.recovery_delay)
     }
 
-    fn allows_identity_release(&self) -> bool {
-        self.replica.config.allow_identity_release
-    }
-
     fn exit_key(&self) -> Option<[u8; 32]> {
         self.exit_key
     }

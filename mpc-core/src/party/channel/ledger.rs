@@ -5,8 +5,7 @@
 //! copied to `ledger.<name>.<hash of the key>`, before that swap or as a part of it.
 //!
 //! A *credit* records how much of a counter was charged under a conflict key, and expires with that
-//! charge. It is stored as a total with a reserved name, so a release without credits keeps it and
-//! charges in full. Losing a credit can only charge more.
+//! charge. It is stored as a total with a reserved name. Losing a credit can only charge more.
 
 use std::collections::BTreeMap;
 

@@ -39,8 +39,8 @@ pub(super) struct WalletEnds {
     pub(super) name: String,
     pub(super) device: Contact,
     pub(super) server: Contact,
-    /// The mode that the two ends negotiated in their hellos.
-    pub(super) pair_mode: PairMode,
+    /// Whether the other end's hello had the [marker](super::negotiation).
+    pub(super) peer_skips_pairs: bool,
 }
 
 pub(super) enum EscrowPlan {
@@ -116,6 +116,15 @@ pub(super) enum KeySource {
     Held(KeyShare, IdentityPublic),
 }
 
+impl KeySource {
+    fn purpose(&self) -> Purpose {
+        match self {
+            Self::New(purpose) => *purpose,
+            Self::Held(share, _) => share.public().purpose(),
+        }
+    }
+}
+
 /// Copies a share, with `device` at the device's index of its package. A reshare takes only dealers
 /// that the package names, so this lets a new device deal a restored share. Never store the copy.
 pub(super) fn with_device(share: &KeyShare, device: IdentityPublic) -> Result<KeyShare, Misuse> {
@@ -149,8 +158,7 @@ pub(super) struct CeremonyTurn {
 
 /// A key generation or reshare session.
 trait SharingSession: Session {
-    /// Takes the share out of a share write. A pair setup, made only with an earlier build, is
-    /// dropped.
+    /// Takes the share out of a share write.
     fn decode_share(bytes: &[u8]) -> Result<Option<KeyShare>, Error>;
 
     /// Handles the other end's envelopes.
@@ -228,7 +236,11 @@ impl WalletCeremony {
         ends: &WalletEnds,
         source: KeySource,
         request_id: RequestId,
-    ) -> Result<(Self, CeremonyTurn), Error> {
+    ) -> Result<(Self, CeremonyTurn), PartyError> {
+        // Only the ceremony is refused, so that an outdated device can still sign and veto.
+        let needs_marker = source.purpose().needs_pairs();
+        ensure(ends.peer_skips_pairs || !needs_marker, WalletError::OutdatedPeer)?;
+
         let roster = roster(&ends.device, &ends.server)?;
         let attempt = Attempt(0);
         let identity = Arc::clone(identity);
@@ -246,7 +258,7 @@ impl WalletCeremony {
                     &mut rng(),
                     NOW_MS,
                     TIMEOUT_MS,
-                    ends.pair_mode,
+                    PairMode::Skipped,
                 )?;
                 session.collect(me, step, &mut turn)?;
                 return Ok((Self::Generation(me, Box::new(session)), turn));
@@ -274,7 +286,7 @@ impl WalletCeremony {
             NOW_MS,
             TIMEOUT_MS,
             false,
-            ends.pair_mode,
+            PairMode::Skipped,
         )?;
         session.collect(me, step, &mut turn)?;
         Ok((Self::Reshare(me, Box::new(session)), turn))

@@ -6,13 +6,12 @@ use super::exchange::Exchange;
 use super::message::{
     BackupDeposit, Command, CommitProof, DeviceHello, Envelopes, ServerHello, WalletStatus,
 };
-use super::negotiation::{nonce_for, requested_mode};
+use super::negotiation::{has_marker, marked_nonce};
 use super::record::invalid_backup;
 use super::rules::ensure;
 use super::seal::Contact;
 use super::wire::Wire;
 use super::{ExitKit, Wallet, WalletCard, WalletError};
-use crate::ceremony::plan::PairMode;
 use crate::dkg::DkgCertificate;
 use crate::id::Epoch;
 use crate::identity::IdentityPublic;
@@ -66,7 +65,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
 
         let sharing = local.as_ref().map(|wallet| wallet.public.sharing());
         let hello = DeviceHello { name: name.to_owned(), device, sharing };
-        let mut exchange = Exchange::new(nonce_for(PairMode::Skipped), server, &server);
+        let mut exchange = Exchange::new(marked_nonce(), server, &server);
         let reply: ServerHello = self.call_server(&mut exchange, hello.to_wire()).await?;
 
         if let Some(WalletStatus { sharing, proof: Some(proof), .. }) = &reply.status
@@ -78,8 +77,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         }
 
         let server = Contact { identity: server, exchange: reply.exchange };
-        let pair_mode = requested_mode(&reply.nonce);
-        let ends = WalletEnds { name: hello.name, device: hello.device, server, pair_mode };
+        let peer_skips_pairs = has_marker(&reply.nonce);
+        let ends = WalletEnds { name: hello.name, device: hello.device, server, peer_skips_pairs };
         Ok(WalletConnection {
             exchange,
             ends,

@@ -153,7 +153,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`WalletError::WrongDevice`] if the recovery has committed, or
-    /// [`WalletError::AlreadyReleased`] if an old build has fetched this device's identity.
+    /// [`WalletError::AlreadyReleased`] if a recovery has fetched this device's identity.
     pub async fn veto_recovery(&mut self, name: &str) -> Result<(), PartyError> {
         let connection = &mut self.open_own_wallet(name).await?;
         self.send_command::<()>(connection, Command::Veto).await?;

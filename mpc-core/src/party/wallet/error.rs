@@ -57,9 +57,9 @@ pub enum WalletError {
     /// The request was never started, or was vetoed or superseded.
     #[error("this recovery is not pending; request and start a new one")]
     NotPending,
-    /// An old build asked for the old device's identity, which the escrow or the policy withholds.
-    #[error("the device's build cannot recover this wallet; update the application")]
-    OutdatedDevice,
+    /// The other end is too old to create, refresh or recover an ECDSA wallet with this one.
+    #[error("the other end is too old for this operation; update the application and the server")]
+    OutdatedPeer,
     /// A pending recovery forbids the operation.
     #[error("a recovery of the wallet is pending; finish or veto it")]
     RecoveryPending,
@@ -132,11 +132,8 @@ impl WalletError {
     ];
 
     pub(super) fn refusal_code(self) -> u8 {
-        // An old build takes an unknown code for a failure of the server, and would retry.
-        let known = if self == Self::OutdatedDevice { Self::WrongDevice } else { self };
-
         let mut codes = (1..).zip(Self::REFUSALS);
-        codes.find(|(_, refusal)| **refusal == known).map_or(1, |(code, _)| code)
+        codes.find(|(_, refusal)| **refusal == self).map_or(1, |(code, _)| code)
     }
 
     pub(super) fn from_refusal_code(code: u8) -> Self {

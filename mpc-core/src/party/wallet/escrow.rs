@@ -21,9 +21,9 @@ const RELEASE_LABEL: &str = "release";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Escrow {
     pub(super) split_key: SplitRecoveryKey,
-    /// Empty, unless a device of release 5a494c80 sealed its identity to the recovery key. Never
-    /// shown to guardians: a threshold of them could decrypt it and act as that device.
-    pub(super) identity: SealedSecret,
+    /// Empty in a new escrow, and never opened. A stored one can hold the device's identity, sealed
+    /// to the recovery key, so it is never shown to guardians: they could act as that device.
+    identity: SealedSecret,
 }
 
 wire_struct!(Escrow { split_key, identity });

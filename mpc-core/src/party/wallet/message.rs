@@ -67,7 +67,7 @@ pub(super) struct BackupDeposit {
     pub(super) copy: Option<EncryptedCopy>,
 }
 
-/// The copy has no flag, so a deposit without one is that of earlier builds. It must end its frame.
+/// The copy has no flag, so a deposit must end its frame.
 impl Wire for BackupDeposit {
     fn write(&self, out: &mut Writer) {
         self.backup.write(out);
@@ -106,7 +106,7 @@ pub(super) struct ReleasedBackup {
 
 wire_struct!(ReleasedBackup { release, public, backup });
 
-/// A request after the hello. The envelopes that start a ceremony follow it.
+/// A request after the hello. The envelopes that start a ceremony follow it. Number 6 is reserved.
 pub(super) enum Command {
     Close,
     Generate(Purpose, RecoverySetup),
@@ -114,13 +114,11 @@ pub(super) enum Command {
     Refresh,
     Start(Box<RecoveryRequest>, Vec<Approval>),
     Veto,
-    /// Deprecated: only devices of release 5a494c80 send it.
-    ReleaseWithIdentity([u8; 32]),
-    /// Reshares for a request. The wallet's current identity deals the device's share.
+    /// Reshares for a change of guardians.
     Finish([u8; 32]),
     Rehearse,
     Release([u8; 32]),
-    /// Reshares for a request. The request's identity deals the device's share.
+    /// Reshares for a replacement of the device.
     Replace([u8; 32]),
     FetchCopy,
 }
@@ -140,7 +138,6 @@ impl Wire for Command {
                 out.u8(4).bytes(&request.to_wire()).bytes(&approvals.to_wire())
             }
             Self::Veto => out.u8(5),
-            Self::ReleaseWithIdentity(digest) => out.u8(6).bytes(digest),
             Self::Finish(digest) => out.u8(7).bytes(digest),
             Self::Rehearse => out.u8(8),
             Self::Release(digest) => out.u8(9).bytes(digest),
@@ -157,7 +154,6 @@ impl Wire for Command {
             3 => Self::Refresh,
             4 => Self::Start(Box::new(Wire::read(reader)?), Wire::read(reader)?),
             5 => Self::Veto,
-            6 => Self::ReleaseWithIdentity(Wire::read(reader)?),
             7 => Self::Finish(Wire::read(reader)?),
             8 => Self::Rehearse,
             9 => Self::Release(Wire::read(reader)?),

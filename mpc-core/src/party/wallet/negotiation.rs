@@ -1,25 +1,21 @@
-//! Negotiates whether a wallet's ceremony skips the pair setup, which no wallet uses.
+//! The marker with which each end states that its ceremonies skip the ECDSA pair setup.
 //!
-//! The setup is skipped only if both ends ask for that. Earlier builds refuse any new field in a
-//! hello, so an end asks by starting its nonce with a marker. The frames' signatures and the
-//! ceremony's request id cover both nonces.
+//! No wallet uses that setup, because each channel makes its own. The marker starts the exchange id
+//! and the server's nonce, so the frames' signatures and the ceremony's request id cover it.
 
-use crate::ceremony::plan::PairMode;
 use crate::party::random_nonce;
 
-/// A random nonce starts with this with probability 2^-64, which fails one ceremony.
 const SKIP_MARKER: [u8; 8] = *b"no-pairs";
 
-/// Draws a nonce that asks for `mode`. At least 192 of its bits are random.
-pub(super) fn nonce_for(mode: PairMode) -> [u8; 32] {
+/// Draws a nonce with the marker and 192 random bits.
+pub(super) fn marked_nonce() -> [u8; 32] {
     let mut nonce = random_nonce();
-    if let (PairMode::Skipped, Some(prefix)) = (mode, nonce.first_chunk_mut()) {
+    if let Some(prefix) = nonce.first_chunk_mut() {
         *prefix = SKIP_MARKER;
     }
     nonce
 }
 
-/// The mode that the other end's nonce asks for.
-pub(super) fn requested_mode(nonce: &[u8; 32]) -> PairMode {
-    if nonce.starts_with(&SKIP_MARKER) { PairMode::Skipped } else { PairMode::Required }
+pub(super) fn has_marker(nonce: &[u8; 32]) -> bool {
+    nonce.starts_with(&SKIP_MARKER)
 }

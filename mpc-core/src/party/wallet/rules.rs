@@ -46,12 +46,13 @@ impl PendingRecovery {
 /// The secrets of the active sharing that the server has sent to a recovering device, from fewest
 /// to most. Only a reshare lowers it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum ReleasedSecrets {
+enum ReleasedSecrets {
     #[default]
     None,
     /// The share must never sign again.
     Backup,
-    /// The device's identity cannot be trusted either, so only a new device can use the wallet.
+    /// The device's identity cannot be trusted either, so only a new device can use the wallet. No
+    /// command leads to this state, but a stored wallet can be in it.
     BackupAndIdentity,
 }
 
@@ -86,7 +87,7 @@ wire_struct!(RecoveryState { serial, pending, released });
 
 impl RecoveryState {
     /// The state as a status reports it: the token of a request made at `now_ms` stands for the
-    /// serial, and the released flag is 0 or 1, which every build reads.
+    /// serial, and the released flag is 0 or 1.
     pub(super) fn for_device(self, server: &IdentityKey, card: &WalletCard, now_ms: u64) -> Self {
         let expires_at_ms = now_ms.saturating_add(REQUEST_LIFETIME_MS);
         let serial = request_token(server, card, self.serial, expires_at_ms);
@@ -122,17 +123,16 @@ impl RecoveryState {
         Ok(())
     }
 
-    /// Marks `secrets` as released to `sender`.
+    /// Marks the backup as released to `sender`.
     pub(super) fn release(
         &mut self,
-        secrets: ReleasedSecrets,
         sender: &Contact,
         digest: &[u8; 32],
         now_ms: u64,
     ) -> Result<RecoveryRequest, WalletError> {
         let pending = self.ready(sender, digest, now_ms)?.clone();
         ensure(pending.replaces_device, WalletError::AlreadyRestored)?;
-        self.released = self.released.max(secrets);
+        self.released = self.released.max(ReleasedSecrets::Backup);
         Ok(pending.request)
     }
 

@@ -74,10 +74,6 @@ impl SealedSecret {
         Self { padded: [0; 32], ..Self::new(&[0; 32], label, card, recipient) }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.padded == [0; 32]
-    }
-
     /// Returns `None` if the secret was changed, or sealed for another label, wallet or key.
     pub(super) fn open(
         &self,

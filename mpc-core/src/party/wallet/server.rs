@@ -4,13 +4,12 @@ use std::io;
 
 use super::ceremony::{KeySource, RecoveryTerms, WalletEnds, with_device};
 use super::commit::CeremonyPlan;
-use super::escrow::Escrow;
 use super::exchange::{Exchange, SignedFrame, parse};
 use super::message::{
     Command, DeviceHello, EncryptedCopy, ReleasedBackup, ServerHello, WalletStatus,
 };
-use super::negotiation::{nonce_for, requested_mode};
-use super::rules::{ReleasedSecrets, ensure};
+use super::negotiation::{has_marker, marked_nonce};
+use super::rules::ensure;
 use super::seal::Contact;
 use super::wire::Wire as _;
 use super::{
@@ -45,13 +44,6 @@ pub trait WalletPolicy {
     /// Tells the user of a recovery, or durably queues that message. The recovery starts only if
     /// this succeeds. It may be called more than once.
     fn notify(&mut self, recovery: &PendingRecovery) -> impl Future<Output = io::Result<()>>;
-
-    /// Whether a device of release 5a494c80 may recover a wallet that such a device set up. It
-    /// receives the old device's identity, which then can no longer veto. Default: yes. Return
-    /// `false` once all applications are updated.
-    fn allows_identity_release(&self) -> bool {
-        true
-    }
 
     /// Whether the logged-in peer may fetch the wallet's copy, or store its first one. Refuse if the
     /// wallet's device is revoked. Default: no.
@@ -144,12 +136,12 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let server = Contact::of(&self.identity);
         let now_ms = self.link.now_ms();
         let status = self.wallet_status(&hello, policy.is_logged_in(), now_ms).await?;
-        let pair_mode = requested_mode(&first.exchange);
         let reply =
-            ServerHello { nonce: nonce_for(pair_mode), exchange: server.exchange, now_ms, status };
+            ServerHello { nonce: marked_nonce(), exchange: server.exchange, now_ms, status };
         self.reply_to_device(exchange, &reply.to_wire()).await?;
 
-        let ends = WalletEnds { name: hello.name, device: hello.device, server, pair_mode };
+        let peer_skips_pairs = has_marker(&first.exchange);
+        let ends = WalletEnds { name: hello.name, device: hello.device, server, peer_skips_pairs };
         loop {
             let request_id = exchange.request_id();
             let (command, envelopes) = parse(&self.receive_wallet_frame(exchange).await?)?;
@@ -224,12 +216,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 let share = self.records.wallet_share(&wallet).await?;
                 (RecoveryTerms::of_refresh(&wallet)?, KeySource::Held(share, wallet.device()))
             }
-            (Command::Finish(digest), Some(wallet)) => {
-                let request = wallet.recovery.check_finish(sender, &digest, now_ms)?;
-                let share = self.records.wallet_share(&wallet).await?;
-                (RecoveryTerms::of_request(request), KeySource::Held(share, wallet.device()))
-            }
-            (Command::Replace(digest), Some(wallet)) => {
+            (Command::Finish(digest) | Command::Replace(digest), Some(wallet)) => {
                 let request = wallet.recovery.check_finish(sender, &digest, now_ms)?;
                 let share =
                     with_device(&self.records.wallet_share(&wallet).await?, request.device())?;
@@ -245,13 +232,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 return Ok(CommandOutcome::Reply(Vec::new()));
             }
             (Command::Release(digest), Some(wallet)) => {
-                return self
-                    .release(wallet, ReleasedSecrets::Backup, sender, &digest, policy)
-                    .await;
-            }
-            (Command::ReleaseWithIdentity(digest), Some(wallet)) => {
-                let secrets = ReleasedSecrets::BackupAndIdentity;
-                return self.release(wallet, secrets, sender, &digest, policy).await;
+                return self.release(wallet, sender, &digest, policy).await;
             }
             (Command::Rehearse, Some(wallet)) => {
                 wallet.check_device(sender)?;
@@ -290,25 +271,17 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     async fn release(
         &mut self,
         mut wallet: Wallet,
-        secrets: ReleasedSecrets,
         sender: &Contact,
         digest: &[u8; 32],
         policy: &mut impl WalletPolicy,
     ) -> Result<CommandOutcome, PartyError> {
-        let request = wallet.recovery.release(secrets, sender, digest, self.link.now_ms())?;
-        let Escrow { split_key, identity } = wallet.escrow()?;
-        let with_identity = secrets == ReleasedSecrets::BackupAndIdentity;
-        let may_send_identity = !identity.is_empty() && policy.allows_identity_release();
-        ensure(may_send_identity || !with_identity, WalletError::OutdatedDevice)?;
-
-        let release = RecoveryRelease::new(&self.identity, request, split_key);
+        let request = wallet.recovery.release(sender, digest, self.link.now_ms())?;
+        let release = RecoveryRelease::new(&self.identity, request, wallet.escrow()?.split_key);
         let backup = self.records.wallet_backup(&wallet).await?;
         self.commit_wallet(&wallet, WalletEvent::BackupReleased, policy).await?;
 
-        Ok(CommandOutcome::Reply(match with_identity {
-            true => ((release, identity), (wallet.public, backup)).to_wire(),
-            false => ReleasedBackup { release, public: wallet.public, backup }.to_wire(),
-        }))
+        let reply = ReleasedBackup { release, public: wallet.public, backup };
+        Ok(CommandOutcome::Reply(reply.to_wire()))
     }
 
     /// Returns the ready time.

@@ -21,7 +21,7 @@ const COMMAND_REPLY: u16 = 3;
 const VOTE: u16 = 4;
 const COMMIT: u16 = 5;
 
-pub(super) fn body_of(frame: &[u8]) -> &[u8] {
+fn body_of(frame: &[u8]) -> &[u8] {
     &frame[40..frame.len() - 64]
 }
 
@@ -156,8 +156,8 @@ fn the_server_checks_every_command_itself() {
 
     let (request, _) = fixture.released(NEW_PHONE, &card);
     let digest = transcript::hash(Tag::WALLET_REQUEST).field(&request.encode()[1..]).digest();
-    // Both kinds of release, finish and replace.
-    for command in [6, 7, 9, 10] {
+    // Finish, release and replace.
+    for command in [7, 9, 10] {
         for device in [PHONE, THIRD_PHONE] {
             assert_eq!(send(device, &[&[command], &digest]), WalletError::WrongDevice);
         }
@@ -186,36 +186,36 @@ fn a_share_that_was_released_before_a_refresh_cannot_finish_a_recovery() {
     restore().unwrap();
 }
 
-/// Sends the deprecated command 6. This build cannot read a reply to it, so returns the error.
-fn release_with_identity(fixture: &Fixture, request: &RecoveryRequest) -> WalletError {
-    let release = || fixture.release(NEW_PHONE, request);
-    refusal(with_edit(fixture, NEW_PHONE, COMMAND, |body| body[0] = 6, release))
-}
-
-#[test]
-fn a_new_escrow_has_no_identity_to_release() {
-    let (fixture, card) = Fixture::with_wallet();
-    let (request, _) = fixture.released(NEW_PHONE, &card);
-    assert_eq!(release_with_identity(&fixture, &request), WalletError::WrongDevice);
-    fixture.veto(PHONE).unwrap();
-}
-
 /// The sealed identity is false as well, which a recovery does not depend on.
 #[test]
-fn an_identity_leaves_only_if_the_policy_allows_it_and_then_stays_refused() {
+fn an_identity_in_the_escrow_never_leaves_the_server() {
     let fixture = Fixture::new();
     let fill_identity = |body: &mut Vec<u8>| *body.iter_mut().nth_back(40).unwrap() = 1;
     let generate = || fixture.generate(Purpose::Ed25519, &fixture.setup());
     let card = with_edit(&fixture, PHONE, VOTE, fill_identity, generate).unwrap().card();
     let (request, _) = fixture.released(NEW_PHONE, &card);
 
-    fixture.backend.withholds_identity.set(true);
     let before = fixture.snapshot(SERVER, "");
-    assert_eq!(release_with_identity(&fixture, &request), WalletError::WrongDevice);
+    let release = || fixture.release(NEW_PHONE, &request);
+    let reserved_command = |body: &mut Vec<u8>| body[0] = 6;
+    let result = with_edit(&fixture, NEW_PHONE, COMMAND, reserved_command, release);
+    assert_eq!((refusal(result), sent_body(&fixture, 0).len()), (WalletError::InvalidFrame, 1));
     assert_eq!(fixture.snapshot(SERVER, ""), before);
+    fixture.veto(PHONE).unwrap();
 
-    fixture.backend.withholds_identity.set(false);
-    assert_eq!(release_with_identity(&fixture, &request), WalletError::InvalidFrame);
+    fixture.recover(THIRD_PHONE, &card);
+    assert!(fixture.can_sign(THIRD_PHONE));
+}
+
+#[test]
+fn an_identity_that_is_stored_as_released_stays_refused() {
+    let (fixture, card) = Fixture::with_wallet();
+    let (request, _) = fixture.released(NEW_PHONE, &card);
+    let mut records = fixture.snapshot(SERVER, "");
+    let released_flag = records.get_mut(&format!("wallet.{KEY}")).unwrap().last_mut().unwrap();
+    assert_eq!(std::mem::replace(released_flag, 1), 2);
+    fixture.roll_back(SERVER, &records);
+
     fixture.release(NEW_PHONE, &request).unwrap();
     assert_eq!(refusal(fixture.veto(PHONE)), WalletError::AlreadyReleased);
     now(fixture.cluster.open(SERVER).cancel_recovery(KEY)).unwrap();

@@ -28,7 +28,6 @@ pub(super) type StoreSnapshot = BTreeMap<String, Vec<u8>>;
 pub(super) struct Backend {
     pub(super) is_logged_out: Cell<bool>,
     pub(super) is_mail_down: Cell<bool>,
-    pub(super) withholds_identity: Cell<bool>,
     pub(super) events: RefCell<Vec<WalletEvent>>,
     pub(super) exit_key: Cell<Option<[u8; 32]>>,
     pub(super) notified: RefCell<Vec<PendingRecovery>>,
@@ -41,10 +40,6 @@ impl WalletPolicy for &Backend {
 
     fn exit_key(&self) -> Option<[u8; 32]> {
         self.exit_key.get()
-    }
-
-    fn allows_identity_release(&self) -> bool {
-        !self.withholds_identity.get()
     }
 
     fn on_event(&mut self, event: WalletEvent, _: &Wallet) {
