@@ -1,5 +1,4 @@
-//! The stores and backups that release f1ac19c2 wrote. `tests/compat/README.md` describes the
-//! archive.
+//! The stores and backups that releases wrote. `tests/compat/README.md` describes the archives.
 #![cfg(test)]
 
 mod compat {
@@ -16,14 +15,15 @@ mod compat {
     use sha2::{Digest as _, Sha256};
     use tempfile::TempDir;
 
+    const RELEASES: [&str; 2] = ["f1ac19c2", "a2c778e9"];
     const KEYS: [&str; 3] = ["bip340", "ecdsa", "ed25519"];
     /// An ECDSA key that was left out when member 3 was replaced.
     const FORGOTTEN: &str = "forgotten";
     const MESSAGE: &[u8] = b"pay 60";
 
-    fn unpack() -> TempDir {
+    fn unpack(release: &str) -> TempDir {
         let folder = tempfile::tempdir().unwrap();
-        quorate_testkit::archives::unpack("committee-f1ac19c2", folder.path());
+        quorate_testkit::archives::unpack(&format!("committee-{release}"), folder.path());
         folder
     }
 
@@ -91,8 +91,12 @@ mod compat {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn the_archived_members_sign_refresh_and_finish_a_replacement() {
-        let archive = unpack();
-        let folder = archive.path();
+        for release in RELEASES {
+            check_members(unpack(release).path()).await;
+        }
+    }
+
+    async fn check_members(folder: &Path) {
         for pair in [[1, 2], [2, 3], [3, 1]] {
             let members = start(folder, pair).await;
             for name in KEYS {
@@ -121,8 +125,12 @@ mod compat {
 
     #[test]
     fn the_archived_backups_verify_and_rebuild_their_keys() {
-        let archive = unpack();
-        let folder = archive.path();
+        for release in RELEASES {
+            check_backups(unpack(release).path());
+        }
+    }
+
+    fn check_backups(folder: &Path) {
         let recovery = RecoveryKey::read(folder.join("recovery.key")).unwrap();
         for name in KEYS {
             let key = archived_key(folder, name);

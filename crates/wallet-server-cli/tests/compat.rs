@@ -42,7 +42,7 @@ struct Release {
     jwks_url: &'static str,
 }
 
-const RELEASES: [Release; 2] = [
+const RELEASES: [Release; 3] = [
     Release {
         commit: "c51f889c",
         webhook_url: "http://127.0.0.1:43087",
@@ -52,6 +52,11 @@ const RELEASES: [Release; 2] = [
         commit: "f1ac19c2",
         webhook_url: "http://127.0.0.1:45427",
         jwks_url: "http://127.0.0.1:36059/keys",
+    },
+    Release {
+        commit: "a2c778e9",
+        webhook_url: "http://127.0.0.1:36859",
+        jwks_url: "http://127.0.0.1:46763/keys",
     },
 ];
 
