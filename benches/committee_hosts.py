@@ -13,7 +13,7 @@ from typing import Self
 import machine
 from proxy import HOST, DelayingProxy
 
-RELEASE = "f1ac19c2"
+RELEASE = "a2c778e9"
 INDICES = (1, 2, 3)
 # Key operations are not measured, so they get time enough for a busy machine.
 PATIENT_SCALE = 10
@@ -30,8 +30,6 @@ def build(commit: str) -> Path:
         # As a binary, it needs none of the tests' dependencies.
         shutil.copytree(machine.ROOT / "crates/committee/benches", crate / "src/bin", copy_function=shutil.copy)
         command = ["cargo", "rustc", "--release", "--locked", "-p", "quorate-committee", "--bin", "overhead"]
-        if not (crate / "src/batch.rs").exists():
-            command += ["--", "--cfg", "without_batches"]
         machine.output(*command, cwd=Path(tree), env=os.environ | {"CARGO_TARGET_DIR": str(target)})
 
     name = machine.output("git", "rev-parse", "--short=8", commit)

@@ -15,7 +15,6 @@ from pathlib import Path
 from committee_hosts import (
     INDICES,
     PATIENT_SCALE,
-    CommandError,
     Committee,
     Member,
     add_build_options,
@@ -53,18 +52,11 @@ def sign_everywhere(committee: Committee, keys: tuple[str, ...] = PURPOSES) -> N
             verify(member, key, member.receive())
 
 
-def check_batches(committee: Committee, upgraded: set[int]) -> None:
-    """A batch is signed if and only if two members are upgraded."""
-    for index in upgraded:
-        member = committee.members[index]
-        try:
-            signatures = member.call(f"sign-all ecdsa {BATCH_ITEMS}")
-        except CommandError as error:
-            assert len(upgraded) == 1, error
-            print(f"  refused as expected: {error}")
-        else:
-            assert len(upgraded) > 1 and len(signatures) == BATCH_ITEMS
-            verify(member, "ecdsa", signatures)
+def check_batches(committee: Committee) -> None:
+    for member in committee.members.values():
+        signatures = member.call(f"sign-all ecdsa {BATCH_ITEMS}")
+        assert len(signatures) == BATCH_ITEMS
+        verify(member, "ecdsa", signatures)
 
 
 def check_mixes(folder: Path, old: Path, new: Path) -> None:
@@ -80,7 +72,7 @@ def check_mixes(folder: Path, old: Path, new: Path) -> None:
             upgraded ^= {index}
             committee.resume(index, new if index in upgraded else old)
             sign_everywhere(committee)
-            check_batches(committee, upgraded)
+            check_batches(committee)
 
             proposer = committee.members[INDICES[step % 3]]
             purpose = PURPOSES[step // 2 % 2]

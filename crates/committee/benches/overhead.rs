@@ -10,7 +10,6 @@
 //! * `host FOLDER SCALE` is one member, which takes commands on standard input.
 //! * `party FOLDER PURPOSE COUNT` prints the processor time of one signature of `Party`, in ms.
 #![expect(clippy::print_stdout, reason = "the results are this program's output")]
-#![expect(unexpected_cfgs, reason = "`without_batches` is set to build against f1ac19c2")]
 
 #[path = "overhead/member.rs"]
 mod member;

@@ -116,7 +116,7 @@ async fn approve_until_expiry(
     let request = &proposal.request;
     node.check(proposal)?;
     node.signers.check_unblocked(request.key(), link.peer_id)?;
-    let permit = node.quota(link.peer)?.callbacks.acquire().await;
+    let permit = node.callback_permits(link.peer)?.acquire().await;
     node.approve(request).await?;
     drop(permit);
 

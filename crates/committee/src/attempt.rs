@@ -1,7 +1,6 @@
 //! One attempt at a request in a turn, as its proposer or as a participant.
 //!
-//! Ceremonies take a turn. A signing request takes one to sign on [`Protocol::V1`], and only to
-//! catch up on its key on [`Protocol::V2`].
+//! Ceremonies take a turn. A signing request takes one only to catch up on its key.
 //!
 //! A host uses its share only for the proposal that its own callback approved:
 //!
@@ -19,11 +18,11 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::limits::deadline_after;
-use crate::message::{AttemptId, Body, Message, Proposal, Protocol, Step};
+use crate::message::{AttemptId, Body, Message, Proposal, Step};
 use crate::node::{Node, Turn};
 use crate::router::{Buffered, FrameReceiver, StepReceiver};
 use crate::worker::Route;
-use crate::{Error, ErrorKind, Request, Signed, blocking, lock};
+use crate::{Error, ErrorKind, Request, blocking, lock};
 
 /// The furthest point that a proposer has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +38,7 @@ pub(crate) async fn propose(
     request: &Request,
     peers: Vec<u16>,
     progress: &mut Progress,
-) -> Result<Option<Signed>, Error> {
+) -> Result<(), Error> {
     let proposal = node.proposal(request.clone());
     node.check(&proposal)?;
     let id = lock(&node.router).next_id(node.index);
@@ -59,12 +58,10 @@ pub(crate) async fn propose(
     }
 
     attempt.send(&peers, Body::Step(Step::Start));
-    let signed = attempt.run(turn, proposal, frames).await?;
-    if signed.is_none() {
-        // Ending the attempt now could interrupt a peer that still waits for a certificate.
-        attempt.wait_for(&peers, Step::Done, node.timeouts.work()).await?;
-    }
-    Ok(signed)
+    attempt.run(turn, proposal, frames).await?;
+
+    // Ending the attempt now could interrupt a peer that still waits for a certificate.
+    attempt.wait_for(&peers, Step::Done, node.timeouts.work()).await
 }
 
 /// Handles a peer's message. A proposal starts a task; any other message needs an open mailbox.
@@ -91,7 +88,6 @@ struct Attempt {
     id: AttemptId,
     /// The other participants, in ascending order.
     peers: Vec<u16>,
-    protocol: Protocol,
     steps: StepReceiver,
     /// The end of this host's turn, while the attempt holds it.
     turn_deadline: Option<Instant>,
@@ -103,12 +99,9 @@ impl Attempt {
         id: AttemptId,
         peers: Vec<u16>,
     ) -> Result<(Self, FrameReceiver), Error> {
-        // The mailbox closes with any of these connections, so their protocol holds throughout.
-        let mut router = lock(&node.router);
-        let (steps, frames) = router.open(id, &peers)?;
-        let protocol = router.protocol(&peers);
+        let (steps, frames) = lock(&node.router).open(id, &peers)?;
         let node = Arc::clone(node);
-        Ok((Self { node, id, peers, protocol, steps, turn_deadline: None }, frames))
+        Ok((Self { node, id, peers, steps, turn_deadline: None }, frames))
     }
 
     fn accept(
@@ -183,13 +176,12 @@ impl Attempt {
         turn: Turn,
         proposal: Proposal,
         frames: FrameReceiver,
-    ) -> Result<Option<Signed>, Error> {
+    ) -> Result<(), Error> {
         let deadline = turn.deadline;
         self.turn_deadline = None;
         let node = Arc::clone(&self.node);
         let peers = self.peers.clone();
-        let route =
-            Route { node, id: self.id, peers, protocol: self.protocol, frames, deadline, sent: 0 };
+        let route = Route { node, id: self.id, peers, frames, deadline, sent: 0 };
 
         let mut work = pin!(blocking(turn.run(proposal, route)));
         let result = match timeout_at(deadline, &mut work).await {

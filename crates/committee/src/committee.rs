@@ -59,9 +59,6 @@ use crate::{
 /// | wait for missing members | 60 s, without delaying other requests |
 /// | callback; reply in a signing round; silent connection | 10 s; 5 s; 3 s |
 /// | a ceremony's *turn*, its exclusive use of the store of member 1, 2 or 3 | 50 s, 16 s, 5 s |
-///
-/// A member that runs a release without [`sign_batch`](Self::sign_batch) signs in turns too, one
-/// item at a time.
 #[derive(Clone)]
 pub struct Committee(Arc<Shared>);
 
@@ -183,7 +180,7 @@ impl Committee {
     ///
     /// # Errors
     /// As [`Self::sign`]. After an error for which [`Error::may_be_signed`] holds, any of the items
-    /// may be signed. [`ErrorKind::Unavailable`] if no other member's release supports batches.
+    /// may be signed.
     pub async fn sign_batch(&self, name: &str, batch: Batch) -> Result<Vec<Signed>, Error> {
         self.sign_request(name, Action::SignBatch(batch)).await
     }

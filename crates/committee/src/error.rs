@@ -32,7 +32,7 @@ pub enum ErrorKind {
     Store,
     /// A member did not answer in time.
     TimedOut,
-    /// Too few members are connected, or run a release that supports the request.
+    /// Too few members are connected.
     Unavailable,
     /// A member does not have the key.
     UnknownKey,
@@ -87,7 +87,8 @@ impl Error {
 
     pub(crate) fn unavailable(member: u16) -> Self {
         ErrorKind::Unavailable.with(format!(
-            "member {member} is not connected; check that it runs, and compare the members files"
+            "member {member} is not connected; check that it runs version 0.1.7 or later, and \
+             compare the members files"
         ))
     }
 

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use quorate_core::party::{NodeKeys, RecordStore as _};
 use tokio::net::{TcpListener, ToSocketAddrs};
-use tokio::sync::{Mutex as AsyncMutex, watch};
+use tokio::sync::{Mutex as AsyncMutex, Semaphore, watch};
 
-use crate::limits::{INITIAL_REFRESHES, MEMBERS, Timeouts};
-use crate::node::{Callback, Node, PeerQuota};
+use crate::limits::{INITIAL_REFRESHES, MAX_CALLBACKS, MEMBERS, Timeouts};
+use crate::node::{Callback, Node};
 use crate::router::Router;
 use crate::signers::Signers;
 use crate::store::HostStore;
@@ -188,7 +188,9 @@ impl Host {
             initial_refreshes,
             router: Mutex::new(Router::new()),
             proposer: AsyncMutex::default(),
-            quotas: (1..=MEMBERS).map(|member| (member, PeerQuota::new())).collect(),
+            callback_permits: (1..=MEMBERS)
+                .map(|member| (member, Semaphore::new(MAX_CALLBACKS)))
+                .collect(),
             worker: Arc::new(AsyncMutex::new(Some(worker))),
             keys: Mutex::new(keys),
             signers,

@@ -41,6 +41,8 @@ pub(crate) const MAX_HELD_SHARES: usize = 16;
 /// Attempts of one signing request with each peer.
 pub(crate) const MAX_ATTEMPTS: u8 = 3;
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Anybody can cause the warning about another protocol, and an outdated member keeps dialling.
+pub(crate) const PROTOCOL_WARNING_INTERVAL: Duration = Duration::from_mins(1);
 /// Not scaled, so that hosts with different time scales stay connected.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -31,15 +31,6 @@ const REPORTED: [(u8, ErrorKind); 9] = [
 pub(crate) const CHANNEL_CLOSED: u8 = 10;
 pub(crate) const STALE_SHARING: u8 = 11;
 
-/// The version of the messages on a connection, which TLS negotiates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Protocol {
-    /// Every operation takes a turn.
-    V1,
-    /// Signing uses channels. A signing request takes a turn only to catch up on the key.
-    V2,
-}
-
 /// Routes messages to an attempt. It enters no session id and no signature nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AttemptId {
@@ -92,7 +83,6 @@ pub(crate) struct ChannelRequest {
     pub(crate) frames: Frames,
 }
 
-/// The last three variants need [`Protocol::V2`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body {
     /// Asks for an approval, and then for a turn.

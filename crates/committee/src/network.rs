@@ -11,15 +11,18 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{AbortHandle, JoinSet, coop};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::limits::{CONNECTION_BUFFER, HEARTBEAT_INTERVAL, MAX_HANDSHAKES, RETRY_INTERVAL};
-use crate::message::{MAX_MESSAGE, Message, Protocol};
+use crate::limits::{
+    CONNECTION_BUFFER, HEARTBEAT_INTERVAL, MAX_HANDSHAKES, PROTOCOL_WARNING_INTERVAL,
+    RETRY_INTERVAL, deadline_after,
+};
+use crate::lock;
+use crate::message::{MAX_MESSAGE, Message};
 use crate::node::Node;
 use crate::pair_link::PairLink;
 use crate::router::{Budget, Buffered};
 use crate::tls::{self, Stream, TlsConfig};
-use crate::{attempt, lock};
 
 /// Dials and accepts peers. Dropping the future closes every connection.
 pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfig) {
@@ -34,22 +37,26 @@ pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfi
     let limit = node.timeouts.silence();
     let mut handshakes = JoinSet::new();
     let mut unfinished = Vec::new();
+    let mut next_warning = Instant::now();
     loop {
         tokio::select! {
             biased;
             Some(_) = connections.join_next() => {}
             Some(finished) = handshakes.join_next() => match finished {
-                Ok(Ok((peer, protocol, stream))) => {
-                    connections.spawn(serve::<Stream>(Arc::clone(&node), peer, protocol, stream));
+                Ok((_, Ok((peer, stream)))) => {
+                    connections.spawn(serve::<Stream>(Arc::clone(&node), peer, stream));
                 }
-                Ok(Err::<_, io::Error>(error)) => tracing::debug!(%error, "TLS handshake failed"),
+                Ok((source, Err(error))) => log_failed_handshake(source, &error, &mut next_warning),
                 Err(_evicted) => {}
             },
             accepted = listener.accept() => match accepted {
                 Ok((socket, source)) => {
                     evict_handshake(&mut unfinished);
                     let config = Arc::clone(&config);
-                    let handshake = async move { timeout(limit, config.accept(socket)).await? };
+                    let handshake = async move {
+                        let accepted = timeout(limit, config.accept(socket)).await;
+                        (source.ip(), accepted.unwrap_or_else(|elapsed| Err(elapsed.into())))
+                    };
                     unfinished.push((source.ip(), handshakes.spawn(handshake)));
                 }
                 Err(error) => {
@@ -58,6 +65,15 @@ pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfi
                 }
             },
         }
+    }
+}
+
+fn log_failed_handshake(source: IpAddr, error: &io::Error, next_warning: &mut Instant) {
+    if error.kind() == io::ErrorKind::Unsupported && Instant::now() >= *next_warning {
+        *next_warning = deadline_after(PROTOCOL_WARNING_INTERVAL);
+        tracing::warn!(%source, %error, "connection refused");
+    } else {
+        tracing::debug!(%source, %error, "TLS handshake failed");
     }
 }
 
@@ -78,23 +94,27 @@ async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: St
     let mut logged = None;
     loop {
         let connecting = async {
-            let (protocol, mut stream) = tls::connect(&config, &address).await?;
+            let mut stream = tls::connect(&config, &address).await?;
             // In TLS 1.3, only the first data shows that the server has accepted the client's key.
             match stream.read_u32().await? {
-                0 => Ok((protocol, stream)),
+                0 => Ok(stream),
                 _ => Err(io::Error::other("the first message is not a heartbeat")),
             }
         };
         let connected = timeout(node.timeouts.silence(), connecting).await;
         match connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok((protocol, stream)) => {
+            Ok(stream) => {
                 logged = None;
-                serve(Arc::clone(&node), peer, protocol, stream).await;
+                serve(Arc::clone(&node), peer, stream).await;
             }
             Err(error) if logged == Some(error.kind()) => {}
             Err(error) => {
                 logged = Some(error.kind());
-                tracing::warn!(peer, address, %error, "cannot connect; check the members files");
+                let message = match error.kind() {
+                    io::ErrorKind::Unsupported => "cannot connect",
+                    _ => "cannot connect; check the members files",
+                };
+                tracing::warn!(peer, address, %error, "{message}");
             }
         }
         sleep(RETRY_INTERVAL).await;
@@ -102,23 +122,17 @@ async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: St
 }
 
 /// Carries messages over an authenticated stream until it fails or is replaced.
-pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
-    node: Arc<Node>,
-    peer: u16,
-    protocol: Protocol,
-    stream: S,
-) {
+pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(node: Arc<Node>, peer: u16, stream: S) {
     let serial = lock(&node.router).next_serial();
-    let (pair_link, signing) =
-        (protocol == Protocol::V2).then(|| PairLink::open(&node, peer, serial)).flatten().unzip();
-    let link = lock(&node.router).connect(peer, serial, pair_link.clone());
-    let connection = Connection { node: Arc::clone(&node), peer, serial, pair_link };
-    tracing::info!(peer, ?protocol, "member connected");
+    let Some((pair_link, signing)) = PairLink::open(&node, peer, serial) else {
+        return;
+    };
+    let link = lock(&node.router).connect(Arc::clone(&pair_link));
+    let connection = Connection(pair_link);
+    tracing::info!(peer, "member connected");
 
     let sign_on_channels = async {
-        if let Some(signing) = signing {
-            signing.await;
-        }
+        signing.await;
         pending().await
     };
     let (reader, writer) = tokio::io::split(stream);
@@ -136,18 +150,12 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
 }
 
 /// A registered connection. Dropping it ends the attempts that depend on it.
-struct Connection {
-    node: Arc<Node>,
-    peer: u16,
-    serial: u64,
-    /// Present on [`Protocol::V2`].
-    pair_link: Option<Arc<PairLink>>,
-}
+struct Connection(Arc<PairLink>);
 
 impl Connection {
     async fn read_messages(&self, mut reader: impl AsyncRead + Unpin) -> io::Result<Infallible> {
         let budget = Budget::new(CONNECTION_BUFFER);
-        let silence = self.node.timeouts.silence();
+        let silence = self.0.node.timeouts.silence();
         loop {
             // Data that TLS has buffered is always ready, so a flood would not yield by itself.
             coop::consume_budget().await;
@@ -162,22 +170,18 @@ impl Connection {
             let mut bytes = vec![0; length];
             timeout(silence, reader.read_exact(&mut bytes)).await??;
             let message = Message::decode(&bytes).map_err(io::Error::other)?;
-            match &self.pair_link {
-                Some(link) => link.dispatch(message, charge)?,
-                None => attempt::dispatch(&self.node, self.peer, message, charge),
-            }
+            self.0.dispatch(message, charge)?;
         }
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(link) = &self.pair_link {
-            link.close();
-        }
-        let mut router = lock(&self.node.router);
-        if router.connection(self.peer) == Some(self.serial) {
-            router.disconnect(self.peer);
+        let link = &self.0;
+        link.close();
+        let mut router = lock(&link.node.router);
+        if router.connection(link.peer) == Some(link.serial) {
+            router.disconnect(link.peer);
         }
     }
 }

@@ -9,32 +9,15 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMappedMutexGuard, OwnedMutexGuard, S
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::limits::{
-    MAX_CALLBACKS, MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after,
-};
+use crate::limits::{MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after};
 use crate::message::Proposal;
 use crate::router::Router;
 use crate::signers::Signers;
 use crate::worker::{KeyState, Route, Worker};
-use crate::{Action, Error, ErrorKind, Members, Request, Signed, lock};
+use crate::{Action, Error, ErrorKind, Members, Request, lock};
 
 type Approval = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
 pub(crate) type Callback = Arc<dyn Fn(Request) -> Approval + Send + Sync>;
-
-/// The resources of one member at this host. A new connection does not renew them.
-pub(crate) struct PeerQuota {
-    /// Callbacks may share a database or descriptors, which one peer must not use up.
-    pub(crate) callbacks: Semaphore,
-    /// Taken before [`Node::proposer`] to sign in a turn, so that a stalling peer has only one
-    /// place in that queue.
-    pub(crate) signing_turn: AsyncMutex<()>,
-}
-
-impl PeerQuota {
-    pub(crate) fn new() -> Self {
-        Self { callbacks: Semaphore::new(MAX_CALLBACKS), signing_turn: AsyncMutex::default() }
-    }
-}
 
 pub(crate) struct Node {
     pub(crate) index: u16,
@@ -47,7 +30,9 @@ pub(crate) struct Node {
     pub(crate) router: Mutex<Router>,
     /// Held while this host proposes a turn, because a peer keeps one mailbox for each proposer.
     pub(crate) proposer: AsyncMutex<()>,
-    pub(crate) quotas: BTreeMap<u16, PeerQuota>,
+    /// By member, so that one peer cannot use up a database or descriptors that callbacks share. A
+    /// new connection does not renew them.
+    pub(crate) callback_permits: BTreeMap<u16, Semaphore>,
     /// This lock is the host's turn. The worker is removed when the host stops.
     pub(crate) worker: Arc<AsyncMutex<Option<Worker>>>,
     /// The store's public state, so that reading it needs no turn.
@@ -63,8 +48,8 @@ impl Node {
         (1..=MEMBERS).filter(|index| *index != self.index).collect()
     }
 
-    pub(crate) fn quota(&self, peer: u16) -> Result<&PeerQuota, Error> {
-        self.quotas.get(&peer).ok_or_else(|| Error::unavailable(peer))
+    pub(crate) fn callback_permits(&self, peer: u16) -> Result<&Semaphore, Error> {
+        self.callback_permits.get(&peer).ok_or_else(|| Error::unavailable(peer))
     }
 
     pub(crate) fn key(&self, name: &str) -> Option<Arc<KeyState>> {
@@ -139,7 +124,7 @@ impl Node {
 
     /// Runs the callback in its own task, which contains a panic and ends with this future.
     pub(crate) async fn approve(&self, request: &Request) -> Result<(), Error> {
-        // A callback that predates batches may end in `_ => Ok(())`.
+        // A callback that was not written for batches may end in `_ => Ok(())`.
         if matches!(request.action(), Action::SignBatch(_)) && !self.accepts_batches {
             return Err(ErrorKind::Declined.with(
                 "declined: this host takes no batches; check them in its callback, and call \
@@ -216,11 +201,7 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    pub(crate) async fn run(
-        mut self,
-        proposal: Proposal,
-        route: Route,
-    ) -> Result<Option<Signed>, Error> {
+    pub(crate) async fn run(mut self, proposal: Proposal, route: Route) -> Result<(), Error> {
         // Another request may have changed the key since the approval.
         self.node.check(&proposal)?;
         let result = self.worker.run(&proposal, route).await;

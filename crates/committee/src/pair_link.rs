@@ -1,4 +1,4 @@
-//! The signing state of one connection with [`Protocol::V2`](crate::message::Protocol::V2).
+//! The signing state of one connection.
 //!
 //! Approvals, channels and expected answers belong to one connection, and end with it.
 

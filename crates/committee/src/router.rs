@@ -11,7 +11,7 @@ use quorate_core::rand_core::Rng as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::limits::{ATTEMPT_BUFFER, CONNECTION_BUFFER, MIN_CHARGE};
-use crate::message::{AttemptId, Body, Message, Protocol, Step, reported_error};
+use crate::message::{AttemptId, Body, Message, Step, reported_error};
 use crate::pair_link::PairLink;
 use crate::{Error, ErrorKind};
 
@@ -73,10 +73,9 @@ impl Mailbox {
 }
 
 struct Link {
-    serial: u64,
     outgoing: mpsc::UnboundedSender<Buffered<Vec<u8>>>,
     budget: Budget,
-    pair_link: Option<Arc<PairLink>>,
+    pair_link: Arc<PairLink>,
     _open: oneshot::Sender<()>,
 }
 
@@ -114,17 +113,13 @@ impl Router {
     }
 
     /// Registers a connection, and ends the peer's previous one.
-    pub(crate) fn connect(
-        &mut self,
-        peer: u16,
-        serial: u64,
-        pair_link: Option<Arc<PairLink>>,
-    ) -> LinkReceiver {
+    pub(crate) fn connect(&mut self, pair_link: Arc<PairLink>) -> LinkReceiver {
+        let peer = pair_link.peer;
         self.disconnect(peer);
         let (outgoing, receiver) = mpsc::unbounded_channel();
         let (open, closed) = oneshot::channel();
         let budget = Budget::new(CONNECTION_BUFFER);
-        self.links.insert(peer, Link { serial, outgoing, budget, pair_link, _open: open });
+        self.links.insert(peer, Link { outgoing, budget, pair_link, _open: open });
         LinkReceiver { outgoing: receiver, closed }
     }
 
@@ -138,18 +133,12 @@ impl Router {
 
     /// The serial number of the peer's connection, if it has one.
     pub(crate) fn connection(&self, peer: u16) -> Option<u64> {
-        self.links.get(&peer).map(|link| link.serial)
+        self.links.get(&peer).map(|link| link.pair_link.serial)
     }
 
-    /// The signing state of the peer's connection, if it has one with [`Protocol::V2`].
+    /// The signing state of the peer's connection, if it has one.
     pub(crate) fn pair_link(&self, peer: u16) -> Option<Arc<PairLink>> {
-        self.links.get(&peer)?.pair_link.clone()
-    }
-
-    /// The oldest protocol among the connections to `peers`.
-    pub(crate) fn protocol(&self, peers: &[u16]) -> Protocol {
-        let are_upgraded = peers.iter().all(|peer| self.pair_link(*peer).is_some());
-        if are_upgraded { Protocol::V2 } else { Protocol::V1 }
+        self.links.get(&peer).map(|link| Arc::clone(&link.pair_link))
     }
 
     /// Queues a message. A peer that does not read its messages is disconnected.

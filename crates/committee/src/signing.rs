@@ -164,7 +164,8 @@ impl SigningCall<'_> {
         let failures = self.peers.values().filter_map(|attempts| attempts.failure.as_ref());
         let Some(cause) = failures.clone().min_by_key(|failure| is_transient(failure)) else {
             return ErrorKind::Unavailable.with(
-                "no other member is connected; check that they run, and compare the members files",
+                "no other member is connected; check that they run version 0.1.7 or later, and \
+                 compare the members files",
             );
         };
         let mut messages: Vec<&str> = failures.map(|failure| failure.message.as_str()).collect();

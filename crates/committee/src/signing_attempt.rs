@@ -1,4 +1,4 @@
-//! One attempt to sign a request with one peer: on channels, or in a turn if the peer has none.
+//! One attempt to sign a request with one peer, on channels.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
 
 use crate::attempt::{Progress, propose};
 use crate::limits::{MAX_PROPOSALS, MIN_CHARGE};
@@ -25,7 +24,7 @@ pub(crate) enum AttemptEvent {
     Approved,
     /// The peer is late, or the attempt has to start again. This comes at most once.
     Overdue,
-    /// The wait for one reply in a round, or for a whole signature in a turn.
+    /// The wait for one reply in a round.
     Answered(Duration),
     Done(Result<Vec<Signed>, Error>),
 }
@@ -63,9 +62,7 @@ impl SigningAttempt {
         let mut has_caught_up = false;
         for _ in 0..MAX_PROPOSALS {
             let link = lock(&self.node.router).pair_link(self.peer);
-            let Some(link) = link else {
-                return Box::pin(self.sign_in_turn()).await;
-            };
+            let link = link.ok_or_else(|| Error::unavailable(self.peer))?;
             let result = tokio::select! {
                 biased;
                 () = link.closed() => return Err(Error::unavailable(self.peer)),
@@ -147,41 +144,8 @@ impl SigningAttempt {
             () = link.closed() => return Err(Error::unavailable(self.peer)),
             proposer = self.node.proposer.lock() => proposer,
         };
-        self.propose_turn().await.map(|_| true)
-    }
-
-    async fn sign_in_turn(&self) -> Result<Vec<Signed>, Error> {
-        self.check_connected()?;
-        if matches!(self.request.action(), Action::SignBatch(_)) {
-            return Err(ErrorKind::Unavailable
-                .with(format!("member {} runs a release without batches; upgrade it", self.peer)));
-        }
-
-        let signing = async {
-            let quota = self.node.quota(self.peer)?;
-            let _place = self.unless_abandoned(quota.signing_turn.lock()).await?;
-            let _proposer = self.unless_abandoned(self.node.proposer.lock()).await?;
-            self.check_connected()?;
-            self.report_sent()?;
-
-            let started = Instant::now();
-            // A peer that has reconnected with channels only catches up.
-            let signed = self.propose_turn().await?.ok_or_else(|| Error::unavailable(self.peer))?;
-            let _abandoned = self.events.send(AttemptEvent::Answered(started.elapsed()));
-            Ok(vec![signed])
-        };
-        self.report_if_overdue(sleep(self.node.timeouts.overdue()), signing).await
-    }
-
-    /// The caller holds [`Node::proposer`].
-    async fn propose_turn(&self) -> Result<Option<Signed>, Error> {
-        propose(&self.node, &self.request, vec![self.peer], &mut Progress::NotSent).await
-    }
-
-    fn check_connected(&self) -> Result<(), Error> {
-        self.node.check_running()?;
-        let connection = lock(&self.node.router).connection(self.peer);
-        connection.map(drop).ok_or_else(|| Error::unavailable(self.peer))
+        propose(&self.node, &self.request, vec![self.peer], &mut Progress::NotSent).await?;
+        Ok(true)
     }
 
     async fn unless_abandoned<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {

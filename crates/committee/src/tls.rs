@@ -19,8 +19,8 @@ use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig,
-    SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName,
+    ServerConfig, SignatureScheme,
 };
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
@@ -28,11 +28,9 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::Members;
 use crate::limits::MAX_ADDRESSES;
-use crate::message::Protocol;
 
-/// The ALPN names, in order of preference.
-const PROTOCOLS: [(&[u8], Protocol); 2] =
-    [(b"quorate-committee/2", Protocol::V2), (b"quorate-committee/1", Protocol::V1)];
+/// The ALPN name, which has the version of the messages.
+const PROTOCOL: &[u8] = b"quorate-committee/2";
 // The DER before the 32 bytes of an Ed25519 key (RFC 8410).
 const SPKI_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
@@ -68,7 +66,7 @@ impl TlsConfig {
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(accepted.clone())
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&key))));
-        server.alpn_protocols = protocol_names();
+        server.alpn_protocols = vec![PROTOCOL.to_vec()];
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
@@ -80,35 +78,34 @@ impl TlsConfig {
                 .dangerous()
                 .with_custom_certificate_verifier(pin(vec![*peer]))
                 .with_client_cert_resolver(Arc::new(resolver));
-            client.alpn_protocols = protocol_names();
+            client.alpn_protocols = vec![PROTOCOL.to_vec()];
             client.resumption = Resumption::disabled();
             clients.insert(*peer, Arc::new(client));
         }
         Ok(Self { server: Arc::new(server), accepted, clients })
     }
 
-    /// Returns the authenticated member with its stream.
-    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(u16, Protocol, Stream)> {
+    /// Returns the authenticated member with its stream. Another protocol is
+    /// [`io::ErrorKind::Unsupported`].
+    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(u16, Stream)> {
         socket.set_nodelay(true)?;
-        let stream = TlsAcceptor::from(Arc::clone(&self.server)).accept(socket).await?;
+        let acceptor = TlsAcceptor::from(Arc::clone(&self.server));
+        let stream = acceptor.accept(socket).await.map_err(explain_handshake_error)?;
         let Some([key]) = stream.get_ref().1.peer_certificates() else {
             return Err(io::Error::other("the peer presented no single key"));
         };
         let peer = self.accepted.member(key).map_err(io::Error::other)?;
-        let stream = Stream::from(stream);
-        Ok((peer, negotiated_protocol(&stream)?, stream))
+        Ok((peer, require_protocol(stream.into())?))
     }
 }
 
-pub(crate) async fn connect(
-    config: &Arc<ClientConfig>,
-    address: &str,
-) -> io::Result<(Protocol, Stream)> {
+pub(crate) async fn connect(config: &Arc<ClientConfig>, address: &str) -> io::Result<Stream> {
     let socket = connect_any(lookup_host(address).await?).await?;
     socket.set_nodelay(true)?;
     let name = ServerName::from(socket.peer_addr()?.ip());
-    let stream = Stream::from(TlsConnector::from(Arc::clone(config)).connect(name, socket).await?);
-    Ok((negotiated_protocol(&stream)?, stream))
+    let connector = TlsConnector::from(Arc::clone(config));
+    let stream = connector.connect(name, socket).await.map_err(explain_handshake_error)?;
+    require_protocol(stream.into())
 }
 
 /// Tries the addresses at the same time, so that one that drops packets does not hide the others.
@@ -126,17 +123,29 @@ pub(crate) async fn connect_any(
     Err(failure)
 }
 
-fn protocol_names() -> Vec<Vec<u8>> {
-    PROTOCOLS.iter().map(|(name, _)| name.to_vec()).collect()
+/// rustls refuses another protocol, but accepts a peer that names none.
+fn require_protocol(stream: Stream) -> io::Result<Stream> {
+    if stream.get_ref().1.alpn_protocol() != Some(PROTOCOL) {
+        return Err(unsupported_protocol());
+    }
+    Ok(stream)
 }
 
-/// rustls refuses another protocol, but accepts a peer that names none.
-fn negotiated_protocol(stream: &Stream) -> io::Result<Protocol> {
-    let negotiated = stream.get_ref().1.alpn_protocol();
-    let known = PROTOCOLS.iter().find(|(name, _)| Some(*name) == negotiated);
-    let (_, protocol) =
-        known.ok_or_else(|| io::Error::other(rustls::Error::NoApplicationProtocol))?;
-    Ok(*protocol)
+fn explain_handshake_error(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(
+            rustls::Error::NoApplicationProtocol
+            | rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol),
+        ) => unsupported_protocol(),
+        _ => error,
+    }
+}
+
+fn unsupported_protocol() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::Unsupported,
+        "the peer speaks another protocol; if it is a member older than 0.1.7, upgrade it",
+    )
 }
 
 fn spki(identity: &IdentityPublic) -> Vec<u8> {

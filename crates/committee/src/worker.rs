@@ -16,12 +16,12 @@ use quorate_core::session::{Inbound, Outbound, Recipient};
 use tokio::time::Instant;
 
 use crate::limits::{MAX_FRAMES_SENT, MAX_HELD_SHARES, THRESHOLD, Timeouts};
-use crate::message::{AttemptId, Body, Message, Proposal, Protocol};
+use crate::message::{AttemptId, Body, Message, Proposal};
 use crate::node::Node;
 use crate::refresh_limit::HistoryCheckpoint;
 use crate::router::FrameReceiver;
 use crate::store::HostStore;
-use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Request, Signed, lock};
+use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Request, lock};
 
 /// The public state of a stored key.
 pub(crate) struct KeyState {
@@ -101,18 +101,13 @@ impl Worker {
     }
 
     /// Runs a proposal, and publishes the key's state even if it fails.
-    pub(crate) async fn run(
-        &mut self,
-        proposal: &Proposal,
-        route: Route,
-    ) -> Result<Option<Signed>, Error> {
+    pub(crate) async fn run(&mut self, proposal: &Proposal, route: Route) -> Result<(), Error> {
         let node = Arc::clone(&route.node);
         let peers: Vec<NodeId> = route.peer_ids().map(|(_, id)| id).collect();
-        let protocol = route.protocol;
         let blocked_before = self.party.blocked_peers();
 
         self.party.transport_mut().route = Some(route);
-        let result = self.operate(&node, proposal, &peers, protocol).await;
+        let result = self.operate(&node, proposal, &peers).await;
         self.party.transport_mut().route = None;
         let published = self.publish(&node, &proposal.request).await;
 
@@ -157,20 +152,14 @@ impl Worker {
         node: &Node,
         proposal: &Proposal,
         peers: &[NodeId],
-        protocol: Protocol,
-    ) -> Result<Option<Signed>, Error> {
+    ) -> Result<(), Error> {
         let name = proposal.request.key();
         match proposal.request.action() {
-            Action::Sign(item) if protocol == Protocol::V1 => {
-                let signers = [peers, &[self.party.node_id()]].concat();
-                let signed = self.party.sign_item(name, &signers, item).await;
-                return signed.map(Some).map_err(|error| Error::from_party(error.cause));
-            }
             Action::Sign(_) | Action::SignBatch(_) => {
                 for peer in peers {
                     self.party.sync_with(name, *peer).await.map_err(Error::from_party)?;
                 }
-                return Ok(None);
+                return Ok(());
             }
             Action::Generate(_) if node.key(name).is_some() => {}
             Action::Generate(purpose) => {
@@ -185,8 +174,7 @@ impl Worker {
         // This also gives the certificate to a member that missed the end of an earlier attempt.
         let key_id = self.party.sync(name).await.map_err(Error::from_party)?.key_id();
         let record = confirmation_record(name);
-        self.store.put(&record, key_id.as_bytes()).await.map_err(Error::from_party)?;
-        Ok(None)
+        self.store.put(&record, key_id.as_bytes()).await.map_err(Error::from_party)
     }
 
     async fn refresh(&mut self, node: &Node, name: &str) -> Result<(), Error> {
@@ -255,7 +243,6 @@ pub(crate) struct Route {
     pub(crate) node: Arc<Node>,
     pub(crate) id: AttemptId,
     pub(crate) peers: Vec<u16>,
-    pub(crate) protocol: Protocol,
     pub(crate) frames: FrameReceiver,
     pub(crate) deadline: Instant,
     /// The number of frames sent so far.

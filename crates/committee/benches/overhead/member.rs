@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate_committee::{
-    Committee, Host, Item, Members, PublicKeyPackage, RecoveryKey, Signed, StoreKey,
+    Batch, Committee, Host, Item, Members, PublicKeyPackage, RecoveryKey, Signed, StoreKey,
 };
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
@@ -72,20 +72,10 @@ fn describe(key: &PublicKeyPackage) -> Result<String> {
 
 /// Signs one batch. Its context has the size of a PSBT with a small previous transaction for each
 /// input.
-#[cfg(not(without_batches))]
 async fn sign_all(committee: &Committee, name: &str, items: Vec<Item>) -> Result<Vec<Signed>> {
     let context = vec![0; items.len().saturating_mul(300)];
-    let batch = quorate_committee::Batch::new(items, context)?;
+    let batch = Batch::new(items, context)?;
     Ok(committee.sign_batch(name, batch).await?)
-}
-
-#[cfg(without_batches)]
-async fn sign_all(committee: &Committee, name: &str, items: Vec<Item>) -> Result<Vec<Signed>> {
-    let mut signatures = Vec::new();
-    for item in items {
-        signatures.push(committee.sign(name, item).await?);
-    }
-    Ok(signatures)
 }
 
 /// Each caller signs in a loop, and drops a call after `limit`. Returns when each call ended within
@@ -129,9 +119,8 @@ fn read_line() -> Result<Option<String>> {
 }
 
 pub(crate) async fn run(folder: &str, time_scale: u8) -> Result {
-    let host = Host::open(folder, StoreKey::take(&mut [7; 32])).await?.with_time_scale(time_scale);
-    #[cfg(not(without_batches))]
-    let host = host.with_batches();
+    let host = Host::open(folder, StoreKey::take(&mut [7; 32])).await?;
+    let host = host.with_time_scale(time_scale).with_batches();
     println!("ok {}", host.card());
 
     let Some(line) = read_line()? else {

@@ -3,8 +3,10 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use super::cluster::{Cluster, ECDSA, ED25519, advance, has_kind, is_frame, item, policy, settle};
-use crate::message::{Body, Protocol, Step};
+use super::cluster::{
+    Cluster, ECDSA, ED25519, advance, has_kind, is_frame, is_reply, item, policy, settle,
+};
+use crate::message::{Body, Step};
 use crate::node::Callback;
 use crate::{Action, ErrorKind, Purpose, Request, lock};
 
@@ -49,24 +51,22 @@ async fn only_the_proposer_starts_and_only_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_payload_changed_after_approval_is_not_signed() {
-    let cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
+async fn a_turn_runs_only_the_approved_action() {
+    let cluster = Cluster::new().await;
     cluster.filter(|_, _, body| {
         if let Body::Propose(proposal) = body {
-            let mut harmless = item(ECDSA);
-            harmless.preimage = b"harmless".to_vec();
-            proposal.request = Request::new(3, ECDSA, Action::Sign(harmless)).unwrap();
+            proposal.request = Request::new(3, ED25519, Action::Replace).unwrap();
         }
         true
     });
-    let attempt = tokio::spawn(cluster.attempt(3, 1, ECDSA));
-    // The second frame answers the proposer's handshake.
-    while cluster.sent(1, is_frame) < 2 {
+    let proposer = cluster.host(3);
+    let refresh = tokio::spawn(async move { proposer.refresh(ED25519).await });
+    while cluster.sent(1, |body| *body == Body::Step(Step::Done)) == 0 {
         tokio::task::yield_now().await;
     }
     advance(6).await;
-    attempt.await.unwrap().unwrap_err();
-    assert_eq!(cluster.sent(1, |body| has_kind(body, "SIG/")), 0);
+    refresh.await.unwrap().unwrap_err();
+    assert_eq!(cluster.sent(1, |body| has_kind(body, "RESHARE/")), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,16 +87,23 @@ async fn a_declined_item_may_be_signed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_withheld_last_share_may_be_signed() {
-    let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
+    // The handshake, the preprocessing and the share.
+    const REPLIES: usize = 3;
+
+    let mut cluster = Cluster::new().await;
     cluster.stop(3).await;
-    cluster.filter(|from, _, body| {
-        if from == 2 && has_kind(body, "SIG/S2") {
-            *body = Body::cancel(None);
+    let mut replies = 0;
+    cluster.filter(move |from, _, body| {
+        if from == 2 && is_reply(body) {
+            replies += 1;
+            if replies == REPLIES {
+                *body = Body::cancel(None);
+            }
         }
         true
     });
     assert!(cluster.sign(1, ECDSA).await.unwrap_err().may_be_signed());
-    assert_eq!(cluster.sent(2, |body| *body == Body::Step(Step::Done)), 1, "member 2 has it");
+    assert_eq!(cluster.sent(2, is_reply), REPLIES, "member 2 has made its share");
 }
 
 #[tokio::test(start_paused = true)]

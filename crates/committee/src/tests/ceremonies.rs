@@ -10,9 +10,9 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{
-    Cluster, ECDSA, ED25519, advance, deliver, has_kind, is_frame, item, policy, settle,
+    Cluster, ECDSA, ED25519, advance, deliver, has_kind, is_frame, is_reply, item, policy, settle,
 };
-use crate::message::{Body, Protocol, Step};
+use crate::message::{Body, STALE_SHARING, Step};
 use crate::refresh_limit::HistoryCheckpoint;
 use crate::store::HostStore;
 use crate::{ErrorKind, Purpose, StoreKey, lock};
@@ -147,11 +147,10 @@ async fn aborted_refreshes_are_limited_and_do_not_prevent_eviction() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_local_call_unblocks_a_member() {
-    let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
+    let mut cluster = Cluster::new().await;
     cluster.corrupt_extensions(2).await;
     cluster.sign(1, ECDSA).await.expect("the third member signs");
 
-    cluster.protocol = Protocol::V2;
     cluster.reconnect(1, 2).await;
     assert_eq!(cluster.attempt(2, 1, ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
 
@@ -161,7 +160,7 @@ async fn only_a_local_call_unblocks_a_member() {
     assert_eq!(cluster.host(2).refresh(ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
     cluster.host(2).replace(ECDSA).await.unwrap();
     assert_eq!(cluster.attempt(2, 1, ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
-    assert_eq!(cluster.sent(1, |body| has_kind(body, "SIG/")), 0);
+    assert_eq!(cluster.sent(1, is_reply), 0);
 
     cluster.host(1).unblock(2).await.unwrap();
     cluster.host(2).refresh(ECDSA).await.unwrap();
@@ -309,13 +308,16 @@ async fn a_remaining_member_without_the_certificate_signs_with_the_new_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_stalls_signing_turns_cannot_prevent_a_catch_up() {
-    let mut cluster = Cluster::new().await;
+async fn a_member_that_stalls_its_catch_up_cannot_prevent_that_of_another() {
+    let cluster = Cluster::new().await;
     withhold_certificate(&cluster, &[3], cluster.host(1).refresh(ED25519)).await;
     assert_eq!([2, 3].map(|index| cluster.host(index).key(ED25519).unwrap().epoch().0), [1, 0]);
-    cluster.protocol = Protocol::V1;
-    cluster.reconnect(1, 2).await;
-    cluster.filter(|from, _, body| from != 1 || *body != Body::Step(Step::Reserved));
+    cluster.filter(|from, _, body| {
+        if from == 1 && is_reply(body) {
+            *body = Body::Cancel { code: STALE_SHARING, reason: String::new() };
+        }
+        from != 1 || *body != Body::Step(Step::Reserved)
+    });
 
     let mut calls = JoinSet::new();
     for _ in 0..150 {

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{Cluster, ECDSA, ED25519, deliver, has_kind, item, settle};
+use super::cluster::{Cluster, ECDSA, ED25519, deliver, has_kind, is_reply, item, settle};
 use super::crashes::{exhaust_descriptors, free_descriptors};
 use crate::message::{
-    Body, CHANNEL_CLOSED, ChannelRequest, ChannelStep, ItemPosition, Protocol, STALE_SHARING, Step,
+    Body, CHANNEL_CLOSED, ChannelRequest, ChannelStep, ItemPosition, STALE_SHARING, Step,
 };
 use crate::node::Callback;
 use crate::{Action, Batch, ErrorKind, Item, Purpose, Request, Scheme, lock};
@@ -19,10 +19,6 @@ use crate::{Action, Batch, ErrorKind, Item, Purpose, Request, Scheme, lock};
 const PAIRS: [(u16, u16); 6] = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
 /// The item of a proposal that [`Cluster::inject`] has sent.
 const INJECTED: ItemPosition = ItemPosition { approval: [0; 16], index: 0 };
-
-fn is_reply(body: &Body) -> bool {
-    matches!(body, Body::Reply(_))
-}
 
 fn is_hello(body: &Body) -> bool {
     matches!(body, Body::Channel(ChannelRequest { step: ChannelStep::Open(_), .. }))
@@ -195,7 +191,7 @@ async fn channels_end_with_their_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_check_at_either_end_blocks_both_protocols_for_good() {
+async fn a_failed_check_at_either_end_blocks_the_peer_for_good() {
     for (proposer, peer) in [(1, 2), (2, 1)] {
         let mut cluster = Cluster::new().await;
         cluster.corrupt_extensions(2).await;
@@ -205,11 +201,10 @@ async fn a_failed_check_at_either_end_blocks_both_protocols_for_good() {
 
         cluster.attempt(3, 1, ECDSA).await.unwrap();
         cluster.attempt(2, 1, ED25519).await.unwrap();
-        cluster.protocol = Protocol::V1;
         cluster.reconnect(1, 2).await;
         assert_eq!(cluster.attempt(2, 1, ECDSA).await.unwrap_err().kind(), ErrorKind::Blocked);
 
-        let cluster = cluster.with_protocol(Protocol::V2).await;
+        let cluster = cluster.start_all().await;
         for (proposer, peer) in [(1, 2), (2, 1)] {
             let error = cluster.attempt(proposer, peer, ECDSA).await.unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Blocked);
@@ -221,13 +216,11 @@ async fn a_failed_check_at_either_end_blocks_both_protocols_for_good() {
 
 #[tokio::test(start_paused = true)]
 async fn a_block_that_cannot_be_stored_stops_the_host() {
-    for protocol in [Protocol::V1, Protocol::V2] {
-        let mut cluster = Cluster::new().await.with_protocol(protocol).await;
-        cluster.corrupt_extensions(2).await;
-        exhaust_descriptors(&cluster.path(1), "poison.");
-        cluster.attempt(2, 1, ECDSA).await.unwrap_err();
-        assert_eq!(cluster.host(1).stopped().await.kind(), ErrorKind::Store);
-    }
+    let mut cluster = Cluster::new().await;
+    cluster.corrupt_extensions(2).await;
+    exhaust_descriptors(&cluster.path(1), "poison.");
+    cluster.attempt(2, 1, ECDSA).await.unwrap_err();
+    assert_eq!(cluster.host(1).stopped().await.kind(), ErrorKind::Store);
 }
 
 #[tokio::test(start_paused = true)]
@@ -385,7 +378,7 @@ async fn an_invalid_request_for_approval_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_needs_two_upgraded_hosts_that_accept_batches() {
+async fn a_batch_needs_two_hosts_that_accept_batches() {
     let batch = Batch::new(vec![item(ED25519)], []).unwrap();
     let mut cluster = Cluster::new().await;
     cluster.stop(3).await;
@@ -395,11 +388,6 @@ async fn a_batch_needs_two_upgraded_hosts_that_accept_batches() {
         let error = cluster.host(index).sign_batch(ED25519, batch.clone()).await.unwrap_err();
         assert_eq!((error.kind(), error.may_be_signed()), (ErrorKind::Declined, is_sent));
     }
-
-    cluster.accepts_batches = true;
-    let cluster = cluster.with_protocol(Protocol::V1).await;
-    let error = cluster.host(1).sign_batch(ED25519, batch).await.unwrap_err();
-    assert_eq!((error.kind(), error.may_be_signed()), (ErrorKind::Unavailable, false));
 }
 
 #[tokio::test(start_paused = true)]

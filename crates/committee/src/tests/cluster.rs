@@ -15,7 +15,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split};
 use tokio::sync::OnceCell;
 
-use crate::message::{AttemptId, Body, ChannelRequest, Message, Protocol, Step};
+use crate::attempt::{Progress, propose};
+use crate::message::{AttemptId, Body, ChannelRequest, Message, Step};
 use crate::node::{Callback, Node};
 use crate::signing_attempt::{AttemptEvent, submit};
 use crate::{
@@ -41,8 +42,6 @@ pub(super) struct Cluster {
     pub(super) folder: TempDir,
     pub(super) cards: BTreeMap<u16, Card>,
     pub(super) wire: Arc<Mutex<Wire>>,
-    /// The protocol of the links that are made from now on.
-    pub(super) protocol: Protocol,
     /// Whether the hosts that start from now on take batches.
     pub(super) accepts_batches: bool,
     pub(super) refresh_limit: Option<u32>,
@@ -56,7 +55,6 @@ impl Cluster {
             folder,
             cards: BTreeMap::new(),
             wire: Arc::default(),
-            protocol: Protocol::V2,
             accepts_batches: true,
             refresh_limit: None,
             running: BTreeMap::new(),
@@ -92,12 +90,6 @@ impl Cluster {
             self.restart(index).await;
         }
         self
-    }
-
-    /// Restarts every host, and links them with `protocol`.
-    pub(super) async fn with_protocol(mut self, protocol: Protocol) -> Self {
-        self.protocol = protocol;
-        self.start_all().await
     }
 
     /// Gives a member an empty store, and restarts every host with the new members file.
@@ -167,7 +159,7 @@ impl Cluster {
         let node = self.open(index).await?.into_node(index, self.members(), approve).await?;
         for (_, other) in self.running.values() {
             let wire = Arc::clone(&self.wire);
-            tokio::spawn(link(wire, self.protocol, Arc::clone(&node), Arc::clone(other)));
+            tokio::spawn(link(wire, Arc::clone(&node), Arc::clone(other)));
         }
         self.running.insert(index, (Committee::spawn(Arc::clone(&node), pending()), node));
         settle().await;
@@ -176,7 +168,7 @@ impl Cluster {
 
     /// Replaces the connection between two running hosts.
     pub(super) async fn reconnect(&self, one: u16, other: u16) {
-        tokio::spawn(link(Arc::clone(&self.wire), self.protocol, self.node(one), self.node(other)));
+        tokio::spawn(link(Arc::clone(&self.wire), self.node(one), self.node(other)));
         settle().await;
     }
 
@@ -196,18 +188,14 @@ impl Cluster {
                 Body::Channel(ChannelRequest { frames, .. }) | Body::Reply(frames) => {
                     &mut frames[0]
                 }
-                Body::Frame(frame) => frame,
                 _ => return true,
             };
             if from == hostile
                 && let Some(kind) = frame.windows(7).position(|name| name == b"SIG/P1P")
             {
                 let start = kind - 2;
-                // A frame of a turn has one envelope, and no signature of its own.
-                let is_turn = start == FRAME_HEADER;
                 let length = u32::from_be_bytes(frame[start - 4..start].try_into().unwrap());
-                let end =
-                    if is_turn { frame.len() } else { start + usize::try_from(length).unwrap() };
+                let end = start + usize::try_from(length).unwrap();
                 let envelope = Envelope::open(&roster, &frame[start..end]).unwrap();
                 let mut changed = envelope.body().to_vec();
                 changed[100] ^= 1;
@@ -215,12 +203,10 @@ impl Cluster {
                 let length = u32::try_from(sealed.len()).unwrap().to_be_bytes();
                 frame.splice(start..end, sealed);
 
-                if !is_turn {
-                    frame[start - 4..start].copy_from_slice(&length);
-                    frame.truncate(frame.len() - 64);
-                    let digest = transcript::hash(Tag::CHANNEL_FRAME).field(&frame).digest();
-                    frame.extend(identity.sign(&digest));
-                }
+                frame[start - 4..start].copy_from_slice(&length);
+                frame.truncate(frame.len() - 64);
+                let digest = transcript::hash(Tag::CHANNEL_FRAME).field(&frame).digest();
+                frame.extend(identity.sign(&digest));
             }
             true
         });
@@ -270,6 +256,20 @@ impl Cluster {
         }
     }
 
+    /// Takes the turn in which a signing request catches up on [`ED25519`] with a given peer.
+    pub(super) fn catch_up(
+        &self,
+        proposer: u16,
+        peer: u16,
+    ) -> impl Future<Output = Result<(), Error>> + use<> {
+        let node = self.node(proposer);
+        let request = Request::new(proposer, ED25519, Action::Sign(item(ED25519))).unwrap();
+        async move {
+            let _proposer = node.proposer.lock().await;
+            propose(&node, &request, vec![peer], &mut Progress::NotSent).await
+        }
+    }
+
     /// Signs, and verifies with k256 or dalek.
     pub(super) async fn sign(&self, proposer: u16, key: &str) -> Result<(), Error> {
         let item = item(key);
@@ -302,6 +302,10 @@ pub(super) fn is_frame(body: &Body) -> bool {
     matches!(body, Body::Frame(_))
 }
 
+pub(super) fn is_reply(body: &Body) -> bool {
+    matches!(body, Body::Reply(_))
+}
+
 /// Returns whether the body has a protocol message whose kind starts with `kind`.
 pub(super) fn has_kind(body: &Body, kind: &str) -> bool {
     let Body::Frame(frame) = body else { return false };
@@ -328,13 +332,13 @@ pub(super) async fn advance(seconds: u32) {
     }
 }
 
-async fn link(wire: Arc<Mutex<Wire>>, protocol: Protocol, one: Arc<Node>, other: Arc<Node>) {
+async fn link(wire: Arc<Mutex<Wire>>, one: Arc<Node>, other: Arc<Node>) {
     let (one_stream, one_proxy) = duplex(1 << 16);
     let (other_stream, other_proxy) = duplex(1 << 16);
     let (from_one, to_one) = split(one_proxy);
     let (from_other, to_other) = split(other_proxy);
-    tokio::spawn(network::serve(Arc::clone(&one), other.index, protocol, one_stream));
-    tokio::spawn(network::serve(Arc::clone(&other), one.index, protocol, other_stream));
+    tokio::spawn(network::serve(Arc::clone(&one), other.index, one_stream));
+    tokio::spawn(network::serve(Arc::clone(&other), one.index, other_stream));
     tokio::select! {
         biased;
         _ = one.stopping() => {}

@@ -1,5 +1,6 @@
 //! Only members connect, and a connection that misbehaves ends.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,9 +10,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 
 use super::cluster::{Cluster, ED25519, item, policy};
-use crate::message::{
-    AttemptId, Body, ChannelRequest, ChannelStep, ItemPosition, Message, Protocol, Step,
-};
+use crate::message::{AttemptId, Body, ChannelRequest, ChannelStep, ItemPosition, Message, Step};
 use crate::tls::{self, TlsConfig};
 use crate::{Action, Batch, Host, Request, fuzzing, network};
 
@@ -32,24 +31,33 @@ async fn handshake(client: &Arc<ClientConfig>, server: &TlsConfig) -> Option<u16
     let address = listener.local_addr().unwrap().to_string();
     let accept = async { server.accept(listener.accept().await?.0).await };
     let (_client, accepted) = tokio::join!(tls::connect(client, &address), accept);
-    accepted.ok().map(|(peer, ..)| peer)
+    accepted.ok().map(|(peer, _)| peer)
 }
 
 #[tokio::test]
-async fn a_member_of_the_earlier_release_gets_its_protocol() {
+async fn a_member_connects_only_if_it_offers_the_current_protocol() {
     let (cluster, [first, _, third, _]) = hosts().await;
     let members = cluster.members();
     let current = &TlsConfig::new(&first.keys.identity, 1, &members).unwrap().clients[&3];
-    let mut earlier = ClientConfig::clone(current);
-    earlier.alpn_protocols = vec![b"quorate-committee/1".to_vec()];
+    let offering = |protocols: &[&str]| {
+        let mut client = ClientConfig::clone(current);
+        client.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        Arc::new(client)
+    };
     let server = TlsConfig::new(&third.keys.identity, 3, &members).unwrap();
 
+    let both = offering(&["quorate-committee/2", "quorate-committee/1"]);
+    assert_eq!(handshake(&both, &server).await, Some(1));
+
+    // The dialling end gets the same alert from an outdated listener.
+    let outdated = offering(&["quorate-committee/1"]);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    for (client, protocol) in [(current, Protocol::V2), (&Arc::new(earlier), Protocol::V1)] {
-        let accept = async { server.accept(listener.accept().await?.0).await };
-        let (dialled, accepted) = tokio::try_join!(tls::connect(client, &address), accept).unwrap();
-        assert_eq!((dialled.0, accepted.1), (protocol, protocol));
+    let accept = async { server.accept(listener.accept().await?.0).await };
+    let (dialled, accepted) = tokio::join!(tls::connect(&outdated, &address), accept);
+    for error in [dialled.unwrap_err(), accepted.unwrap_err()] {
+        assert_eq!(error.kind(), io::ErrorKind::Unsupported);
+        assert!(error.to_string().ends_with("upgrade it"), "{error}");
     }
 }
 
@@ -109,7 +117,7 @@ async fn unfinished_handshakes_keep_no_member_out() {
     for _ in 0..40 {
         silent.push(TcpStream::connect(&address).await.unwrap());
     }
-    let (_, mut stream) = tls::connect(&client.clients[&3], &address).await.unwrap();
+    let mut stream = tls::connect(&client.clients[&3], &address).await.unwrap();
     assert_eq!(stream.read_u32().await.unwrap(), 0);
     timeout(Duration::from_secs(60), silent[0].read_u8()).await.unwrap().unwrap_err();
 }
@@ -123,7 +131,7 @@ async fn silence_and_invalid_messages_end_a_connection() {
         let (mut hostile, stream) = duplex(1024);
         hostile.write_all(bytes).await.unwrap();
         let started = Instant::now();
-        network::serve(cluster.node(1), 3, Protocol::V2, stream).await;
+        network::serve(cluster.node(1), 3, stream).await;
         assert_eq!(started.elapsed().as_secs(), seconds);
         assert_eq!(cluster.host(1).connected(), [2]);
     }

@@ -13,7 +13,6 @@ use quorate_testkit::size::quick_or_full;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, ECDSA, ED25519, policy, settle};
-use crate::message::Protocol;
 use crate::node::shut_down;
 use crate::{ErrorKind, Purpose, lock};
 
@@ -136,33 +135,47 @@ fn cases(victims: &[u16]) -> impl Iterator<Item = (u16, Crash)> {
     victims.iter().flat_map(|victim| [(*victim, Crash::AtMessage), (*victim, Crash::AfterWrite)])
 }
 
-#[tokio::test(start_paused = true)]
-async fn five_later_jobs_sign_after_a_crash_in_a_signing_turn() {
-    for (victim, crash) in cases(&[1, 2]) {
-        for point in points(crash) {
-            let mut cluster = Cluster::new().await.with_protocol(Protocol::V1).await;
+/// Crashes member 1 or 2 at the messages of `operation`, which writes nothing.
+async fn assert_later_jobs_run_after_a_crash(operation: impl AsyncFn(&Cluster, u16)) {
+    for victim in [1, 2] {
+        for point in quick_or_full(2..3, 0..usize::MAX) {
+            let mut cluster = Cluster::new().await;
             let started = Instant::now();
-            let sign = async |cluster: &Cluster| {
-                if let Err(error) = cluster.sign(1, ECDSA).await {
-                    assert!(victim == 1 && error.may_be_signed(), "{error}");
-                }
-            };
-            if !crashes(&mut cluster, victim, crash, point, sign).await {
+            let operation = async |cluster: &Cluster| operation(cluster, victim).await;
+            if !crashes(&mut cluster, victim, Crash::AtMessage, point, operation).await {
                 break;
             }
 
             // The restarted member repeats its job while its only peer goes on with the queue.
             cluster.restart(victim).await;
             cluster.stop(3).await;
-            let repeat =
-                tokio::spawn(cluster.attempt(victim, 3 - victim, quick_or_full(ED25519, ECDSA)));
+            let peer = 3 - victim;
+            let repeat = tokio::spawn(cluster.attempt(victim, peer, quick_or_full(ED25519, ECDSA)));
             for _ in 0..5 {
-                cluster.sign(3 - victim, ED25519).await.unwrap();
+                cluster.sign(peer, ED25519).await.unwrap();
             }
             repeat.await.unwrap().unwrap();
+            tokio::try_join!(cluster.catch_up(victim, peer), cluster.catch_up(peer, victim))
+                .unwrap();
             assert!(started.elapsed() < Duration::from_secs(1), "nobody waited for a time limit");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_jobs_run_after_a_crash_in_a_signature() {
+    let sign = async |cluster: &Cluster, victim| {
+        if let Err(error) = cluster.sign(1, ECDSA).await {
+            assert!(victim == 1 && error.may_be_signed(), "{error}");
+        }
+    };
+    assert_later_jobs_run_after_a_crash(sign).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_jobs_run_after_a_crash_in_a_catch_up() {
+    let catch_up = async |cluster: &Cluster, _| drop(cluster.catch_up(1, 2).await);
+    assert_later_jobs_run_after_a_crash(catch_up).await;
 }
 
 #[tokio::test(start_paused = true)]

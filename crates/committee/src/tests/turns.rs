@@ -1,4 +1,4 @@
-//! Two timely honest members finish their turns, also where signing takes one.
+//! Two timely honest members finish their turns.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,19 +8,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, ED25519, advance, is_frame, settle};
-use crate::message::{Body, Protocol, Step};
+use crate::message::{Body, Step};
 use crate::{Action, Error, Request, lock};
 
 const ORDERS: [[u16; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
 
-async fn cluster_without_channels() -> Cluster {
-    Cluster::new().await.with_protocol(Protocol::V1).await
-}
-
 /// Covers every choice of peers, order of arrival, and order in which the turns become free.
 #[tokio::test(start_paused = true)]
 async fn three_proposers_never_deadlock() {
-    let cluster = cluster_without_channels().await;
+    let cluster = Cluster::new().await;
     for case in sample(0..8 * 6 * 6, 37) {
         let mut turns = BTreeMap::new();
         for index in 1..=3 {
@@ -30,7 +26,7 @@ async fn three_proposers_never_deadlock() {
         let mut attempts = JoinSet::new();
         for proposer in ORDERS[case / 8 % 6] {
             let peer = cluster.node(proposer).peers()[(case >> (proposer - 1)) & 1];
-            attempts.spawn(cluster.attempt(proposer, peer, ED25519));
+            attempts.spawn(cluster.catch_up(proposer, peer));
             settle().await;
         }
         for index in ORDERS[case / 48] {
@@ -46,10 +42,10 @@ async fn three_proposers_never_deadlock() {
 #[tokio::test(start_paused = true)]
 async fn reserving_backwards_does_not_starve_the_honest_pair() {
     for [hostile, proposer, peer] in ORDERS {
-        let cluster = cluster_without_channels().await;
+        let cluster = Cluster::new().await;
         // The honest attempt gets the lower turn just after the higher one was taken again.
         cluster.occupy(hostile, proposer.min(peer)).await;
-        let attempt = tokio::spawn(cluster.attempt(proposer, peer, ED25519));
+        let attempt = tokio::spawn(cluster.catch_up(proposer, peer));
         settle().await;
         cluster.occupy(hostile, proposer.max(peer)).await;
         cluster.occupy(hostile, proposer.min(peer)).await;
@@ -62,23 +58,23 @@ async fn reserving_backwards_does_not_starve_the_honest_pair() {
 
 #[tokio::test(start_paused = true)]
 async fn a_turn_that_stalls_in_the_protocol_expires() {
-    let cluster = cluster_without_channels().await;
+    let cluster = Cluster::new().await;
     cluster.occupy(3, 2).await;
     cluster.inject(3, 2, 3, Body::Step(Step::Start));
     advance(17).await;
-    cluster.attempt(1, 2, ED25519).await.unwrap();
+    cluster.catch_up(1, 2).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_flood_delays_nobody_and_ends_its_attempt() {
-    let cluster = cluster_without_channels().await;
+    let cluster = Cluster::new().await;
     let started = Instant::now();
     let proposal = cluster.proposal(3);
     for _ in 0..500 {
         cluster.inject(3, 1, 3, proposal.clone());
         cluster.inject(3, 2, 3, proposal.clone());
     }
-    cluster.attempt(1, 2, ED25519).await.unwrap();
+    cluster.catch_up(1, 2).await.unwrap();
     settle().await;
 
     cluster.occupy(3, 1).await;
@@ -87,22 +83,22 @@ async fn a_flood_delays_nobody_and_ends_its_attempt() {
         settle().await;
     }
 
-    cluster.sign(1, ED25519).await.unwrap();
+    cluster.catch_up(1, 2).await.unwrap();
     assert!(started.elapsed() < Duration::from_secs(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_call_frees_its_turns() {
-    let cluster = cluster_without_channels().await;
+    let cluster = Cluster::new().await;
     let turn = cluster.node(3).turn(3).await.unwrap();
     timeout(Duration::from_secs(1), cluster.host(2).refresh(ED25519)).await.unwrap_err();
-    timeout(Duration::from_secs(1), cluster.attempt(1, 2, ED25519)).await.unwrap().unwrap();
+    timeout(Duration::from_secs(1), cluster.catch_up(1, 2)).await.unwrap().unwrap();
     drop(turn);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_hostile_ceremony_cannot_fill_the_honest_connection() {
-    let cluster = cluster_without_channels().await;
+    let cluster = Cluster::new().await;
     let request = Request::new(1, ED25519, Action::Replace).unwrap();
     cluster.inject(1, 3, 1, Body::Propose(Box::new(cluster.node(1).proposal(request))));
     for _ in 0..3 {
@@ -111,13 +107,13 @@ async fn a_hostile_ceremony_cannot_fill_the_honest_connection() {
             cluster.inject(2, 3, 1, Body::Frame(Vec::new()));
         }
     }
-    cluster.attempt(2, 3, ED25519).await.unwrap();
+    cluster.catch_up(2, 3).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_turn_sends_a_bounded_number_of_frames() {
-    let cluster = cluster_without_channels().await;
-    cluster.attempt(3, 2, ED25519).await.unwrap();
+    let cluster = Cluster::new().await;
+    cluster.catch_up(3, 2).await.unwrap();
     settle().await;
     let log = std::mem::take(&mut lock(&cluster.wire).log);
     let Some((_, _, Body::Frame(mut hello))) = log.into_iter().find(|entry| is_frame(&entry.2))
@@ -138,8 +134,8 @@ async fn a_turn_sends_a_bounded_number_of_frames() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_abandoned_ceremony_is_counted_and_does_not_affect_signing() {
-    let cluster = cluster_without_channels().await;
+async fn an_abandoned_ceremony_is_counted_and_does_not_affect_a_catch_up() {
+    let cluster = Cluster::new().await;
     let request = Request::new(3, ED25519, Action::Replace).unwrap();
     let proposal = Body::Propose(Box::new(cluster.node(3).proposal(request)));
     for _ in 0..12 {
@@ -149,12 +145,12 @@ async fn an_abandoned_ceremony_is_counted_and_does_not_affect_signing() {
         sleep(Duration::from_secs(51)).await;
     }
     assert_eq!(cluster.sent(1, |body| *body == Body::Step(Step::Reserved)), 10);
-    cluster.attempt(3, 1, ED25519).await.unwrap();
+    cluster.catch_up(3, 1).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_call_counts_as_at_most_one_ceremony() {
-    let cluster = cluster_without_channels().await;
+    let cluster = Cluster::new().await;
     cluster.filter(|from, _, body| {
         if from == 3 && *body == Body::Step(Step::Reserved) {
             *body = Body::cancel(Some(&Error::unavailable(1)));
