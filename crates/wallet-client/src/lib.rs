@@ -4,7 +4,9 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 mod client;
-mod endpoint;
+// Not API: the replicas of `quorate-wallet-server` forward requests with it.
+#[doc(hidden)]
+pub mod endpoint;
 
 pub use hyper::http;
 pub use rustls;
@@ -16,9 +18,3 @@ pub use self::client::HttpClient;
 #[error("invalid configuration: {0}")]
 #[non_exhaustive]
 pub struct ConfigError(pub &'static str);
-
-/// Serves `quorate-wallet-server`, whose replicas forward requests. Not API.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::endpoint::{Endpoint, OCTET_STREAM};
-}

@@ -3,8 +3,7 @@
 use quorate_net::postgres::{Connector, PemReader, TlsRules};
 use quorate_proto::internal::disk::folder_of;
 use quorate_service::internal::{certificates, private_key, read_secret_line};
-use quorate_wallet_server::internal::{checkpoint_sqlite, postgres_database};
-use quorate_wallet_server::{Database, MasterKey, ServerSecret, Storage};
+use quorate_wallet_server::{Database, MasterKey, ServerSecret, Storage, checkpoint_sqlite};
 
 use crate::config::{Config, DatabaseSettings};
 use crate::failure::{Failure, Result};
@@ -70,5 +69,5 @@ fn locate(settings: &DatabaseSettings) -> Result<Database> {
     let connector =
         Connector::load(&url, TlsRules::WalletServer, ca.as_deref(), folder_of(url_file), reader)
             .map_err(|error| Failure::Invalid(format!("{}: {error}", url_file.display())))?;
-    Ok(postgres_database(connector))
+    Ok(Database::from_connector(connector))
 }

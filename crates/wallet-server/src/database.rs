@@ -4,7 +4,7 @@
 
 mod group;
 mod postgres;
-pub(crate) mod sqlite;
+mod sqlite;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 
 use self::group::WriteQueue;
 use self::sqlite::SqliteFile;
+pub use self::sqlite::{checkpoint_sqlite, copy_sqlite};
 use crate::error::{Result, ServerError};
 use crate::lock;
 
@@ -61,6 +62,15 @@ impl Database {
         Self { location, connections: DEFAULT_CONNECTIONS, tls: None }
     }
 
+    /// A PostgreSQL database whose URL and TLS files are already loaded.
+    // Not API, because `Connector` is not.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_connector(connector: Connector) -> Self {
+        let location = Location::Connector(Box::new(connector));
+        Self { location, connections: DEFAULT_CONNECTIONS, tls: None }
+    }
+
     /// Sets the size of the pool, at least 1. Default: 1 for SQLite, 8 for PostgreSQL.
     #[must_use]
     pub fn with_connections(self, connections: u8) -> Self {
@@ -86,12 +96,6 @@ impl Database {
         };
         Ok(Arc::new(move || Ok(Box::new(postgres::connect(connector.clone())?))))
     }
-}
-
-/// Returns a PostgreSQL database whose URL and TLS files are already loaded.
-#[must_use]
-pub fn postgres_database(connector: Connector) -> Database {
-    Database { location: Location::Connector(Box::new(connector)), ..Database::postgres("") }
 }
 
 #[derive(Clone, Copy)]

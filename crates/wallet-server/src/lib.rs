@@ -19,22 +19,12 @@ pub use rustls;
 pub use self::backend::{Backend, Login, ServerEvent, SigningBatch};
 pub use self::client::HttpClient;
 pub use self::config::ServerConfig;
-pub use self::database::Database;
+pub use self::database::{Database, checkpoint_sqlite, copy_sqlite};
 pub use self::error::ServerError;
 pub use self::server::WalletServer;
-pub use self::storage::{MasterKey, RetiredKeys, ServerSecret, Storage, ThawReport, WalletStore};
-
-/// Items for the program `quorate-wallet-server`, without a promise of stability.
-#[doc(hidden)]
-pub mod internal {
-    #[cfg(feature = "review")]
-    pub use quorate_policy::address;
-
-    pub use crate::database::postgres_database;
-    pub use crate::database::sqlite::{checkpoint_sqlite, copy_sqlite};
-    pub use crate::storage::maintenance::{WalletCount, count_wallets};
-    pub use crate::storage::retirement::wallet_even_if_frozen;
-}
+pub use self::storage::{
+    MasterKey, RetiredKeys, ServerSecret, Storage, ThawReport, WalletCount, WalletStore,
+};
 
 /// No critical section of this crate can leave its data inconsistent, so poisoning is ignored.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -20,7 +20,7 @@ use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use quorate_core::party::channel::{MAX_CHANNELS, MAX_MESSAGE};
 use quorate_core::party::remote::{MAX_HTTP_BODY, ServerRefusal, SignedRequest, is_valid_name};
-use quorate_wallet_client::internal::OCTET_STREAM;
+use quorate_wallet_client::endpoint::OCTET_STREAM;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
 use tokio::time::timeout;

@@ -1,11 +1,12 @@
 //! The database, the vault and the keys that all replicas share.
 
 mod connection_store;
+mod legacy;
 mod limits;
-pub(crate) mod maintenance;
+mod maintenance;
 mod master_key;
 mod record_set;
-pub(crate) mod retirement;
+mod retirement;
 mod revocation;
 mod rollback;
 mod rotation;
@@ -26,6 +27,7 @@ use quorate_core::party::{Party, PartyError, RecordStore};
 use zeroize::Zeroizing;
 
 pub(crate) use self::connection_store::ConnectionStore;
+pub use self::maintenance::WalletCount;
 pub use self::master_key::MasterKey;
 pub use self::rollback::ThawReport;
 pub use self::rotation::RetiredKeys;

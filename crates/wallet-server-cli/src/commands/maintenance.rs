@@ -7,7 +7,7 @@ use std::path::Path;
 use quorate_keystore::create_private;
 use quorate_proto::internal::disk::with_suffix;
 use quorate_proto::settings::sync_folder_of;
-use quorate_wallet_server::internal::{WalletCount, copy_sqlite, count_wallets};
+use quorate_wallet_server::{WalletCount, copy_sqlite};
 use serde_json::json;
 
 use crate::backend::ConfiguredBackend;
@@ -64,7 +64,7 @@ pub(super) async fn backup(config: &Config, file: &Path) -> Result<Report> {
         return Err(Failure::Invalid(message));
     }
 
-    let WalletCount { wallets, retired } = count_wallets(&storage::open(config).await?).await?;
+    let WalletCount { wallets, retired, .. } = storage::open(config).await?.count_wallets().await?;
     let shown = file.display().to_string();
     // Each run has its own draft, so that none publishes another's unfinished one.
     let draft = with_suffix(file, &format!(".{}.part", hex::encode(*random::<4>()?)));
@@ -94,7 +94,7 @@ pub(super) async fn verify(config: &Config) -> Result<Report> {
         return Err(Failure::Check(format!("unreadable shares in {names}; use another backup")));
     }
 
-    let WalletCount { wallets, retired } = count_wallets(&storage).await?;
+    let WalletCount { wallets, retired, .. } = storage.count_wallets().await?;
     let text = match (wallets, retired) {
         (0, 0) => {
             "The database has 0 wallets. If you expected some, use another backup.".to_owned()

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead as _, Read as _, Write as _};
 
 use quorate_core::party::wallet::Wallet;
-use quorate_wallet_server::internal::{address, wallet_even_if_frozen};
+use quorate_policy::address;
 
 use super::wallets;
 use crate::args::RetireArgs;
@@ -23,7 +23,7 @@ pub(super) async fn retire(config: &Config, args: &RetireArgs) -> Result<Report>
     };
     let refuse = |problem: &str| Err(Failure::Invalid(format!("{name} {problem}")));
 
-    let active = wallet_even_if_frozen(&storage, name).await?;
+    let active = storage.wallet_even_if_frozen(name).await?;
     let is_used = active.is_some();
     let active = active.filter(is_chosen);
     let mut retired = storage.retired_wallets(name).await?;

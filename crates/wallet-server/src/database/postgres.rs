@@ -42,7 +42,7 @@ pub(super) fn connector(url: &str, tls: Option<Arc<ClientConfig>>) -> Result<Con
         }
     };
     loaded.map_err(|error| {
-        // The released error holds only static text.
+        // `ServerError::Config` holds only static text.
         tracing::error!(error, "cannot use the PostgreSQL URL");
         ServerError::Config(
             "the PostgreSQL URL is invalid, or its certificates are unusable; see the log",

@@ -13,7 +13,7 @@ use hyper::header::{
     UPGRADE,
 };
 use quorate_core::party::remote::ServerRefusal;
-use quorate_wallet_client::internal::Endpoint;
+use quorate_wallet_client::endpoint::Endpoint;
 use tokio::sync::mpsc;
 
 use super::body::RequestBody;

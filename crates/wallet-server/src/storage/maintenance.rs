@@ -17,6 +17,26 @@ use crate::error::Result;
 type LocalParty = Party<FencedStore<WalletStore>, NoTransport>;
 
 impl Storage {
+    /// Counts the wallets in the database, without using the vault.
+    ///
+    /// # Errors
+    /// A failure of the database.
+    pub async fn count_wallets(&self) -> Result<WalletCount> {
+        let mut count = WalletCount::default();
+        let mut page = self.wallets(None, PAGE_LENGTH).await?;
+        while let Some(last) = page.last() {
+            for wallet in &page {
+                let record = wallet_record(wallet);
+                let names = WalletStore::frozen(self.clone(), wallet, 0).list("wallet").await?;
+                let retired = names.iter().filter(|name| former_name(name) == Some(&record));
+                count.wallets = count.wallets.saturating_add(names.contains(&record).into());
+                count.retired = count.retired.saturating_add(retired.count());
+            }
+            page = self.wallets(Some(last), PAGE_LENGTH).await?;
+        }
+        Ok(count)
+    }
+
     /// Lists up to `limit` wallets in ascending order, starting after the name `after`. The list
     /// includes frozen wallets. It also includes unfinished creations, and retired and erased
     /// wallets, for which [`Self::wallet`] gives `None`.
@@ -87,31 +107,12 @@ impl Storage {
 
 /// The number of wallets in a database.
 #[derive(Debug, Default)]
+#[non_exhaustive]
 pub struct WalletCount {
     /// The wallets that hold their names, including revoked and frozen ones.
     pub wallets: usize,
     /// The wallets that are retired and not erased.
     pub retired: usize,
-}
-
-/// Counts the wallets in the database, without using the vault.
-///
-/// # Errors
-/// A failure of the database.
-pub async fn count_wallets(storage: &Storage) -> Result<WalletCount> {
-    let mut count = WalletCount::default();
-    let mut page = storage.wallets(None, PAGE_LENGTH).await?;
-    while let Some(last) = page.last() {
-        for wallet in &page {
-            let record = wallet_record(wallet);
-            let names = WalletStore::frozen(storage.clone(), wallet, 0).list("wallet").await?;
-            let retired = names.iter().filter(|name| former_name(name) == Some(&record));
-            count.wallets = count.wallets.saturating_add(names.contains(&record).into());
-            count.retired = count.retired.saturating_add(retired.count());
-        }
-        page = storage.wallets(Some(last), PAGE_LENGTH).await?;
-    }
-    Ok(count)
 }
 
 /// The transport of a party that only uses its store.

@@ -1,15 +1,14 @@
 //! Master keys, and the wrapping of each share's epoch key under one of them.
 //!
-//! The column `epoch_key` starts with the id of the key that the record depends on. In a record of
-//! schema version 1 nothing follows, and that key is the epoch key itself.
+//! The column `epoch_key` has the id of the master key, and then the wrapped epoch key.
 
 use std::fmt;
 
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
-use super::Storage;
 use super::vault::ID_BYTES;
+use super::{Storage, legacy};
 use crate::database::Parameter::{Bytes, Int};
 use crate::database::SqlConnection;
 use crate::error::{Result, ServerError};
@@ -127,7 +126,7 @@ impl Storage {
         Ok(())
     }
 
-    async fn find_key(&self, id: &[u8]) -> Result<Zeroizing<Vec<u8>>> {
+    pub(super) async fn find_key(&self, id: &[u8]) -> Result<Zeroizing<Vec<u8>>> {
         const SELECT: &str = "SELECT number FROM quorate_master_keys WHERE id = $1";
 
         if let Some(key) = self.0.master_keys.get(id) {
@@ -163,11 +162,12 @@ impl Storage {
         name: &str,
         column: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>> {
-        let (id, wrapped) = column.split_at_checked(ID_BYTES).ok_or(ServerError::Corrupt)?;
-        let key = self.find_key(id).await?;
-        if wrapped.is_empty() {
+        if let Some(key) = legacy::unwrapped_key(self, column).await? {
             return Ok(key);
         }
+
+        let (id, wrapped) = column.split_at_checked(ID_BYTES).ok_or(ServerError::Corrupt)?;
+        let key = self.find_key(id).await?;
         self.0.secret.decrypt(&key, &scope(wallet), name, wrapped)
     }
 }

@@ -76,6 +76,18 @@ impl Storage {
         .await
     }
 
+    /// Reads a wallet as [`Self::wallet`] does, or its restored state if it is frozen.
+    ///
+    /// # Errors
+    /// An invalid name, or a failure of either database.
+    pub async fn wallet_even_if_frozen(&self, wallet: &str) -> Result<Option<Wallet>> {
+        retry_if_stale(|| async {
+            let (mut fence, _) = self.store_even_if_frozen(wallet).await?;
+            self.read_wallet(&mut fence, wallet, &wallet_record(wallet)).await
+        })
+        .await
+    }
+
     pub(super) async fn retired_in(
         &self,
         store: &mut impl RecordStore,
@@ -209,18 +221,6 @@ impl Storage {
         fence.get(REVISION).await?;
         Err(ServerError::Conflict)
     }
-}
-
-/// Reads a wallet as [`Storage::wallet`] does, or its restored state if it is frozen.
-///
-/// # Errors
-/// An invalid name, or a failure of either database.
-pub async fn wallet_even_if_frozen(storage: &Storage, wallet: &str) -> Result<Option<Wallet>> {
-    retry_if_stale(|| async {
-        let (mut fence, _) = storage.store_even_if_frozen(wallet).await?;
-        storage.read_wallet(&mut fence, wallet, &wallet_record(wallet)).await
-    })
-    .await
 }
 
 /// Moves the idempotency key at the head of the ledger to its own record, as the next charge would.

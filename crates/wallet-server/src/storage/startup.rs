@@ -196,7 +196,7 @@ impl Storage {
     }
 }
 
-/// Logs the part that differs, for which the released error has no field.
+/// Logs the part that differs, which the error does not name.
 fn mismatch(cause: &str) -> ServerError {
     tracing::error!("{cause}");
     ServerError::StorageMismatch

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::legacy;
 use super::master_key::lock_current_key;
 use super::vault::Mark;
 use super::wallet_store::has_epoch_key;
@@ -21,10 +22,6 @@ const ADVANCE: &str = "INSERT INTO quorate_wallets VALUES ($1, $2, 0) ON CONFLIC
 const ADVANCE_STATE: &str =
     "UPDATE quorate_wallets SET state_sequence = sequence WHERE wallet = $1";
 const GET_VALUE: &str = "SELECT value FROM quorate_records WHERE wallet = $1 AND name = $2";
-/// Retires the epoch key that a record of schema version 1 has in the vault.
-const RETIRE_UNWRAPPED: &str = "INSERT INTO quorate_retired_keys
-    SELECT epoch_key, wallet, name FROM quorate_records
-    WHERE wallet = $1 AND name = $2 AND length(epoch_key) = 16 ON CONFLICT DO NOTHING";
 const PUT: &str = "INSERT INTO quorate_records VALUES ($1, $2, $3, $4)
     ON CONFLICT (wallet, name) DO UPDATE SET epoch_key = $3, value = $4";
 const ERASE: &str = "DELETE FROM quorate_records WHERE wallet = $1 AND name = $2";
@@ -120,7 +117,7 @@ impl WriteTransaction {
         for (name, record) in &self.changes {
             let key = Bytes(name.as_bytes());
             if has_epoch_key(name) {
-                sql.query(RETIRE_UNWRAPPED, &[wallet, key])?;
+                legacy::retire_unwrapped_key(sql, &self.wallet, name)?;
             }
             match record {
                 Some(EncryptedRecord { epoch_key, ciphertext }) => {
