@@ -99,7 +99,8 @@ def write_stores(folder: Path, program: Path) -> None:
     folder.mkdir(mode=0o700)
     recovery_key = folder / "recovery.key"
     recovery_key.touch(mode=0o600)
-    recovery_key.write_text(secrets.token_hex(32) + "\n")
+    # A little-endian scalar, which must be below the group's order.
+    recovery_key.write_text(secrets.token_hex(31) + "00\n")
     keys = {"ecdsa": "ecdsa", "ed25519": "ed25519", "bip340": "bip340", "forgotten": "ecdsa"}
     with Committee(folder, [program] * 3, time_scale=PATIENT_SCALE) as committee:
         for key, purpose in keys.items():
