@@ -68,7 +68,7 @@ pub(crate) mod session;
 
 pub use crate::ceremony::pairing::PairStatus;
 pub use pending::{DkgCertificate, Pending};
-pub use session::{KeyGeneration, KeyGeneration as Session};
+pub use session::KeyGeneration;
 
 use std::collections::BTreeMap;
 

@@ -18,8 +18,8 @@
 //!
 //! A *sharing* is one set of shares of a key. Every reshare creates another, in the next *epoch*.
 //!
-//! A reshare may take several *attempts*. *Higher* and *lower* compare a sharing's *place*: its
-//! epoch, then its attempt. A *certificate* holds the signatures of all participants of a reshare;
+//! A reshare may take several *attempts*. *Higher* and *lower* compare sharings by epoch, and
+//! then by attempt. A *certificate* holds the signatures of all participants of a reshare;
 //! its `request().active()` is the parent sharing. The *chain* of certificates leads from the first
 //! sharing (`base`) to the active one, and *side branches* are certified sharings off it. *Proofs
 //! of possession* show that the new members know their shares.
@@ -32,8 +32,7 @@ pub(crate) mod tip;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use self::refusal::LineageRefusal;
-pub use self::refusal::LineageRefusal as Refusal;
+pub use self::refusal::LineageRefusal;
 use crate::id::{Attempt, Epoch, KeyId, NodeId, SharingId};
 use crate::keys::PublicKeyPackage;
 use crate::reshare::{Certificate, Request};
@@ -123,14 +122,15 @@ impl Lineage {
     /// intended one.
     ///
     /// # Errors
-    /// [`Refusal::NoOrigin`], or as [`Self::learn`].
+    /// [`LineageRefusal::NoOrigin`], or as [`Self::learn`].
     pub fn adopt(
         base: PublicKeyPackage,
         chain: impl IntoIterator<Item = Certificate>,
         me: &NodeId,
     ) -> Result<Self, LineageRefusal> {
         let origin = Sharing::of(&base);
-        if origin.place() != (Epoch(0), Attempt(0)) || base.key_id() != key_id(origin.id.as_bytes())
+        if origin.epoch_and_attempt() != (Epoch(0), Attempt(0))
+            || base.key_id() != key_id(origin.id.as_bytes())
         {
             return Err(LineageRefusal::NoOrigin);
         }
@@ -200,7 +200,9 @@ impl Lineage {
     #[must_use]
     pub fn retained(&self) -> Vec<Sharing> {
         let active = self.sharing();
-        let is_retained = |held: &Sharing| *held != active && held.place() <= active.place();
+        let is_retained = |held: &Sharing| {
+            *held != active && held.epoch_and_attempt() <= active.epoch_and_attempt()
+        };
         self.held.iter().copied().filter(is_retained).collect()
     }
 
@@ -222,7 +224,7 @@ impl Lineage {
     /// [`Self::prepare`] checks again before signing.
     ///
     /// # Errors
-    /// A [`Refusal`], whose documentation gives the remedy.
+    /// A [`LineageRefusal`], whose documentation gives the remedy.
     pub fn admit(&self, request: &Request, me: &NodeId) -> Result<(), LineageRefusal> {
         let active = self.sharing();
         if request.key_id() != self.key_id() {
@@ -262,7 +264,8 @@ impl Lineage {
     /// the lineage together with the share, before the signature is sent.
     ///
     /// # Errors
-    /// As [`Self::admit`]; [`Refusal::OtherKey`] also for a sharing that the request is not about.
+    /// As [`Self::admit`]; [`LineageRefusal::OtherKey`] also for a sharing that the request is
+    /// not about.
     pub fn prepare(
         &mut self,
         sharing: Sharing,
@@ -270,12 +273,12 @@ impl Lineage {
         me: &NodeId,
         holds: bool,
     ) -> Result<(), LineageRefusal> {
-        if sharing.place() != (request.epoch(), request.attempt()) {
+        if sharing.epoch_and_attempt() != (request.epoch(), request.attempt()) {
             return Err(LineageRefusal::OtherKey);
         }
 
         self.admit(request, me)?;
-        self.signed.insert(sharing.place(), sharing.id);
+        self.signed.insert(sharing.epoch_and_attempt(), sharing.id);
         self.proofs_required |= request.has_possession_proofs();
         if holds {
             self.held.insert(sharing);
@@ -287,8 +290,8 @@ impl Lineage {
     /// chain from its lowest certificate.
     ///
     /// # Errors
-    /// [`Refusal::OtherKey`], [`Refusal::Gap`], [`Refusal::Unproven`], [`Refusal::Fork`] or
-    /// [`Refusal::Conflict`].
+    /// [`LineageRefusal::OtherKey`], [`LineageRefusal::Gap`], [`LineageRefusal::Unproven`],
+    /// [`LineageRefusal::Fork`] or [`LineageRefusal::Conflict`].
     pub fn learn(
         &mut self,
         certificate: Certificate,
@@ -303,7 +306,7 @@ impl Lineage {
     /// store what they have signed.
     ///
     /// # Errors
-    /// As [`Self::learn`], but never [`Refusal::Fork`].
+    /// As [`Self::learn`], but never [`LineageRefusal::Fork`].
     pub fn replay(
         &mut self,
         certificate: Certificate,
@@ -332,7 +335,7 @@ impl Lineage {
         }
 
         // Identity keys alone can forge a certificate, but not its proofs (specification, 9.2).
-        let is_signed = self.signed.get(&received.place()) == Some(&received.id);
+        let is_signed = self.signed.get(&received.epoch_and_attempt()) == Some(&received.id);
         let is_genuine = is_trusted || is_signed || has_proofs(&certificate);
         let is_old = received.epoch.0.saturating_add(1) < active.epoch.0;
         if is_old && !is_genuine {
@@ -341,7 +344,7 @@ impl Lineage {
 
         // The parent must be known, because anyone can certify a successor of an invented record.
         let Some(path) = self.path_to(certificate.request().active()) else {
-            return if received.place() < active.place() {
+            return if received.epoch_and_attempt() < active.epoch_and_attempt() {
                 Ok(Learned::Behind)
             } else {
                 Err(LineageRefusal::Gap { active })
@@ -356,7 +359,9 @@ impl Lineage {
         }
 
         let mut known = self.history.iter().chain(self.side_branches.keys());
-        if let Some(&rival) = known.find(|sharing| sharing.place() == received.place()) {
+        if let Some(&rival) =
+            known.find(|sharing| sharing.epoch_and_attempt() == received.epoch_and_attempt())
+        {
             // A conflict more than one epoch back is ignored. Otherwise a withheld certificate
             // could stop the key at any later time.
             return if is_old {
@@ -370,14 +375,14 @@ impl Lineage {
         // certificate for each epoch.
         let is_deep_fork = self.chain.len().saturating_sub(path.on_chain) > 1;
         if is_deep_fork && !is_genuine && received.epoch >= active.epoch {
-            return if received.place() < active.place() {
+            return if received.epoch_and_attempt() < active.epoch_and_attempt() {
                 Ok(Learned::Behind)
             } else {
                 Err(LineageRefusal::Fork { active })
             };
         }
 
-        if received.place() < active.place() {
+        if received.epoch_and_attempt() < active.epoch_and_attempt() {
             self.side_branches.insert(received, certificate);
             self.limit_side_branches(&[&path.side_branches[..], &[received]].concat());
             return Ok(Learned::Noted);
@@ -397,16 +402,17 @@ impl Lineage {
     /// Releases the shares that the active sharing replaces. A node signs only after checking that
     /// the dealers know the key, so a certificate that it `has_signed` replaces all lower ones.
     fn release_shares(&mut self, has_signed: bool) -> Vec<Sharing> {
-        let now = self.sharing().place();
-        let is_replaced =
-            |held: &Sharing| held.place() < now && (has_signed || self.history.contains(held));
+        let now = self.sharing().epoch_and_attempt();
+        let is_replaced = |held: &Sharing| {
+            held.epoch_and_attempt() < now && (has_signed || self.history.contains(held))
+        };
         let erase: Vec<Sharing> = self.held.iter().copied().filter(is_replaced).collect();
         self.held.retain(|held| !erase.contains(held));
         // Signed attempts are forgotten only if the certificate is genuine and no share is
         // retained. If an operator returns to a lower sharing (`resume`), they must count as used.
         let is_genuine = has_signed || self.chain.last().is_some_and(has_proofs);
         if is_genuine && self.retained().is_empty() {
-            self.signed.retain(|place, _| *place > now);
+            self.signed.retain(|signed, _| *signed > now);
         }
         erase
     }

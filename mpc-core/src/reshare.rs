@@ -60,7 +60,6 @@ use std::sync::Arc;
 use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
-pub use self::Resharing as Session;
 pub use self::certificate::Certificate;
 pub(crate) use self::certificate::{CertificateContent, MAX_CERTIFICATE, ParticipantSignatures};
 pub use self::prepared::Prepared;
@@ -196,13 +195,13 @@ impl Resharing {
 
     /// The session seed (`ssid0`), which the replay cache stores.
     #[must_use]
-    pub const fn first_name(&self) -> SessionId {
+    pub const fn session_seed(&self) -> SessionId {
         self.0.session_seed()
     }
 
     /// The session id (`ssid`), once round 1 is complete.
     #[must_use]
-    pub const fn name(&self) -> Option<SessionId> {
+    pub const fn session_id(&self) -> Option<SessionId> {
         self.0.session_id()
     }
 

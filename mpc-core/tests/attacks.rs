@@ -247,7 +247,10 @@ fn a61_the_same_request_has_the_same_initial_session_id() {
             pairs: BTreeMap::new(),
         };
         let identity = Arc::clone(committee.identity(1));
-        dkg::Session::start(setup, identity, &mut rng(9), 0, TIMEOUT_MS).unwrap().0.first_name()
+        dkg::KeyGeneration::start(setup, identity, &mut rng(9), 0, TIMEOUT_MS)
+            .unwrap()
+            .0
+            .session_seed()
     };
     let name = start(1, 0, Purpose::Ed25519);
     assert_eq!(name, start(1, 0, Purpose::Ed25519));
@@ -490,7 +493,8 @@ fn an_inconsistent_setup_is_refused() {
         pairs: BTreeMap::new(),
     };
     let start = |setup, identity: &Arc<IdentityKey>| {
-        let result = dkg::Session::start(setup, Arc::clone(identity), &mut rng(1), 0, TIMEOUT_MS);
+        let result =
+            dkg::KeyGeneration::start(setup, Arc::clone(identity), &mut rng(1), 0, TIMEOUT_MS);
         result.map(|_| ()).unwrap_err()
     };
     let (one, key) = (committee.node(1), committee.identity(1));
@@ -521,7 +525,7 @@ fn a_generator_that_is_stuck_gives_no_two_participants_or_sessions_the_same_valu
         };
         let identity = Arc::clone(committee.identity(index));
         let mut stuck = Script::default().then(&[stuck_at; 1024]);
-        let (session, step) = dkg::Session::start(setup, identity, &mut stuck, 0, 1).unwrap();
+        let (session, step) = dkg::KeyGeneration::start(setup, identity, &mut stuck, 0, 1).unwrap();
         let mut stage = Stage::new(committee.roster.nodes());
         stage.enter(committee.node(index), session, step);
         let sent = Envelope::open(&committee.roster, &stage.network[0].bytes).unwrap();

@@ -107,7 +107,7 @@ fn writes_come_before_what_depends_on_them() {
         assert_eq!(stored.len(), 1);
         assert_eq!(
             (stored[0].kind, &stored[0].bytes[..]),
-            (WriteKind::Replay, &session.first_name().as_bytes()[..])
+            (WriteKind::Replay, &session.session_seed().as_bytes()[..])
         );
     }
     simulator.run();

@@ -273,7 +273,7 @@ fn a50_originals_of_an_incomplete_round_are_checked_once_it_completes() {
         vec![]
     });
     let committee = simulator.committee.clone();
-    let session = simulator.sessions[&one].name().unwrap();
+    let session = simulator.sessions[&one].session_id().unwrap();
     let mut send = |kind, round, body: &[u8]| {
         let header = Header { kind, session, round, from: three, to: Recipient::Everyone };
         let bytes = Envelope::seal(committee.identity(3), &header, body);
@@ -309,7 +309,7 @@ fn a62_originals_in_another_version_blame_nobody_and_time_out() {
         if held { vec![] } else { vec![flight] }
     });
     let committee = simulator.committee.clone();
-    let session = simulator.sessions[&one].name().unwrap();
+    let session = simulator.sessions[&one].session_id().unwrap();
     let seal = |kind, round, body: &[u8]| {
         let header = Header { kind, session, round, from: three, to: Recipient::Everyone };
         Envelope::seal(committee.identity(3), &header, body)

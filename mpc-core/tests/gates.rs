@@ -187,7 +187,7 @@ fn a25_a82_secret_types_wipe_themselves_and_cannot_be_copied_or_compared() {
     assert_not_impl_any!(vole::SenderOutput: Clone, Copy, PartialEq);
     assert_not_impl_any!(vole::ReceiverOutput: Clone, Copy, PartialEq);
     assert_not_impl_any!(DkgOutput: Clone, Copy);
-    assert_not_impl_any!(quorate_core::dkg::Session: Clone, Copy);
+    assert_not_impl_any!(quorate_core::dkg::KeyGeneration: Clone, Copy);
     assert_not_impl_any!(Write: Clone, Copy);
     assert_not_impl_any!(Durable: Clone, Copy);
     assert_not_impl_any!(Held<()>: Clone, Copy);

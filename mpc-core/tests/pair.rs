@@ -59,7 +59,8 @@ impl Pair {
     }
 
     fn second(&self, first: &[u8], seed: u64) -> Result<(SenderOutput, Vec<u8>), CheckFailed> {
-        let message = extension::Message::read(&mut Reader::new(first)).expect("the right length");
+        let message =
+            extension::Extension::read(&mut Reader::new(first)).expect("the right length");
         let sender = extension::send(&self.sender, &self.nonce, &self.direction, &message)?;
         let context = self.context(&sender.message_hash());
         let (output, message) = vole::send(sender, &context, vole::Factors::random(&mut rng(seed)));
@@ -73,7 +74,8 @@ impl Pair {
         receiver: extension::Receiver,
         second: &[u8],
     ) -> Result<ReceiverOutput, VoleError> {
-        let message = vole::Message::read(&mut Reader::new(second)).expect("the right length");
+        let message =
+            vole::Multiplication::read(&mut Reader::new(second)).expect("the right length");
         let context = self.context(&receiver.message_hash());
         vole::receive(receiver, &context, &message)
     }
@@ -166,7 +168,7 @@ fn a17_a42_every_field_of_the_extension_message_is_checked() {
     assert!(pair.second(&message, 2).is_ok());
     // Every column of U once, and every byte of xt and hV.
     let columns = (0..128).map(|column| column * 112 + (column * 37) % 112);
-    for place in columns.chain(14_336..extension::Message::BYTES) {
+    for place in columns.chain(14_336..extension::Extension::BYTES) {
         for bit in [0, 7] {
             let mut changed = message.clone();
             changed[place] ^= 1 << bit;
@@ -188,7 +190,7 @@ fn a27_a42_every_field_of_the_multiplication_message_is_checked() {
     // Entries of every column all over Q, and every byte of hu and v. The lowest byte of a scalar,
     // so that it stays canonical.
     let corrections = (0..2304).step_by(37).map(|entry| entry * 32 + 31);
-    for place in corrections.chain(73_728..vole::Message::BYTES) {
+    for place in corrections.chain(73_728..vole::Multiplication::BYTES) {
         let mut changed = message.clone();
         changed[place] ^= 1;
         let outcome = pair.third(pair.first(1).0, &changed).map(drop);
@@ -219,28 +221,28 @@ fn a42_scalars_at_or_above_the_order_are_malformed_not_failed() {
 #[test]
 fn short_messages_are_refused_by_field() {
     for (len, field) in [(0, "U"), (14_335, "U"), (14_336, "xt"), (14_351, "xt"), (14_383, "hV")] {
-        let error = extension::Message::read(&mut Reader::new(&vec![0; len]));
+        let error = extension::Extension::read(&mut Reader::new(&vec![0; len]));
         assert_eq!(error, Err(DecodeError::new(field, Problem::Length)), "{len} bytes");
     }
     for (len, field) in [(0, "Q"), (73_727, "Q"), (73_759, "hu"), (73_791, "v")] {
         let short = vec![0; len];
-        let error = vole::Message::read(&mut Reader::new(&short));
+        let error = vole::Multiplication::read(&mut Reader::new(&short));
         assert_eq!(error, Err(DecodeError::new(field, Problem::Length)), "{len} bytes");
     }
 }
 
 #[test]
 fn messages_round_trip() {
-    let body = bytes(1, extension::Message::BYTES + 1);
+    let body = bytes(1, extension::Extension::BYTES + 1);
     let mut reader = Reader::new(&body);
-    let message = extension::Message::read(&mut reader).expect("long enough");
+    let message = extension::Extension::read(&mut reader).expect("long enough");
     reader.u8("rest").expect("one byte is left");
     reader.finish("rest").expect("and no more");
     let mut writer = Writer::default();
     message.write(&mut writer);
-    assert_eq!(writer.finish(), body[..extension::Message::BYTES]);
-    let body = bytes(2, vole::Message::BYTES);
-    let message = vole::Message::read(&mut Reader::new(&body)).expect("long enough");
+    assert_eq!(writer.finish(), body[..extension::Extension::BYTES]);
+    let body = bytes(2, vole::Multiplication::BYTES);
+    let message = vole::Multiplication::read(&mut Reader::new(&body)).expect("long enough");
     let mut writer = Writer::default();
     message.write(&mut writer);
     assert_eq!(writer.finish(), body);
@@ -456,9 +458,9 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(seed: u64) {
         let pair = Pair::new(70);
-        let first = bytes(seed, extension::Message::BYTES);
+        let first = bytes(seed, extension::Extension::BYTES);
         prop_assert_eq!(pair.second(&first, 1).map(drop), Err(CheckFailed));
-        let mut second = bytes(seed, vole::Message::BYTES);
+        let mut second = bytes(seed, vole::Multiplication::BYTES);
         // Canonical scalars, so that the check is reached.
         second.chunks_exact_mut(32).for_each(|scalar| scalar[0] &= 0x7F);
         let outcome = pair.third(pair.first(1).0, &second).map(drop);

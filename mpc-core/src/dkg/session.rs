@@ -88,13 +88,13 @@ impl KeyGeneration {
 
     /// The session seed (`ssid0`), which the replay cache stores and round 1 headers carry.
     #[must_use]
-    pub const fn first_name(&self) -> SessionId {
+    pub const fn session_seed(&self) -> SessionId {
         self.0.session_seed()
     }
 
     /// The session id (`ssid`), once round 1 is complete.
     #[must_use]
-    pub const fn name(&self) -> Option<SessionId> {
+    pub const fn session_id(&self) -> Option<SessionId> {
         self.0.session_id()
     }
 }

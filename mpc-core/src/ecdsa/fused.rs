@@ -126,8 +126,8 @@ impl Fused {
 
     /// The session seed (`ssid0`), which the replay cache stores.
     #[must_use]
-    pub const fn first_name(&self) -> SessionId {
-        self.run.first_name()
+    pub const fn session_seed(&self) -> SessionId {
+        self.run.session_seed()
     }
 
     /// Handles a preprocessing message. The opening is sent together with the reply to the peer's

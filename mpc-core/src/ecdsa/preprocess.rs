@@ -139,7 +139,7 @@ pub struct Preprocessing {
 impl core::fmt::Debug for Preprocessing {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.debug_struct("Preprocessing")
-            .field("first_name", &self.session_seed)
+            .field("session_seed", &self.session_seed)
             .field("signers", &self.signers)
             .finish_non_exhaustive()
     }
@@ -365,7 +365,7 @@ impl Preprocessing {
 
     /// The session seed (`ssid0`), which the replay cache stores.
     #[must_use]
-    pub const fn first_name(&self) -> SessionId {
+    pub const fn session_seed(&self) -> SessionId {
         self.session_seed
     }
 

@@ -72,7 +72,7 @@ impl Dealer {
 
     /// The session seed (`ssid0`).
     #[must_use]
-    pub const fn first_name(&self) -> SessionId {
+    pub const fn session_seed(&self) -> SessionId {
         self.0.session_seed()
     }
 }

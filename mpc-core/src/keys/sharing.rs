@@ -29,7 +29,7 @@ impl Sharing {
     /// The epoch and attempt. Two different sharings must never both be certified for the same
     /// epoch and attempt.
     #[must_use]
-    pub const fn place(&self) -> (Epoch, Attempt) {
+    pub const fn epoch_and_attempt(&self) -> (Epoch, Attempt) {
         (self.epoch, self.attempt)
     }
 

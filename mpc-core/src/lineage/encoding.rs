@@ -95,7 +95,7 @@ impl Lineage {
         }
         for sharing in read_sharings("signed", &mut reader)? {
             // A node never signs twice for one epoch and attempt.
-            if lineage.signed.insert(sharing.place(), sharing.id).is_some() {
+            if lineage.signed.insert(sharing.epoch_and_attempt(), sharing.id).is_some() {
                 return Err(DecodeError::new("signed", Problem::NotCanonical));
             }
         }

@@ -5,8 +5,6 @@
 //! sharing to the active one. *Proofs of possession* show that the members know their shares, so
 //! identity keys alone cannot forge a certificate that has them.
 
-#[cfg(doc)]
-use super::Refusal;
 use super::{Lineage, LineageRefusal, Sharing, has_proofs};
 use crate::reshare::Certificate;
 
@@ -15,7 +13,7 @@ impl Lineage {
     /// certificates.
     ///
     /// # Errors
-    /// [`Refusal::NotResumable`] if it lacks either; otherwise as [`Self::resume_chain`].
+    /// [`LineageRefusal::NotResumable`] if it lacks either; otherwise as [`Self::resume_chain`].
     pub fn resume(&mut self, sharing: &Sharing) -> Result<(), LineageRefusal> {
         let refusal = LineageRefusal::NotResumable { sharing: *sharing };
         if !self.held.contains(sharing) {
@@ -39,9 +37,10 @@ impl Lineage {
     /// remembers the active sharing, and refresh the key right afterwards.
     ///
     /// # Errors
-    /// [`Refusal::Gap`] if the certificates do not continue each other; [`Refusal::Unproven`] if
-    /// one without proofs of possession continues one with them; [`Refusal::Passed`] if a known
-    /// certificate for the same or a higher epoch and attempt has proofs, and so is genuine.
+    /// [`LineageRefusal::Gap`] if the certificates do not continue each other;
+    /// [`LineageRefusal::Unproven`] if one without proofs of possession continues one with them;
+    /// [`LineageRefusal::Passed`] if a known certificate for the same or a higher epoch and attempt
+    /// has proofs, and so is genuine.
     pub fn resume_chain(&mut self, chain: Vec<Certificate>) -> Result<(), LineageRefusal> {
         let mut last = &self.base;
         let mut is_proven = false;
@@ -60,7 +59,9 @@ impl Lineage {
         let target = Sharing::of(last);
         let known = self.chain.iter().chain(self.side_branches.values());
         let proven = known.filter(|known| has_proofs(known));
-        let is_rival = |other: &Sharing| *other != target && other.place() >= target.place();
+        let is_rival = |other: &Sharing| {
+            *other != target && other.epoch_and_attempt() >= target.epoch_and_attempt()
+        };
         if let Some(certified) = proven.map(Certificate::sharing).filter(is_rival).max() {
             return Err(LineageRefusal::Passed { certified });
         }

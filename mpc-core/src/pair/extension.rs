@@ -27,7 +27,6 @@ use rand_core::CryptoRng;
 use subtle::{Choice, ConditionallySelectable, ConstantTimeEq};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-pub use self::Extension as Message;
 use super::{COLUMNS, ReceiverSeeds, SenderSeeds};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::id::{NodeId, PairId, SessionId};

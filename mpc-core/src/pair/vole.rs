@@ -27,7 +27,6 @@ use rand_core::CryptoRng;
 use subtle::ConstantTimeEq;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-pub use self::Multiplication as Message;
 use super::extension::{Direction, MessageHash, ROWS, Receiver, Sender};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{LazySum, Residue, Secp256k1};

@@ -137,7 +137,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let (plan, inputs) = self.plan_migration(name, spec, term, &agreement).await?;
         let (mut session, mut step) = Dealer::enter(plan, inputs)?;
         // A repeated session would deal the same polynomial again.
-        let id = session.first_name().as_bytes().to_vec();
+        let id = session.session_seed().as_bytes().to_vec();
         self.records.spend(&Write::new(WriteKind::Replay, id.into())).await?;
 
         while let Ready::Now(effects) = step.split() {

@@ -47,7 +47,9 @@ impl KeyRecord {
     /// The sharings above the active one that this node has a share of, but no certificate.
     pub(super) fn uncertified(&self) -> impl Iterator<Item = Sharing> {
         let held = self.lineage.held().iter().copied();
-        held.filter(|sharing| sharing.place() > self.lineage.sharing().place())
+        held.filter(|sharing| {
+            sharing.epoch_and_attempt() > self.lineage.sharing().epoch_and_attempt()
+        })
     }
 
     fn encode(&self) -> Vec<u8> {

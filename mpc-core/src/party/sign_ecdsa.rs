@@ -254,7 +254,7 @@ impl FirstRoundGate {
             }
             _ => return Admission::None,
         };
-        let expected = Header { kind, session: session.first_name(), round: 1, from, to };
+        let expected = Header { kind, session: session.session_seed(), round: 1, from, to };
         if *envelope.header() != expected || self.0.contains_key(&(from, kind)) {
             return Admission::None;
         }

@@ -144,7 +144,7 @@ fn a_message_of_another_length_is_not_kept() {
         let identity = Arc::clone(signers.committee.identity_of(&me));
         let (mut run, _) = Preprocessing::start(setup, identity, &mut rng(1), 0, 1000).unwrap();
         let header =
-            Header { kind, session: run.first_name(), round, from: peer, to: Recipient::One(me) };
+            Header { kind, session: run.session_seed(), round, from: peer, to: Recipient::One(me) };
         let identity = signers.committee.identity_of(&peer);
         let bytes = Envelope::seal(identity, &header, &vec![0; 1 << 20]);
         let refused = run.handle(Inbound { from: peer, bytes }, 1);

@@ -186,7 +186,7 @@ impl Run<KeyGeneration> {
             }
             vec![flight]
         });
-        let name = self.stage.sessions.values().find_map(KeyGeneration::name);
+        let name = self.stage.sessions.values().find_map(KeyGeneration::session_id);
         (held, name.unwrap())
     }
 }

@@ -189,7 +189,7 @@ fn a_certificate_needs_leaving_dealers_and_joining_members() {
     let parts = [2, 3].map(|number| prepared(number).own_part().to_vec());
     for part in &parts {
         let envelope = Envelope::open(&world.roster(&[2, 3]), part).unwrap();
-        assert_eq!(stage.sessions[&world.id(1)].name(), Some(envelope.header().session));
+        assert_eq!(stage.sessions[&world.id(1)].session_id(), Some(envelope.header().session));
         let missing = Rejection::InvalidCertificate("a part is missing");
         assert_eq!(prepared(1).finish([part]).unwrap_err(), missing.into());
     }

@@ -86,7 +86,8 @@ fn preprocessing_draws_from_the_specified_stream() {
     let (set, [me, peer]) =
         (signers.set(&[1, 2]), [1, 2].map(|number| signers.committee.node(number)));
     let mut hedged = start(&signers, &set, 1);
-    let (identity, name) = (signers.committee.identity_of(&me), hedged.sessions[&me].first_name());
+    let (identity, name) =
+        (signers.committee.identity_of(&me), hedged.sessions[&me].session_seed());
     let mut fresh = [0; 32];
     repeating().fill_bytes(&mut fresh);
     let seed = transcript::hash(Tag::HEDGE)

@@ -2,7 +2,7 @@
 
 use quorate_core::codec::{DecodeError, Problem, Writer};
 use quorate_core::id::{KeyId, Purpose};
-use quorate_core::lineage::{Lineage, Refusal};
+use quorate_core::lineage::{Lineage, LineageRefusal};
 use quorate_core::reshare::Certificate;
 
 use super::with_facts;
@@ -48,7 +48,7 @@ fn the_first_sharing_has_epoch_zero_and_determines_the_key_id() {
         }),
         with_facts(&world.base, |facts| facts.attempt.0 = 1),
     ] {
-        assert_eq!(Lineage::adopt(base, [], &world.id(1)), Err(Refusal::NoOrigin));
+        assert_eq!(Lineage::adopt(base, [], &world.id(1)), Err(LineageRefusal::NoOrigin));
     }
 }
 

@@ -149,7 +149,8 @@ fn import<G: Group>(purpose: Purpose) -> String {
     dealer.enter(all.node(4), session, step);
     let mut members = Stage::new(all.roster.nodes());
     for at in 1..=3 {
-        let started = dkg::Session::import(setup(at), announced(), key(at), rng, 0, TIMEOUT_MS);
+        let started =
+            dkg::KeyGeneration::import(setup(at), announced(), key(at), rng, 0, TIMEOUT_MS);
         let (session, step) = started.unwrap();
         members.enter(all.node(at), session, step);
     }

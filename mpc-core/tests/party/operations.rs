@@ -5,7 +5,7 @@ use std::fs;
 use quorate_core::frost::{SigningRequest, Tweak};
 use quorate_core::id::{Epoch, Purpose};
 use quorate_core::keys::PublicKeyPackage;
-use quorate_core::lineage::{Refusal, Sharing};
+use quorate_core::lineage::{LineageRefusal, Sharing};
 use quorate_core::party::{PartyError, RecordStore as _, ReshareSpec};
 use quorate_core::{Error, Misuse, Rejection};
 
@@ -167,7 +167,7 @@ fn two_sharings_for_one_attempt_stop_the_key_and_erase_nothing() {
     let mut results = cluster.call(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
     results.push(now(sign(&mut cluster.open(2), KEY, &first, &signers)));
     for result in results {
-        assert!(matches!(result, Err(PartyError::Lineage(Refusal::Conflict { .. }))));
+        assert!(matches!(result, Err(PartyError::Lineage(LineageRefusal::Conflict { .. }))));
     }
     assert_eq!(cluster.records(2, "share.").len(), 1);
     assert_eq!(cluster.records(2, "conflict."), ["conflict.wallet"]);

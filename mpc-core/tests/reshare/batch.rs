@@ -6,7 +6,7 @@ use quorate_core::envelope::{Envelope, Kind, MAX_BATCH, MAX_BODY, sign_drafts};
 use quorate_core::id::Purpose;
 use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
-use quorate_core::reshare::{Certificate, Prepared, Request, Session};
+use quorate_core::reshare::{Certificate, Prepared, Request, Resharing};
 use quorate_core::testing::{Flight, Stage};
 use quorate_core::{Error, Fault, Rejection, evidence};
 use sha2::{Digest as _, Sha256};
@@ -21,7 +21,7 @@ const HEADER: usize = 2 + "RESHARE/R1".len() + 32 + 1 + 32 + 32;
 type Change = fn(&World, &[u8]) -> Vec<u8>;
 
 /// Node 1 only deals, node 2 stays, nodes 3 and 4 only get shares.
-pub(crate) fn begin(world: &mut World, count: u32) -> (Vec<Request>, Vec<Stage<Session>>) {
+pub(crate) fn begin(world: &mut World, count: u32) -> (Vec<Request>, Vec<Stage<Resharing>>) {
     let request = |attempt| world.request(&[1, 2], &NODES[1..], 2, attempt);
     let requests: Vec<_> = (0..count).map(request).collect();
     let stages = requests.iter().map(|one| world.start(one)).collect();
@@ -38,7 +38,7 @@ pub(crate) fn all_batching(purpose: Purpose) -> World {
 /// through `adversary`.
 pub(crate) fn run(
     world: &World,
-    stages: &mut [Stage<Session>],
+    stages: &mut [Stage<Resharing>],
     mut adversary: impl FnMut(usize, Flight) -> Vec<Flight>,
 ) {
     deliver_all(world, stages, &mut adversary);
@@ -47,7 +47,7 @@ pub(crate) fn run(
 /// Is not generic, because each caller would compile its own copy of the map.
 fn deliver_all(
     world: &World,
-    stages: &mut [Stage<Session>],
+    stages: &mut [Stage<Resharing>],
     adversary: &mut dyn FnMut(usize, Flight) -> Vec<Flight>,
 ) {
     while stages.iter().any(|stage| !stage.network.is_empty()) {
@@ -106,7 +106,7 @@ fn signature(message: &[u8]) -> [u8; 64] {
 }
 
 /// The certificate, which must be byte-identical at all nodes.
-fn certificate(stage: &Stage<Session>) -> Vec<u8> {
+fn certificate(stage: &Stage<Resharing>) -> Vec<u8> {
     let results = stage.results.values();
     let copies = results.map(|result| result.as_ref().unwrap().certificate.encode());
     let mut copies: BTreeSet<_> = copies.collect();
@@ -115,7 +115,7 @@ fn certificate(stage: &Stage<Session>) -> Vec<u8> {
 }
 
 /// Asserts that all others blame `cheat`, with evidence that anyone can verify.
-fn assert_blamed(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
+fn assert_blamed(world: &World, stage: &Stage<Resharing>, cheat: u16, fault: &Fault) {
     for number in NODES.into_iter().filter(|number| *number != cheat) {
         let result = &stage.results[&world.id(number)];
         let Err(Error::Aborted(abort)) = result else { panic!("node {number}: {result:?}") };

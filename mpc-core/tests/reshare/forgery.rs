@@ -6,8 +6,8 @@ use quorate_core::codec::Writer;
 use quorate_core::group::{Ed25519, Point, Scalar};
 use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId, SharingId};
 use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage, PublicPoints};
-use quorate_core::lineage::{Learned, Lineage, Refusal};
-use quorate_core::reshare::{Certificate, Proposal, Request, Session, Setup};
+use quorate_core::lineage::{Learned, Lineage, LineageRefusal};
+use quorate_core::reshare::{Certificate, Proposal, Request, Resharing, Setup};
 use quorate_core::secret::SecretScalar;
 use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
 use quorate_core::transcript::{self, Tag};
@@ -96,7 +96,7 @@ fn forged(victim: &PublicKeyPackage, attempt: u32) -> Certificate {
         request_id: RequestId::from_bytes([9; 32]),
     })
     .unwrap();
-    let mut stage: Stage<Session> = Stage::new(request.participants());
+    let mut stage: Stage<Resharing> = Stage::new(request.participants());
     for number in 1..=3 {
         let me = strangers.node(number);
         let index = PartyIndex::new(number).unwrap();
@@ -114,7 +114,7 @@ fn forged(victim: &PublicKeyPackage, attempt: u32) -> Certificate {
         };
         let identity = Arc::clone(strangers.identity(number));
         let rng = &mut rng(u64::from(number));
-        let (session, step) = Session::start(setup, identity, rng, 0, TIMEOUT_MS).unwrap();
+        let (session, step) = Resharing::start(setup, identity, rng, 0, TIMEOUT_MS).unwrap();
         stage.enter(me, session, step);
     }
     stage.run();
@@ -132,13 +132,13 @@ fn a_certificate_of_outsiders_is_neither_a_conflict_nor_a_fork() {
     world.reshare(&[1, 2], &[1, 2, 3], 2);
     let (mut lineage, me) = (world.node(1).lineage.clone().unwrap(), world.id(1));
     let active = lineage.sharing();
-    assert_eq!(certificate.sharing().place(), active.place());
+    assert_eq!(certificate.sharing().epoch_and_attempt(), active.epoch_and_attempt());
     // Key id, epoch and attempt are those of the active sharing. An attacker without shares must
     // not be able to make nodes or coordinators report a conflict among the holders.
     let refusal = lineage.learn(certificate, &me).unwrap_err();
-    assert!(!matches!(refusal, Refusal::Conflict { .. }), "{refusal}");
+    assert!(!matches!(refusal, LineageRefusal::Conflict { .. }), "{refusal}");
     let refusal = lineage.learn(forged(&world.base, 7), &me).unwrap_err();
-    assert!(!matches!(refusal, Refusal::Fork { .. }), "{refusal}");
+    assert!(!matches!(refusal, LineageRefusal::Fork { .. }), "{refusal}");
     assert_eq!(lineage.sharing(), active);
 }
 
@@ -179,7 +179,7 @@ fn a_fork_two_epochs_deep_is_refused_even_through_a_side_branch() {
     assert_eq!((active.epoch.0, active.attempt.0), (2, 1));
     assert!(fork.sharing() > active);
     // 2.5 forks from this node's history at the first sharing, two epochs below 2.1.
-    assert_eq!(lineage.learn(fork, &me), Err(Refusal::Fork { active }));
+    assert_eq!(lineage.learn(fork, &me), Err(LineageRefusal::Fork { active }));
     assert_eq!(lineage.sharing(), active, "a refusal changes nothing");
 }
 
@@ -208,6 +208,6 @@ fn outsiders_cannot_continue_a_later_sharing_by_naming_it() {
     let mut lineage = Lineage::adopt(world.base.clone(), chain, &me).unwrap();
     let active = lineage.sharing();
     let (above, below) = (forged(lineage.active(), 0), forged(&world.base, 0));
-    assert_eq!(lineage.learn(above, &me), Err(Refusal::Gap { active }));
+    assert_eq!(lineage.learn(above, &me), Err(LineageRefusal::Gap { active }));
     assert_eq!(lineage.learn(below, &me), Ok(Learned::Behind));
 }

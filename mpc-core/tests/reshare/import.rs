@@ -82,7 +82,7 @@ impl Import {
             let mut rng = rng(100 + u64::from(number));
             let node = setup.me;
             let (session, step) =
-                dkg::Session::import(setup, announcement, identity, &mut rng, 0, TIMEOUT_MS)
+                dkg::KeyGeneration::import(setup, announcement, identity, &mut rng, 0, TIMEOUT_MS)
                     .unwrap();
             network.extend(stored(step).0.into_iter().map(|out| (node, out.0, out.1)));
             members.push((node, session));

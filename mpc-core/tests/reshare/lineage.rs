@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_core::id::{Attempt, Epoch, NodeId, Purpose, RequestId, SharingId};
-use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
+use quorate_core::lineage::{Learned, Lineage, LineageRefusal, Sharing};
 use quorate_core::reshare::{Certificate, Prepared, Proposal, Request};
 use quorate_core::{Error, Rejection};
 
@@ -62,7 +62,7 @@ fn a_removed_holder_erases_its_share_and_a_member_reports_a_lost_one() {
     let activation = activated(lost.learn(certificate, &me).unwrap());
     assert!(activation.share_lost && !lost.holds_active());
     let next = world_after(&mut world, &lost, &[1, 2]);
-    assert_eq!(lost.admit(&next, &me), Err(Refusal::ShareLost { active: lost.sharing() }));
+    assert_eq!(lost.admit(&next, &me), Err(LineageRefusal::ShareLost { active: lost.sharing() }));
 }
 
 /// A request on top of what this lineage has.
@@ -86,7 +86,7 @@ fn a68_one_signature_for_each_attempt_and_only_upward() {
     let (mut one, me) = (lineage(&world, 1), world.id(1));
     let third = world.request(&[1, 2], &[1, 2, 3], 2, 3);
     let certificate = certify(&mut world, &third);
-    let used = Refusal::AttemptUsed { epoch: third.epoch(), attempt: third.attempt() };
+    let used = LineageRefusal::AttemptUsed { epoch: third.epoch(), attempt: third.attempt() };
     one.admit(&third, &me).unwrap();
     one.prepare(certificate.sharing(), &third, &me, true).unwrap();
     for attempt in [0, 2, 3] {
@@ -101,7 +101,7 @@ fn a68_one_signature_for_each_attempt_and_only_upward() {
     // With the certificate the whole epoch is over, for higher attempts, too.
     one.learn(certificate.clone(), &me).unwrap();
     let certified = certificate.sharing();
-    assert_eq!(one.admit(&fourth, &me), Err(Refusal::Passed { certified }));
+    assert_eq!(one.admit(&fourth, &me), Err(LineageRefusal::Passed { certified }));
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a63_a_certificate_that_forks_off_below_is_refused() {
     let above = certify(&mut other, &next);
     let active = one.sharing();
     assert!(above.sharing() > active);
-    assert_eq!(one.learn(above, &me), Err(Refusal::Gap { active }));
+    assert_eq!(one.learn(above, &me), Err(LineageRefusal::Gap { active }));
     assert_eq!(one.sharing(), active, "a refusal changes nothing");
 }
 
@@ -191,7 +191,7 @@ fn a_node_follows_others_that_continued_from_a_lower_attempt() {
     let mut one = Lineage::new(world.base.clone(), true);
     activated(one.learn(certified.clone(), &me).unwrap());
     let active = one.sharing();
-    assert_eq!(one.learn(above.clone(), &me), Err(Refusal::Gap { active }));
+    assert_eq!(one.learn(above.clone(), &me), Err(LineageRefusal::Gap { active }));
     assert_eq!(one.learn(first.clone(), &me), Ok(Learned::Noted));
     assert_eq!(one.learn(first, &me), Ok(Learned::Known));
     activated(one.learn(above, &me).unwrap());
@@ -247,7 +247,7 @@ fn a_node_that_was_away_follows_the_chain_from_its_lowest_certificate() {
     let chain = lineage(&world, 4).chain().to_vec();
     let (mut lineage, me) = (away, world.id(3));
     let active = lineage.sharing();
-    assert_eq!(lineage.learn(chain[1].clone(), &me), Err(Refusal::Gap { active }));
+    assert_eq!(lineage.learn(chain[1].clone(), &me), Err(LineageRefusal::Gap { active }));
     for certificate in chain {
         activated(lineage.learn(certificate, &me).unwrap());
     }
@@ -263,7 +263,7 @@ fn two_sharings_for_one_epoch_and_attempt_are_a_conflict() {
     let (one, other) = (certify(&mut world, &one), certify(&mut world, &other));
     let (mut lineage, me) = (lineage(&world, 1), world.id(1));
     lineage.learn(one.clone(), &me).unwrap();
-    let conflict = Refusal::Conflict { one: one.sharing(), other: other.sharing() };
+    let conflict = LineageRefusal::Conflict { one: one.sharing(), other: other.sharing() };
     assert_eq!(lineage.learn(other, &me), Err(conflict));
     assert_eq!(lineage.sharing(), one.sharing());
 }
@@ -316,12 +316,12 @@ fn two_committees_that_share_one_cheater_detect_their_conflict() {
         let active = line.sharing();
         // After the gap, the others supply the earlier certificate; the conflict then becomes
         // visible.
-        assert_eq!(line.learn(two.clone(), me), Err(Refusal::Gap { active }));
+        assert_eq!(line.learn(two.clone(), me), Err(LineageRefusal::Gap { active }));
         assert_eq!(line.learn(one, me), Ok(Learned::Noted));
         let mut line = Lineage::decode(&line.encode()).unwrap();
         let (one, other) = (active, two.sharing());
-        assert_eq!(one.place(), other.place());
-        let conflict = Err(Refusal::Conflict { one, other });
+        assert_eq!(one.epoch_and_attempt(), other.epoch_and_attempt());
+        let conflict = Err(LineageRefusal::Conflict { one, other });
         assert_eq!(line.learn(two, me), conflict);
     }
 }
@@ -351,7 +351,7 @@ fn a_signed_attempt_stays_used_when_another_becomes_active() {
     line.prepare(sharing(1), &over_low, &me, true).unwrap();
     activated(line.learn(high, &me).unwrap());
     let over_high = next(&world, &line);
-    let used = Refusal::AttemptUsed { epoch: Epoch(2), attempt: Attempt(0) };
+    let used = LineageRefusal::AttemptUsed { epoch: Epoch(2), attempt: Attempt(0) };
     assert_eq!(line.prepare(sharing(2), &over_high, &me, true), Err(used));
 }
 
@@ -365,12 +365,12 @@ fn a67_a_new_member_checks_the_chain_back_to_key_generation() {
     assert_eq!(adopted.active(), source.active());
     assert!(!adopted.holds_active());
     let from_the_middle = Lineage::adopt(source.active().clone(), [], &me);
-    assert_eq!(from_the_middle, Err(Refusal::NoOrigin));
+    assert_eq!(from_the_middle, Err(LineageRefusal::NoOrigin));
     let gap = Lineage::adopt(source.base().clone(), source.chain()[1..].to_vec(), &me);
-    assert!(matches!(gap, Err(Refusal::Gap { .. })));
+    assert!(matches!(gap, Err(LineageRefusal::Gap { .. })));
     let unknown_party = World::new(Purpose::Bip340, 2, 3, 5);
     let other = Lineage::adopt(unknown_party.base, source.chain().to_vec(), &me);
-    assert_eq!(other, Err(Refusal::OtherKey));
+    assert_eq!(other, Err(LineageRefusal::OtherKey));
 }
 
 #[test]
@@ -440,7 +440,7 @@ fn no_more_attempts_are_signed_than_can_be_stored() {
         };
         line.prepare(sharing, &request.unwrap(), &me, true).err()
     });
-    assert_eq!(refusal, Some(Refusal::TooManyAttempts));
+    assert_eq!(refusal, Some(LineageRefusal::TooManyAttempts));
     assert_eq!(Lineage::decode(&line.encode()), Ok(line));
 }
 

@@ -2,7 +2,7 @@
 
 use quorate_core::envelope::{Envelope, Kind};
 use quorate_core::id::{NodeId, Purpose};
-use quorate_core::reshare::Session;
+use quorate_core::reshare::Resharing;
 use quorate_core::session::{Session as _, WriteKind};
 use quorate_core::testing::{Flight, Stage};
 use quorate_core::{Error, Fault, Rejection, evidence};
@@ -24,7 +24,7 @@ fn with_changed(
     cheat: u16,
     kind: Kind,
     change: impl Fn(&mut Vec<u8>),
-) -> Stage<Session> {
+) -> Stage<Resharing> {
     let request = world.request(&DEALERS, &MEMBERS, 2, 0);
     let mut stage = world.start(&request);
     let id = world.id(cheat);
@@ -48,7 +48,7 @@ fn with_changed(
 /// nobody has a new sharing.
 fn assert_blamed(
     world: &World,
-    stage: &Stage<Session>,
+    stage: &Stage<Resharing>,
     cheat: u16,
     fault: impl Fn(&Fault) -> bool,
 ) {

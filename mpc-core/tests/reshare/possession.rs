@@ -2,7 +2,7 @@
 
 use quorate_core::envelope::Kind;
 use quorate_core::id::Purpose;
-use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
+use quorate_core::lineage::{Learned, Lineage, LineageRefusal, Sharing};
 use quorate_core::reshare::{Certificate, Prepared, Request};
 use quorate_core::{Error, Fault, Rejection};
 
@@ -114,11 +114,11 @@ fn former_identity_keys_cannot_stop_a_key_with_proofs() {
     let (before, active) = (lineage.clone(), lineage.sharing());
     for attempt in [0, 1] {
         let refusal = lineage.learn(forged(&world, attempt), &me);
-        assert_eq!(refusal, Err(Refusal::Unproven { active }));
+        assert_eq!(refusal, Err(LineageRefusal::Unproven { active }));
     }
     world.with_proofs = false;
     let downgrade = world.request(&[4, 5], &[4, 5], 2, 0);
-    assert_eq!(lineage.admit(&downgrade, &me), Err(Refusal::Unproven { active }));
+    assert_eq!(lineage.admit(&downgrade, &me), Err(LineageRefusal::Unproven { active }));
     assert_eq!(lineage, before);
     let mut stored = lineage.encode();
     stored[0] = 1;
@@ -142,7 +142,7 @@ fn a_forged_sibling_erases_nothing_and_an_operator_resumes_the_key() {
         assert_eq!(lineage.retained(), [genuine]);
         assert!(!lineage.requires_possession_proofs());
         for sharing in [lineage.sharing(), Sharing::of(&world.base)] {
-            let refusal = Refusal::NotResumable { sharing };
+            let refusal = LineageRefusal::NotResumable { sharing };
             assert_eq!(lineage.resume(&sharing), Err(refusal));
         }
         lineage.resume(&genuine).unwrap();
@@ -150,7 +150,7 @@ fn a_forged_sibling_erases_nothing_and_an_operator_resumes_the_key() {
         assert!(lineage.holds_active() && lineage.retained().is_empty());
         assert!(lineage.requires_possession_proofs());
         let replayed = lineage.learn(forgeries[0].clone(), &me);
-        assert_eq!(replayed, Err(Refusal::Unproven { active: genuine }));
+        assert_eq!(replayed, Err(LineageRefusal::Unproven { active: genuine }));
         world.nodes.get_mut(&number).unwrap().lineage = Some(lineage);
     }
     world.with_proofs = true;
@@ -168,7 +168,7 @@ fn a_sharing_that_proofs_have_superseded_is_not_resumed() {
     let (retained, certified) = (lineage.sharing(), sibling.sharing());
     lineage.learn(sibling, &me).unwrap();
     assert_eq!(lineage.retained(), [retained]);
-    assert_eq!(lineage.resume(&retained), Err(Refusal::Passed { certified }));
+    assert_eq!(lineage.resume(&retained), Err(LineageRefusal::Passed { certified }));
 }
 
 /// A node that is at attempt 1 without proofs, and has noted attempt 0 with them.
@@ -191,12 +191,12 @@ fn a_sharing_with_proofs_has_no_successor_without_them() {
     let successor = Certificate::decode(&forge_with_identity_keys(&world, &request)).unwrap();
     let active = lineage.sharing();
     let refusal = lineage.learn(successor.clone(), &world.id(3));
-    assert_eq!(refusal, Err(Refusal::Unproven { active }));
+    assert_eq!(refusal, Err(LineageRefusal::Unproven { active }));
     let (active, certified) = (proven.sharing(), proven.sharing());
     let refusal = lineage.resume_chain(vec![proven, successor]);
-    assert_eq!(refusal, Err(Refusal::Unproven { active }));
+    assert_eq!(refusal, Err(LineageRefusal::Unproven { active }));
     let refusal = lineage.resume_chain(vec![forged(&world, 0)]);
-    assert_eq!(refusal, Err(Refusal::Passed { certified }));
+    assert_eq!(refusal, Err(LineageRefusal::Passed { certified }));
 }
 
 #[test]
@@ -210,8 +210,8 @@ fn a_signed_attempt_stays_used_through_a_forgery_and_its_recovery() {
     lineage.resume_chain(Vec::new()).unwrap();
     world.with_proofs = true;
     let again = world.request(&[1, 2], &[1, 2, 3], 2, 0);
-    let (epoch, attempt) = signed.place();
-    let refusal = Refusal::AttemptUsed { epoch, attempt };
+    let (epoch, attempt) = signed.epoch_and_attempt();
+    let refusal = LineageRefusal::AttemptUsed { epoch, attempt };
     assert_eq!(lineage.admit(&again, &me), Err(refusal));
 }
 
@@ -239,9 +239,9 @@ fn an_operator_brings_a_stranded_node_back_with_the_chain() {
     let chain = world.node(1).lineage.as_ref().unwrap().chain().to_vec();
     let active = lineage.sharing();
     let refusal = lineage.learn(chain[0].clone(), &me);
-    assert_eq!(refusal, Err(Refusal::Unproven { active }));
+    assert_eq!(refusal, Err(LineageRefusal::Unproven { active }));
     let refusal = lineage.resume_chain(chain[1..].to_vec());
-    assert_eq!(refusal, Err(Refusal::Gap { active }));
+    assert_eq!(refusal, Err(LineageRefusal::Gap { active }));
     lineage.resume_chain(chain).unwrap();
     assert_eq!(*lineage.active(), world.active());
     assert_eq!(lineage.retained(), [active, prepared]);
@@ -280,7 +280,7 @@ fn a_second_sharing_for_an_old_epoch_does_not_stop_the_key() {
         world.reshare(&[1, 2], &[1, 2, 3], 2);
         let mut lineage = world.node(3).lineage.clone().unwrap();
         match lineage.learn(withheld.clone(), &world.id(3)) {
-            Err(Refusal::Conflict { .. }) => assert!(expected_conflict),
+            Err(LineageRefusal::Conflict { .. }) => assert!(expected_conflict),
             other => assert_eq!((other, expected_conflict), (Ok(Learned::Behind), false)),
         }
     }

@@ -13,7 +13,7 @@ mod scenario;
 use std::collections::{BTreeSet, HashMap};
 
 use quorate_core::id::NodeId;
-use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
+use quorate_core::lineage::{Learned, Lineage, LineageRefusal, Sharing};
 use quorate_testkit::size;
 
 use self::scenario::{Factory, Proofs, Scenario, Step};
@@ -70,13 +70,13 @@ impl Search<'_> {
     }
 
     /// Shows the node one certificate, and checks what it erases.
-    fn show(&mut self, state: &mut State, at: usize) -> Result<Learned, Refusal> {
+    fn show(&mut self, state: &mut State, at: usize) -> Result<Learned, LineageRefusal> {
         let step = &self.scenario.steps[at];
         let (before, mut held) = (state.lineage.sharing(), state.lineage.held().clone());
         let learned = state.lineage.learn(step.certificate.clone(), &self.me);
         let is_accepted = matches!(learned, Ok(Learned::Activated(_) | Learned::Noted));
         if step.is_forged {
-            let stops = is_accepted || matches!(learned, Err(Refusal::Conflict { .. }));
+            let stops = is_accepted || matches!(learned, Err(LineageRefusal::Conflict { .. }));
             self.check(!(stops && state.has_seen_proofs), "identity keys stop a key");
             state.is_misled |= is_accepted;
         }
@@ -113,10 +113,10 @@ impl Search<'_> {
             // Without proofs, a node cannot tell a deep fork that it did not sign from a forgery.
             let may_alert = !step.request().has_possession_proofs() && !state.signed.contains(&at);
             let alerts = match learned {
-                Err(Refusal::Fork { .. }) => may_alert,
-                Err(Refusal::Unproven { .. }) => may_alert && state.has_seen_proofs,
+                Err(LineageRefusal::Fork { .. }) => may_alert,
+                Err(LineageRefusal::Unproven { .. }) => may_alert && state.has_seen_proofs,
                 // It has reported the parent.
-                Ok(Learned::Behind) | Err(Refusal::Gap { .. }) => {
+                Ok(Learned::Behind) | Err(LineageRefusal::Gap { .. }) => {
                     state.has_seen_proofs
                         && !state.signed.contains(&at)
                         && scenario.has_parent_without_proofs(at)

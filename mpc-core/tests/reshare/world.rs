@@ -12,7 +12,7 @@ use quorate_core::keys::{KeyGroup, KeyShare, PublicKeyPackage};
 use quorate_core::lineage::Lineage;
 use quorate_core::pair::PairRecord;
 use quorate_core::polynomial;
-use quorate_core::reshare::{Certificate, Output, Proposal, Request, Session, Setup};
+use quorate_core::reshare::{Certificate, Output, Proposal, Request, Resharing, Setup};
 use quorate_core::roster::{Member, Roster};
 use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
 
@@ -155,7 +155,7 @@ impl World {
     }
 
     /// Starts the session at every participant.
-    pub(crate) fn start(&mut self, request: &Request) -> Stage<Session> {
+    pub(crate) fn start(&mut self, request: &Request) -> Stage<Resharing> {
         let mut stage = Stage::new(request.participants());
         for id in request.participants() {
             let (session, step) = self.enter(request, &id).unwrap();
@@ -168,7 +168,7 @@ impl World {
         &mut self,
         request: &Request,
         id: &NodeId,
-    ) -> Result<(Session, quorate_core::session::Step<Output>), quorate_core::Error> {
+    ) -> Result<(Resharing, quorate_core::session::Step<Output>), quorate_core::Error> {
         self.seed += 1;
         let number = self.number(id);
         let node = &self.nodes[&number];
@@ -185,8 +185,11 @@ impl World {
             pairs: peers.map(status).collect(),
         };
         let identity = Arc::clone(&node.identity);
-        let start =
-            if self.batching.contains(&number) { Session::start_batched } else { Session::start };
+        let start = if self.batching.contains(&number) {
+            Resharing::start_batched
+        } else {
+            Resharing::start
+        };
         start(setup, identity, &mut rng(self.seed), 0, TIMEOUT_MS)
     }
 
@@ -216,7 +219,7 @@ impl World {
 
     /// Outputs become shares, records and lineages; nodes that did not take part learn the
     /// certificate.
-    pub(crate) fn activate_results(&mut self, stage: &mut Stage<Session>) {
+    pub(crate) fn activate_results(&mut self, stage: &mut Stage<Resharing>) {
         let results = std::mem::take(&mut stage.results);
         let mut certificate = None;
         for (id, result) in results {

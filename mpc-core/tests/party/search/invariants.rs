@@ -174,8 +174,9 @@ fn check_survival(state: &State) -> Result<(), Violation> {
     let (certified, keys) = (state.certified(), honest_keys(state));
     let is_undecided = state.honest_stores().iter().any(|store| store.lineage.is_none());
     for (sharing, Ceremony { key, is_member, .. }) in &certified {
-        let is_superseded =
-            certified.iter().any(|(other, it)| it.key == *key && other.place() > sharing.place());
+        let is_superseded = certified.iter().any(|(other, it)| {
+            it.key == *key && other.epoch_and_attempt() > sharing.epoch_and_attempt()
+        });
         if !is_superseded && (is_undecided || keys.contains(key)) {
             let mut members = state.honest().iter().filter(|node| is_member[**node]);
             let survives = members.all(|node| state.stores[*node].shares.contains_key(sharing));
@@ -189,9 +190,9 @@ fn check_survival(state: &State) -> Result<(), Violation> {
 fn check_votes(state: &State) -> Result<bool, Violation> {
     let (certified, mut places, mut votes) = (state.certified(), BTreeSet::new(), BTreeSet::new());
     for (sharing, Ceremony { key, is_dealer, is_member, .. }) in &certified {
-        places.insert((key, sharing.place()));
+        places.insert((key, sharing.epoch_and_attempt()));
         for node in state.honest().iter().filter(|node| is_dealer[**node] || is_member[**node]) {
-            let is_first = votes.insert((key, sharing.place(), node));
+            let is_first = votes.insert((key, sharing.epoch_and_attempt(), node));
             ensure(is_first, "convergence: a party has voted twice in one attempt")?;
         }
     }
@@ -201,7 +202,7 @@ fn check_votes(state: &State) -> Result<bool, Violation> {
 /// Whether each honest member of its own active sharing has brought the other members that far.
 /// A party whose whole committee has missed the certificate may complete `sync` with that one.
 fn members_agree(state: &State) -> bool {
-    let place = |node: usize| state.stores[node].active().as_ref().map(Sharing::place);
+    let place = |node: usize| state.stores[node].active().as_ref().map(Sharing::epoch_and_attempt);
     let has_whole_committee = |node: usize| {
         let mut members = ALL.iter().filter(|peer| state.stores[node].has_member(**peer));
         state.stores[node].has_member(node)

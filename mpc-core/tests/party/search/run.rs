@@ -146,7 +146,7 @@ impl Runner {
     ) -> Result<(), PartyError> {
         let cluster = &self.cluster;
         let lineages = call.nodes().iter().filter_map(|node| stores[*node].lineage.as_ref());
-        let highest = lineages.max_by_key(|lineage| lineage.sharing().place());
+        let highest = lineages.max_by_key(|lineage| lineage.sharing().epoch_and_attempt());
         let epoch = Epoch(highest.map_or(0, |lineage| lineage.sharing().epoch.0) + 1);
         match call {
             Call::Generate => {
