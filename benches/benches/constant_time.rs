@@ -120,12 +120,12 @@ impl Setup {
         SenderSeeds::new(delta.to_le_bytes(), seeds)
     }
 
-    fn receive(&self, choices: &[u8; 112]) -> (extension::Receiver, extension::Message) {
+    fn receive(&self, choices: &[u8; 112]) -> (extension::Receiver, extension::Extension) {
         let mut script = Script::default().then(choices);
         extension::receive(&self.receiver(), &self.nonce, &self.direction, &mut script)
     }
 
-    fn send(&self, seeds: &SenderSeeds, message: &extension::Message) -> extension::Sender {
+    fn send(&self, seeds: &SenderSeeds, message: &extension::Extension) -> extension::Sender {
         extension::send(seeds, &self.nonce, &self.direction, message).expect("an honest receiver")
     }
 

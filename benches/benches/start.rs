@@ -20,7 +20,7 @@ use quorate_policy::chain::Address;
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, NodeEntry};
 use quorate_policy::id::ClusterId;
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
-use quorate_signer_node::clock::{Clock, Reading};
+use quorate_signer_node::clock::{Clock, ClockSample};
 use quorate_signer_node::config::{ClockLimits, Unlock};
 use quorate_signer_node::init::create_store;
 use quorate_signer_node::seal::{Owner, Secret};
@@ -95,7 +95,7 @@ fn add_addresses(folder: &Path, entries: u32) {
             let v1::Record { document, statements: signatures } = (&record).into();
             let install = v1::InstallPolicy { document, signatures };
             let body = Some(coordinator_frame::Body::InstallPolicy(install));
-            let frame = v1::CoordinatorFrame { version: engine.version(), call_id: 1, body };
+            let frame = v1::CoordinatorFrame { version: quorate_signer_node::engine::FRAME_VERSION, call_id: 1, body };
             let answer = engine.call(frame).await.and_then(|frame| frame.body);
             assert!(matches!(answer, Some(node_frame::Body::PolicyState(_))), "{answer:?}");
         }
@@ -152,9 +152,9 @@ fn config(folder: &Path) -> Config {
 }
 
 /// Returns both clock values at `days` after the first day.
-const fn time(days: u64) -> Reading {
+const fn time(days: u64) -> ClockSample {
     let passed = days.saturating_mul(DAY_MS);
-    Reading::new(FIRST_DAY.saturating_add(passed), passed, [1; 16])
+    ClockSample::new(FIRST_DAY.saturating_add(passed), passed, [1; 16])
 }
 
 /// Writes the payments of a range of days, then runs a node until all have expired.

@@ -13,7 +13,7 @@ use quorate_coordinator_store::store::{
 };
 use quorate_core::roster::Roster;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{convert::reshare::roster_of, bounded};
+use quorate_proto::{bounded, convert::reshare::roster_of};
 use tokio::{net::TcpListener, sync::oneshot};
 
 use self::service::Service;

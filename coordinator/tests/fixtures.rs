@@ -5,7 +5,13 @@ use std::path::Path;
 
 use quorate_cluster_testkit::cluster::{CLUSTER, now_ms};
 use quorate_cluster_testkit::people::{machine_table, person_tables, sign_intent};
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, intent::Intent, payload::TransferIntent, solana::{Version, build}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    intent::Intent,
+    payload::TransferIntent,
+    solana::{Version, build},
+};
 use quorate_proto::v1;
 
 const PAYEE: Address = Address::from_bytes([9; 32]);

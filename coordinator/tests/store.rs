@@ -25,9 +25,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use coordinator::store::transfers::TransferStore;
 use coordinator::state::Event;
 use coordinator::store::postgres::Address as Database;
+use coordinator::store::transfers::TransferStore;
 use coordinator::store::{
     Case, Decision, Judge, Judgement, Move, NewRequest, Postgres, Release, RequestId, Sqlite, Store,
 };

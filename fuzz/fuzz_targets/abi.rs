@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quorate_policy::ethereum::abi::{AbiError, decode as decode_abi};
 use quorate_policy::calls::signature::Signature;
+use quorate_policy::ethereum::abi::{AbiError, decode as decode_abi};
 
 fuzz_target!(|bytes: &[u8]| {
     let mut parts = bytes.splitn(2, |byte| *byte == b'\n');

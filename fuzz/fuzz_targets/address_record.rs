@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quorate_policy::records::addresses::{AddressRecord, warnings};
 use quorate_policy::document::address_book::record::RecordKind;
+use quorate_policy::records::addresses::{AddressRecord, warnings};
 
 fuzz_target!(|bytes: &[u8]| {
     let record = match AddressRecord::parse(bytes) {

@@ -15,7 +15,11 @@ use quorate_coordinator_web::fuzzing::{self as web, ListPosition, Problem, Query
 use quorate_coordinator_web::statement::PeriodInput;
 use quorate_device::fuzzing::{self as device, Guardian, Guardians, Item, Scheme};
 use quorate_policy::records::addresses::{EntryId, EntryState};
-use quorate_policy::{id::ClusterId, intent::SignedIntent, time::{instant::parse_instant, format_utc}};
+use quorate_policy::{
+    id::ClusterId,
+    intent::SignedIntent,
+    time::{format_utc, instant::parse_instant},
+};
 use quorate_relayer::parse_gate_question;
 use serde_json::{Value, json};
 

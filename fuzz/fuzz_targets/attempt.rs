@@ -19,8 +19,8 @@ use quorate_fuzz::attempts::{
 };
 use quorate_fuzz::tron::{Raw, TransferContract, TriggerSmartContract, canonical};
 use quorate_policy::evaluate::Verdict;
-use quorate_policy::solana::attempt::SolanaOptions;
 use quorate_policy::solana::TokenProgram;
+use quorate_policy::solana::attempt::SolanaOptions;
 
 /// Solana's fee for one signature.
 const SIGNATURE_LAMPORTS: u128 = 5_000;

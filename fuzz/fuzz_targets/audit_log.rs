@@ -11,7 +11,10 @@ use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_audit::export::Format;
-use quorate_audit::{Checkpoint, Cosignature, Cursor, AuditEntry, Log, LogKey, MAX_ENTRY, Offer, Options, Proof, PublicKey, Reader, IndexedEntry, Trust, Witness};
+use quorate_audit::{
+    AuditEntry, Checkpoint, Cosignature, Cursor, IndexedEntry, Log, LogKey, MAX_ENTRY, Offer,
+    Options, Proof, PublicKey, Reader, Trust, Witness,
+};
 use quorate_core::identity::IdentityKey;
 use tempfile::TempDir;
 

@@ -12,8 +12,8 @@ use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::bitcoin::slim;
 use quorate_policy::chain::{Chain, Family, Network, implementation};
-use quorate_policy::payload::PayloadKind;
 use quorate_policy::message::is_message;
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::transaction::{Scheme, assemble, decode};
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);

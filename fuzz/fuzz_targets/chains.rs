@@ -8,9 +8,9 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::chain::{Address, Chain, families};
-use quorate_policy::payload::PayloadKind;
 use quorate_policy::family::FamilyInfo;
 use quorate_policy::message::is_message;
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::transaction::{AssembleError, RootKey, Scheme, WalletKeys, assemble, decode};
 use quorate_policy::transaction_hash::transaction_hash;
 

@@ -51,18 +51,18 @@ fuzz_target!(|bytes: &[u8]| {
     ceremony::assert_stays_ended(rehearsal, &mut run);
 });
 
-fn start(purpose: Purpose) -> Stage<dkg::Session> {
+fn start(purpose: Purpose) -> Stage<dkg::KeyGeneration> {
     let mut simulator = Simulator::start_with(committee().clone(), purpose, THRESHOLD, 5);
     std::mem::replace(&mut *simulator, Stage::new([]))
 }
 
-fn deliver_all(run: &mut Stage<dkg::Session>) {
+fn deliver_all(run: &mut Stage<dkg::KeyGeneration>) {
     while let Some(flight) = run.network.pop_front() {
         ceremony::deliver(run, flight);
     }
 }
 
-fn check_outcome(cast: &Participants<'_>, run: &Stage<dkg::Session>, faults: InjectedFaults) {
+fn check_outcome(cast: &Participants<'_>, run: &Stage<dkg::KeyGeneration>, faults: InjectedFaults) {
     let outputs = cast.check_outcome(run, faults);
     let Some((_, first)) = outputs.first() else {
         return;

@@ -11,13 +11,13 @@ use quorate_fuzz::approval;
 use quorate_fuzz::wallet::Keys;
 use quorate_policy::chain::{Chain, Family, implementation};
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::document::Document;
-use quorate_policy::payload::PayloadKind;
 use quorate_policy::context::{DecodeContext, SummaryVersion};
-use quorate_policy::family::WalletRef;
 use quorate_policy::decode::context::decode_context;
 use quorate_policy::decode::request::decode_payload;
+use quorate_policy::document::Document;
+use quorate_policy::family::WalletRef;
 use quorate_policy::message::is_message;
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::transaction::{Hash, Scheme, Transaction, assemble, decode};
 
 /// The chains of the seeds, and three whose coin is also a token.

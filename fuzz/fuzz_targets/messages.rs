@@ -9,11 +9,11 @@ use quorate_fuzz::approval;
 use quorate_fuzz::wallet::Keys;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Chain, Network};
-use quorate_policy::document::Document;
 use quorate_policy::context::{DecodeContext, SummaryVersion};
-use quorate_policy::family::WalletRef;
 use quorate_policy::decode::context::decode_context;
 use quorate_policy::decode::request::decode_payload;
+use quorate_policy::document::Document;
+use quorate_policy::family::WalletRef;
 use quorate_policy::message::{is_message, typed};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, assemble, decode};
 

@@ -81,10 +81,12 @@ fn climb(tree: &Tree, script: &mut Script<'_>) {
                 let gone = held.iter().filter(|one| !lineage.held().contains(one));
                 let gone: Vec<Sharing> = gone.copied().collect();
                 if let Ok(Learned::Activated(activation)) = learned {
-                    assert!(activation.now.place() > before.place());
+                    assert!(activation.now.epoch_and_attempt() > before.epoch_and_attempt());
                     assert_eq!(activation.now, lineage.sharing());
                     assert_eq!(activation.erase, gone);
-                    let lower = |one: &Sharing| one.place() < activation.now.place();
+                    let lower = |one: &Sharing| {
+                        one.epoch_and_attempt() < activation.now.epoch_and_attempt()
+                    };
                     assert!(gone.iter().all(lower), "a share above the active one");
                     assert_eq!(activation.member, certificate.request().is_member(&me));
                 } else {

@@ -7,7 +7,7 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use quorate_core::reshare::{Request, Session};
+use quorate_core::reshare::{Request, Resharing};
 use quorate_core::testing::Stage;
 use quorate_fuzz::adversary::InjectedFaults;
 use quorate_fuzz::ceremony::{self, Layout, ONE_LIE, Rehearsal};
@@ -44,7 +44,7 @@ fuzz_target!(|bytes: &[u8]| {
     ceremony::assert_stays_ended(rehearsal, &mut run);
 });
 
-fn start(request: &Request) -> Stage<Session> {
+fn start(request: &Request) -> Stage<Resharing> {
     let shares = sharings::shares(request.active().purpose());
     sharings::start(request, &shares, &PairSetups::new(), &[], 5)
 }

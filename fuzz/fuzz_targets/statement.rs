@@ -5,10 +5,10 @@
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::statement::batch::{challenge_of, is_batched};
-use quorate_policy::records::certificate::Certificate;
 use quorate_policy::reading::NodeSummary;
 use quorate_policy::records::GovernanceAttestation;
+use quorate_policy::records::certificate::Certificate;
+use quorate_policy::statement::batch::{challenge_of, is_batched};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::token::Token;
 

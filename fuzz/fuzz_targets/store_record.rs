@@ -23,7 +23,7 @@ fn vault() -> &'static Vault {
 fn check_key_sync(bytes: &[u8]) {
     if let Ok(query) = KeyQuery::decode(bytes) {
         // The caller has checked the first two bytes.
-        assert_eq!(query.encode(Some(u32::MAX))[2..], bytes[2..]);
+        assert_eq!(query.encode()[2..], bytes[2..]);
     }
     if let Ok(page) = KeyPage::decode(bytes) {
         let is_valid = page.entries.iter().all(|entry| entry.len() == 64);

@@ -6,10 +6,10 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::chain::{Chain, families};
-use quorate_policy::transfers::closing::ClosingCommitment;
-use quorate_policy::solana::marker::Marker;
 use quorate_policy::payload::{Payload, RoundEnd, RoundKey, SignedObservation, transaction_of};
+use quorate_policy::solana::marker::Marker;
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, decode};
+use quorate_policy::transfers::closing::ClosingCommitment;
 use quorate_proto::non_signing::NonSigningSubject;
 
 fn check_summary(payload: &Payload, raw: &[u8], chain: Chain, keys: &dyn WalletKeys, path: &[u32]) {
@@ -38,9 +38,6 @@ fuzz_target!(|raw: &[u8]| {
     }
     if let Ok(key) = RoundKey::parse(&String::from_utf8_lossy(raw)) {
         assert_eq!(key.to_string().as_bytes(), raw);
-    }
-    if let Ok(subject) = NonSigningSubject::decode(raw) {
-        assert_eq!(subject.encode(), raw);
     }
     if let Some(marker) = Marker::from_seed(raw) {
         assert_eq!(marker.seed().as_bytes(), raw);

@@ -10,8 +10,8 @@ use quorate_fuzz::tron::{Raw, TransferContract, canonical};
 use quorate_fuzz::wallet::Keys;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Chain, Kind, implementation};
-use quorate_policy::payload::PayloadKind;
 use quorate_policy::message::is_message;
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::transaction::{Hash, Scheme, decode};
 
 static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys::new(Scheme::Ecdsa));

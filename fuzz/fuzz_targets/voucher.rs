@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::quota_share::QuotaShare;
+use quorate_proto::link::{MAX_PARTS, NonSigningCommitment, ReservationProof};
 use quorate_proto::non_signing::NonSigningSubject;
-use quorate_proto::link::{MAX_PARTS, ReservationProof, NonSigningCommitment};
 
 /// An arbitrary cluster ID.
 const CLUSTER: &str = "c-01";
@@ -36,8 +36,10 @@ fuzz_target!(|bytes: &[u8]| {
         other.sharing.1 ^= 1;
         assert_ne!(other.digest(CLUSTER), waiver.digest(CLUSTER));
     }
-    if let Ok(subject) = NonSigningSubject::decode(bytes) {
-        assert_eq!(subject.encode(), bytes);
-        assert_eq!(subject.id() == subject.signed.digest(), subject.round.is_none());
+    if let Some((round, transfer)) = bytes.split_first()
+        && let Ok(subject) = NonSigningSubject::of_round(transfer, (*round).into())
+    {
+        assert_eq!(subject.signed.encode(), transfer);
+        assert_ne!(subject.id(), subject.signed.digest());
     }
 });

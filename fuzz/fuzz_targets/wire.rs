@@ -7,44 +7,39 @@ use std::fmt::Debug;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use quorate_proto::convert::{self, protocol};
-use quorate_proto::v1::{CoordinatorFrame, NodeFrame};
-use quorate_proto::{v1::TransferClosing, metadata::key_holder};
 use quorate_proto::v1::{self, Failure, FailureCode};
+use quorate_proto::v1::{CoordinatorFrame, NodeFrame};
 use quorate_proto::{limits, link};
+use quorate_proto::{metadata::key_holder, v1::TransferClosing};
 use tonic::Status;
 
 fuzz_target!(|bytes: &[u8]| {
     if let Some(frame) = decode::<v1::NodeFrame>(bytes) {
-        let held = limits::node_frame(&frame);
-        assert!(frame.body.is_some() || held == Err(limits::FrameError::NoBody));
-        assert!(held.is_err() || frame.encoded_len() <= limits::NODE_FRAME + 32);
+        let held = frame.check();
+        let size = frame.body.as_ref().map_or(0, v1::node_frame::Body::encoded_len);
+        assert!(held.is_err() || size <= limits::NODE_FRAME + 32);
         if let Some(v1::node_frame::Body::Hello(hello)) = &frame.body {
             fields(&hello.node_id, hello.index);
         }
+        let _ = frame.families();
+        assert!(held.is_err() || frame.into_answer().is_some());
     }
     if let Some(frame) = decode::<v1::CoordinatorFrame>(bytes) {
-        let held = limits::coordinator_frame(&frame);
-        assert!(frame.body.is_some() || held == Err(limits::FrameError::NoBody));
-        assert!(held.is_err() || frame.encoded_len() <= limits::COORDINATOR_FRAME + 32);
+        let held = frame.check();
+        let size = frame.body.as_ref().map_or(0, v1::coordinator_frame::Body::encoded_len);
+        assert!(held.is_err() || size <= limits::COORDINATOR_FRAME + 32);
         if let Some(v1::coordinator_frame::Body::StartDkg(call)) = &frame.body {
             scheme(&call.scheme);
             fields(&call.request_id, call.threshold);
         }
-    }
-    if let Some(frame) = decode::<NodeFrame>(bytes) {
-        let _ = frame.families();
-        assert!(frame.check().is_err() || frame.into_answer().is_some());
-    }
-    if let Some(frame) = decode::<CoordinatorFrame>(bytes) {
-        assert!(frame.check().is_err() || frame.into_call().is_some());
+        assert!(held.is_err() || frame.into_call().is_some());
     }
     if let Some(failure) = decode::<Failure>(bytes) {
         through_a_status(failure);
     }
     // A status from a third-party service.
     let foreign = Status::with_details(tonic::Code::Unknown, "elsewhere", bytes.to_vec().into());
-    let failure = Failure::from(&foreign);
-    let _ = convert::may_retry(failure.code());
+    let _ = Failure::from(&foreign);
     let _ = key_holder::get(&foreign);
 
     if let Some(receipt) = link::FirstSeenAcknowledgement::decode(bytes) {

@@ -19,29 +19,29 @@ pub trait IdentifiedSession: Session {
     fn session_id(&self) -> Option<SessionId>;
 }
 
-impl IdentifiedSession for dkg::Session {
+impl IdentifiedSession for dkg::KeyGeneration {
     fn session_seed(&self) -> SessionId {
-        Self::first_name(self)
+        Self::session_seed(self)
     }
 
     fn session_id(&self) -> Option<SessionId> {
-        Self::name(self)
+        Self::session_id(self)
     }
 }
 
-impl IdentifiedSession for reshare::Session {
+impl IdentifiedSession for reshare::Resharing {
     fn session_seed(&self) -> SessionId {
-        Self::first_name(self)
+        Self::session_seed(self)
     }
 
     fn session_id(&self) -> Option<SessionId> {
-        Self::name(self)
+        Self::session_id(self)
     }
 }
 
 impl IdentifiedSession for Fused {
     fn session_seed(&self) -> SessionId {
-        Self::first_name(self)
+        Self::session_seed(self)
     }
 
     fn session_id(&self) -> Option<SessionId> {

@@ -2,7 +2,7 @@
 
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::intent::{Intent, MAX_NOTE};
-use quorate_policy::statement::{StatementHeader, Statement};
+use quorate_policy::statement::{Statement, StatementHeader};
 
 /// Checks that a transaction summary fits in an approval whose other fields have maximum length,
 /// and survives parsing.

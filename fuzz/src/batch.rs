@@ -7,7 +7,7 @@ use quorate_core::codec::Writer;
 use quorate_core::envelope::{Header, Kind, Recipient, sign_drafts};
 use quorate_core::id::{NodeId, Purpose, SessionId};
 use quorate_core::identity::IdentityKey;
-use quorate_core::reshare::{Certificate, Session};
+use quorate_core::reshare::{Certificate, Resharing};
 use quorate_core::session::WriteKind;
 use quorate_core::testing::{Committee, Stage};
 use quorate_core::transcript::{self, Tag};
@@ -133,7 +133,7 @@ fn is_draft(bytes: &[u8]) -> bool {
 
 /// Signs the drafts in the network as their senders would, each in one batch with `fillers` other
 /// messages.
-pub fn sign_pending(run: &mut Stage<Session>, fillers: u8) {
+pub fn sign_pending(run: &mut Stage<Resharing>, fillers: u8) {
     let mut signed = BTreeMap::new();
     for flight in &mut run.network {
         if !is_draft(&flight.bytes) {
@@ -152,7 +152,7 @@ pub fn sign_pending(run: &mut Stage<Session>, fillers: u8) {
 }
 
 /// Signs and delivers messages in order until none is left, and returns them.
-pub fn deliver_all(run: &mut Stage<Session>, fillers: u8) -> Vec<Vec<u8>> {
+pub fn deliver_all(run: &mut Stage<Resharing>, fillers: u8) -> Vec<Vec<u8>> {
     let mut delivered = Vec::new();
     while !run.network.is_empty() {
         sign_pending(run, fillers);

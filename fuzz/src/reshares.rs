@@ -7,7 +7,7 @@ use crate::script::Script;
 use crate::sharings::{PairSetups, RESHARE_PARAMS, nodes, request, shares, start};
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
 use quorate_core::lineage::{Learned, Lineage};
-use quorate_core::reshare::{Certificate, Prepared, Request, Session};
+use quorate_core::reshare::{Certificate, Prepared, Request, Resharing};
 use quorate_core::session::WriteKind;
 use quorate_core::testing::Stage;
 
@@ -40,7 +40,7 @@ pub fn chosen_request(choice: u8) -> Request {
 /// As [`play`].
 pub fn finish(
     script: &mut Script<'_>,
-    run: &mut Stage<Session>,
+    run: &mut Stage<Resharing>,
     request: &Request,
     batching: &[u16],
     fillers: u8,
@@ -80,7 +80,7 @@ pub fn finish(
 /// As [`play`].
 pub fn check_outcome(
     cast: &Participants<'_>,
-    run: &Stage<Session>,
+    run: &Stage<Resharing>,
     request: &Request,
     faults: InjectedFaults,
 ) -> Vec<KeyShare> {

@@ -7,7 +7,7 @@ use quorate_core::dkg::PairStatus;
 use quorate_core::id::{Attempt, NodeId, Purpose, RequestId};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
-use quorate_core::reshare::{Certificate, Proposal, Request, Session, Setup};
+use quorate_core::reshare::{Certificate, Proposal, Request, Resharing, Setup};
 use quorate_core::roster::Roster;
 use quorate_core::session::WriteKind;
 use quorate_core::testing::{Committee, Stage, TIMEOUT_MS, rng};
@@ -93,7 +93,7 @@ pub fn start(
     pairs: &PairSetups,
     batching: &[u16],
     seed: u64,
-) -> Stage<Session> {
+) -> Stage<Resharing> {
     let mut stage = Stage::new(request.participants());
     for (number, me) in (0..).zip(request.participants()) {
         let setup = Setup {
@@ -106,9 +106,9 @@ pub fn start(
         let identity = Arc::clone(nodes().identity_of(&me));
         let rng = &mut rng(seed.wrapping_mul(16).wrapping_add(number));
         let started = if batching.iter().any(|number| nodes().node(*number) == me) {
-            Session::start_batched(setup, identity, rng, 0, TIMEOUT_MS)
+            Resharing::start_batched(setup, identity, rng, 0, TIMEOUT_MS)
         } else {
-            Session::start(setup, identity, rng, 0, TIMEOUT_MS)
+            Resharing::start(setup, identity, rng, 0, TIMEOUT_MS)
         };
         let (session, step) = started.expect("a setup for the request");
         stage.enter(me, session, step);

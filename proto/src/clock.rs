@@ -23,9 +23,7 @@ mod witnesses;
 
 use quorate_policy::{evaluate::MAX_SKEW_MS, records::Moment};
 
-pub(crate) use self::checkpoint::{ClockCheckpoint, ExpiredRange};
 pub use self::checkpoint::{ClockCheckpoint, ExpiredRange, MalformedMark};
-use self::rounded::RoundedDuration;
 pub use self::rounded::RoundedDuration;
 pub use self::sample::ClockSample;
 pub use self::system::{check_namespace, wall_ms};

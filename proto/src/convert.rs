@@ -22,7 +22,7 @@ use thiserror::Error;
 use tonic::{Code, Status};
 
 #[cfg(not(quorate_node_only))]
-pub use self::api::{grpc_code, may_retry};
+pub use self::api::grpc_code;
 use crate::v1::{Failure, FailureCode};
 
 /// The maximum size of an encoded [`Failure`] in a status, in bytes. It is sent in HTTP headers,
@@ -255,12 +255,6 @@ mod tests {
         let back = Failure::from(&status);
         assert_eq!(back.code(), FailureCode::Denied);
         assert!(back.message.ends_with(" ...") && !back.reasons.is_empty());
-    }
-
-    #[test]
-    fn only_three_failures_are_retried_automatically() {
-        let retried: Vec<_> = all().filter(|code| may_retry(*code)).collect();
-        assert_eq!(retried, [FailureCode::Stale, FailureCode::Unavailable, FailureCode::TimedOut]);
     }
 
     #[test]

@@ -11,7 +11,10 @@ use sha2::{Digest as _, Sha256};
 
 use crate::cause::Cause;
 use crate::limits::{self, FrameError};
-use crate::v1::{self, ChainFamilies, Closing, CoordinatorFrame, NodeFrame, NodeReply, coordinator_frame, node_frame, node_query, node_reply, transfer_call};
+use crate::v1::{
+    self, ChainFamilies, Closing, CoordinatorFrame, NodeFrame, NodeReply, coordinator_frame,
+    node_frame, node_query, node_reply, transfer_call,
+};
 
 /// The content of a coordinator's frame.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +43,6 @@ pub enum Answer {
 }
 
 impl CoordinatorFrame {
-
     /// Checks that the frame has exactly one call, within the limits of its kind.
     ///
     /// # Errors

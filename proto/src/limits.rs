@@ -246,7 +246,8 @@ mod tests {
             ..Default::default()
         };
         let many = |count: usize| status((0..count).map(key).collect(), PAIRS);
-        let refused = |frame: v1::CoordinatorFrame| matches!(frame.check(), Err(FrameError::TooMany { .. }));
+        let refused =
+            |frame: v1::NodeFrame| matches!(frame.check(), Err(FrameError::TooMany { .. }));
         assert_eq!(many(KEYS).check(), Ok(()));
         assert!(refused(many(KEYS + 1)));
         assert!(refused(status(Vec::new(), PAIRS + 1)));
@@ -313,12 +314,12 @@ mod tests {
             version: u32::MAX,
             call_id: u64::MAX,
             body: Some(coordinator_frame::Body::Tunnel(tunnel(TUNNEL_DATA))),
-        };
+        ..Default::default() };
         let back = v1::NodeFrame {
             version: u32::MAX,
             call_id: u64::MAX,
             body: Some(node_frame::Body::Tunnel(tunnel(TUNNEL_DATA))),
-        };
+        ..Default::default() };
         assert!(there.encoded_len() <= COORDINATOR_FRAME && there.check().is_ok());
         assert!(back.encoded_len() <= NODE_FRAME && back.check().is_ok());
         let more = v1::NodeFrame {

@@ -11,7 +11,6 @@ use crate::channel::{
     identity::{Leaf, Role, SpkiPin},
 };
 
-
 /// The maximum number of requests in a list, and of certificates in a batch.
 pub const MAX_ITEMS: usize = 1024;
 /// The maximum size of a request or a certificate, in bytes.

@@ -11,11 +11,8 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::cluster::{ClusterFile, MAX_NODES};
 
-use super::{
-    backup_digest,
-    fitness::{FailedCheck, FitnessEvidence, NodeStatement},
-    link::{BackupReport, ShareBackup},
-};
+use crate::link::backups::backup_digest;
+use crate::v1::{BackupReport, FailedCheck, FitnessEvidence, NodeStatement, ShareBackup};
 
 /// The time for which a backup may be missing without an alarm, as in `QuorateBackupMissing`.
 const BACKUP_GRACE_MS: u64 = 3_600_000;

@@ -6,8 +6,10 @@
 
 use quorate_core::id::NodeId;
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-pub use quorate_proto::clock::{Clock, ClockFault, ExpiredRange, MalformedMark, ClockCheckpoint, Now, ClockSample, SettleFault, Wait, Witnesses, check_namespace};
-pub(crate) use quorate_proto::clock::{ClockCheckpoint, ClockSample};
+pub use quorate_proto::clock::{
+    Clock, ClockCheckpoint, ClockFault, ClockSample, ExpiredRange, MalformedMark, Now, SettleFault,
+    Wait, Witnesses, check_namespace,
+};
 
 /// An operator's confirmation that a host's clock was right at one reading. It is valid for one
 /// node only.

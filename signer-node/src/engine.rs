@@ -77,8 +77,10 @@ use quorate_core::id::{NodeId, PartyIndex};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::context::SummaryVersion;
-use quorate_proto::v1::{NodeFrame, CoordinatorFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading};
 use quorate_proto::link::hello_digest;
+use quorate_proto::v1::{
+    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading,
+};
 use quorate_proto::versions::Versions;
 use quorate_service::metrics::{Exporter, Scrape};
 use quorate_service::record::Recorder;
@@ -241,10 +243,7 @@ impl Engine {
     }
 
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
-    pub async fn call_batch(
-        &self,
-        frames: Vec<CoordinatorFrame>,
-    ) -> Vec<NodeFrame> {
+    pub async fn call_batch(&self, frames: Vec<CoordinatorFrame>) -> Vec<NodeFrame> {
         self.0.call_batch(frames).await
     }
 

@@ -30,7 +30,6 @@ pub const RECORDS: [(&str, Recode); 13] = [
 ];
 
 /// The peer messages whose decoders drop or clamp fields. A second recoding must change nothing.
-#[doc(hidden)]
 pub const NORMALISED: [(&str, Recode); 2] =
     [("restore attestation", recode::restore_attestation), ("versions", decoders::versions)];
 

@@ -54,21 +54,8 @@ pub fn create_store(
 }
 
 /// Like [`create_store`], for a node that joins a cluster which may already have spent funds. The
-/// node acts only once its peers or its operator vouch for its policy, and has no quota under a
-/// rolling limit until one window has passed.
-///
-/// # Errors
-/// As [`create_store`].
-pub fn create_late_store(
-    path: &Path,
-    unlock: &Unlock,
-    cluster: &ClusterId,
-) -> Result<PublicIdentity, InitError> {
-    create_joining_store(path, unlock, cluster, None)
-}
-
-/// Like [`create_late_store`]. The node accepts only a history that contains the policy version
-/// `anchor`.
+/// node acts only once its peers or its operator vouch for a history that contains the policy
+/// version `anchor`, and has no quota under a rolling limit until one window has passed.
 ///
 /// # Errors
 /// As [`create_store`].

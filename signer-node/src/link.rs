@@ -19,15 +19,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
-use quorate_policy::optional_families::OptionalFamilies;
 use quorate_policy::context::SummaryVersion;
+use quorate_policy::optional_families::OptionalFamilies;
 use quorate_proto::channel::config::{Files, read_leaf};
 use quorate_proto::channel::dial::{Target, connect};
 use quorate_proto::channel::identity::SpkiPin;
-use quorate_proto::v1::node_link_client::NodeLinkClient;
 use quorate_proto::frames::{Answer, status_digest};
-use quorate_proto::v1::{CoordinatorFrame, NodeFrame, Challenge, Failure, FailureCode, Hello, HelloProof, coordinator_frame, node_frame};
 use quorate_proto::limits;
+use quorate_proto::v1::node_link_client::NodeLinkClient;
+use quorate_proto::v1::{
+    Challenge, CoordinatorFrame, Failure, FailureCode, Hello, HelloProof, NodeFrame,
+    coordinator_frame, node_frame,
+};
 use quorate_proto::versions::{GREETING, TooFarApart, Versions};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};

@@ -22,7 +22,7 @@ use quorate_node_state::id::RequestDigest;
 use quorate_node_state::limits::ledger::row::share_key;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
-use quorate_policy::transaction::{EcdsaHash, ecdsa_hash, Task};
+use quorate_policy::transaction::{EcdsaHash, Task, ecdsa_hash};
 use rand_core::UnwrapErr;
 use sha2::{Digest as _, Sha256};
 

@@ -132,7 +132,6 @@ pub enum StoreError {
         reason: String,
     },
     /// An authentic policy row needs another build, such as one with an optional chain family.
-    #[doc(hidden)]
     #[error(
         "this build cannot parse the stored policy in row {row}: {reason}\nthe row is intact; start a build with the version and cargo features of the one that wrote it"
     )]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorate_testkit::files::until_released;
 use rusqlite::Connection;
-use signer_node::clock::{Clock, Mark, Reading};
+use signer_node::clock::{Clock, ClockCheckpoint, ClockSample};
 use signer_node::config::ClockLimits;
 use signer_node::seal::{Effort, Owner, Secret, Vault};
 use signer_node::store::{Change, Contents, EXPIRE_STEP, Store, StoreError, Table};
@@ -19,8 +19,8 @@ fn owner() -> Owner {
 }
 
 /// Returns a clock checkpoint with this witnessed time.
-fn mark(at_ms: u64) -> Mark {
-    let reading = Reading::new(at_ms, 0, [1; 16]);
+fn mark(at_ms: u64) -> ClockCheckpoint {
+    let reading = ClockSample::new(at_ms, 0, [1; 16]);
     Clock::resume(ClockLimits::default(), None, reading).mark()
 }
 

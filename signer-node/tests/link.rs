@@ -11,14 +11,16 @@ use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::id::ClusterId;
 use quorate_proto::channel::acceptor::{self, Options};
 use quorate_proto::channel::identity::{Peer, Role};
-use quorate_proto::v1::node_link_server::{NodeLink, NodeLinkServer};
-use quorate_proto::v1::{Close, RefusalCause, NonSigningRoundCall, CoordinatorFrame, NodeFrame, transfer_call};
-use quorate_proto::{frames, limits};
 use quorate_proto::link::hello_digest;
+use quorate_proto::v1::node_link_server::{NodeLink, NodeLinkServer};
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use quorate_proto::v1::{
+    Close, CoordinatorFrame, NodeFrame, NonSigningRoundCall, RefusalCause, transfer_call,
+};
 use quorate_proto::versions::{GREETING, Versions};
+use quorate_proto::{frames, limits};
 use quorate_testkit::files::{until_released, write_private};
 use signer_node::Config;
 use signer_node::config::Unlock;
@@ -149,7 +151,8 @@ impl Link {
     }
 
     async fn send(&self, call_id: u64, body: Call) {
-        self.send_frame(CoordinatorFrame::new(self.version, call_id, frames::Call::Body(body))).await;
+        self.send_frame(CoordinatorFrame::new(self.version, call_id, frames::Call::Body(body)))
+            .await;
     }
 
     async fn send_frame(&self, frame: CoordinatorFrame) {

@@ -10,7 +10,7 @@ use quorate_testkit::files::until_released;
 use quorate_testkit::process::current_test;
 use quorate_testkit::skip;
 use rusqlite::Connection;
-use signer_node::clock::{Clock, Mark, Reading};
+use signer_node::clock::{Clock, ClockCheckpoint, ClockSample};
 use signer_node::config::ClockLimits;
 use signer_node::seal::{Effort, Kind, Label, Owner, SealError, Secret, Vault};
 use signer_node::store::{Change, Contents, Store, StoreError, Table};
@@ -23,8 +23,8 @@ fn owner() -> Owner {
     Owner::new("c-01", [1; 32])
 }
 
-fn mark(wall_ms: u64) -> Mark {
-    Clock::resume(ClockLimits::default(), None, Reading::new(wall_ms, 0, [1; 16])).mark()
+fn mark(wall_ms: u64) -> ClockCheckpoint {
+    Clock::resume(ClockLimits::default(), None, ClockSample::new(wall_ms, 0, [1; 16])).mark()
 }
 
 fn label() -> Label {

@@ -11,7 +11,7 @@ use quorate_policy::document::Document;
 use quorate_policy::records::RecordId;
 use quorate_testkit::files::until_released;
 use rusqlite::Connection;
-use signer_node::clock::Reading;
+use signer_node::clock::ClockSample;
 use signer_node::seal::{Effort, Kind, Label, Owner, Secret, Vault};
 use signer_node::store::{Change, Store, StoreError, Table};
 use signer_node::{Config, Engine, OpenError};
@@ -86,7 +86,7 @@ async fn a_store_of_layout_3_is_brought_up_to_date_with_every_key_and_row() {
     let text = std::fs::read_to_string(folder.join("node.toml")).unwrap();
     let (config, problems) = Config::parse(&text, &folder);
     assert!(problems.is_empty(), "{problems:?}");
-    let time = Arc::new(|| Ok(Reading::new(LATER_MS, 1, [1; 16])));
+    let time = Arc::new(|| Ok(ClockSample::new(LATER_MS, 1, [1; 16])));
     let engine = Engine::open(&config.unwrap(), time).unwrap();
     let status = engine.status();
     assert_eq!((status.keys.len(), status.ledger_entries), (3, 2));
@@ -113,7 +113,7 @@ async fn a_policy_that_this_build_cannot_parse_is_not_reported_as_damage() {
 
     let text = std::fs::read_to_string(folder.join("node.toml")).unwrap();
     let config = Config::parse(&text, &folder).0.unwrap();
-    let time = Arc::new(|| Ok(Reading::new(LATER_MS, 1, [1; 16])));
+    let time = Arc::new(|| Ok(ClockSample::new(LATER_MS, 1, [1; 16])));
     let Err(OpenError::Store(error)) = Engine::open(&config, time) else {
         panic!("the node must refuse the store");
     };
@@ -175,7 +175,7 @@ async fn a_clean_stop_leaves_one_file_that_can_be_copied() {
     let (secret, owner) = new_store(&path);
     let (store, contents, _) = Store::open(&path, &secret, owner.clone()).unwrap();
     assert_eq!(contents.mark, None);
-    let time = Reading::new(LATER_MS, 1, [1; 16]);
+    let time = ClockSample::new(LATER_MS, 1, [1; 16]);
     let clock = signer_node::clock::Clock::resume(Default::default(), None, time);
     let row = Change::Append { table: Table::Pairs, key: vec![1], body: vec![2] };
     // Not awaited: what is queued is written first.

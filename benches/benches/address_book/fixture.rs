@@ -6,11 +6,11 @@ use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::cluster::{ClusterFile, GenesisEntry, Governor};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::governance::SignedDocument;
 use quorate_policy::document::address_book::entry::{AddressListEntry, Recipient};
+use quorate_policy::governance::SignedDocument;
 use quorate_policy::records::addresses::AddressRecord;
-use quorate_policy::records::{RecordSet, Moment, GovernanceRecord};
-use quorate_policy::statement::{StatementHeader, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::records::{GovernanceRecord, Moment, RecordSet};
+use quorate_policy::statement::{PolicyConsent, SignedStatement, Statement, StatementHeader};
 
 const GOVERNORS: [(&str, u8); 2] = [("erin", 11), ("frank", 12)];
 pub(crate) const MINT: [u8; 32] = [9; 32];

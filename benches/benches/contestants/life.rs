@@ -7,7 +7,7 @@ use quorate_core::dkg::PairStatus;
 use quorate_core::id::{Attempt, NodeId, PartyIndex, Purpose, RequestId};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
-use quorate_core::reshare::{Proposal, Request, Session, Setup};
+use quorate_core::reshare::{Proposal, Request, Resharing, Setup};
 use quorate_core::roster::{Member, Roster};
 use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
 
@@ -97,7 +97,7 @@ impl Life {
             };
             let identity = Arc::clone(identity);
             let (session, step) =
-                Session::start(setup, identity, &mut source, 0, TIMEOUT_MS).expect("a reshare");
+                Resharing::start(setup, identity, &mut source, 0, TIMEOUT_MS).expect("a reshare");
             stage.enter(me, session, step);
             entered += 1;
         }

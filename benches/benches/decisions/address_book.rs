@@ -6,7 +6,7 @@ use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
 use quorate_policy::evaluate::{Facts, Fraction, Verdict, evaluate};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::Ledger;
-use quorate_policy::records::{RecordSet, Moment};
+use quorate_policy::records::{Moment, RecordSet};
 use quorate_policy::solana::build::{self, Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, Version, associated_token_account};
 use quorate_policy::transaction::{RootKey, Scheme};

@@ -3,7 +3,9 @@
 use std::hint::black_box;
 
 use benches::{Contestant, Effort, Filter, compare, timed};
-use quorate_policy::{chain::Address, compare, document::Document, governance::classify, lint::lint};
+use quorate_policy::{
+    chain::Address, compare, document::Document, governance::classify, lint::lint,
+};
 
 const ADDRESSES: u16 = 4_096;
 const WALLETS: u16 = 1_000;

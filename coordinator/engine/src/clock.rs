@@ -15,7 +15,14 @@ use std::{
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::log;
 use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
-use quorate_proto::{clock::{RoundedDuration, Clock, ClockFault, ClockLimits, ClockCheckpoint, ClockSample, Wait, Witnesses, check_namespace}, disk::{with_suffix, write_and_rename}, v1::{ClockState, Failure, FailureCode}};
+use quorate_proto::{
+    clock::{
+        Clock, ClockCheckpoint, ClockFault, ClockLimits, ClockSample, RoundedDuration, Wait,
+        Witnesses, check_namespace,
+    },
+    disk::{with_suffix, write_and_rename},
+    v1::{ClockState, Failure, FailureCode},
+};
 use tokio_util::sync::CancellationToken;
 
 /// Interval between writes of the clock checkpoint.

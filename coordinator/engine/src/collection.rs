@@ -7,7 +7,15 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::proposals::{Consent, Proposal};
-use quorate_policy::{cluster::ClusterFile, credential::CredentialKey, document::{Clause, Document, Requirement, address_book::record::Addition}, governance::Installed, records::{addresses::AddressRecord, RecordId}, statement::{StatementHeader, NamedUnfreeze, MAX_LIFTED, SignedStatement, Statement, Unfreeze}, time::Period};
+use quorate_policy::{
+    cluster::ClusterFile,
+    credential::CredentialKey,
+    document::{Clause, Document, Requirement, address_book::record::Addition},
+    governance::Installed,
+    records::{RecordId, addresses::AddressRecord},
+    statement::{MAX_LIFTED, NamedUnfreeze, SignedStatement, Statement, StatementHeader, Unfreeze},
+    time::Period,
+};
 use quorate_proto::v1;
 
 /// Maximum names in each list of a [`v1::WaitingItem`].

@@ -21,7 +21,15 @@ use quorate_coordinator_store::store::{
     Case, RequestId,
     bookings::{Booked, Division, Plan},
 };
-use quorate_policy::{amount::Amount, conflict::{self, ConflictKey}, division::{self, Quorum, RemainingQuotas}, quota_holders::QuotaHolderHistory, ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start}, limit_counter::{LimitCounter, LimitDemand, LimitOutcome}, quota_share::QuotaShare};
+use quorate_policy::{
+    amount::Amount,
+    conflict::{self, ConflictKey},
+    division::{self, Quorum, RemainingQuotas},
+    ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start},
+    limit_counter::{LimitCounter, LimitDemand, LimitOutcome},
+    quota_holders::QuotaHolderHistory,
+    quota_share::QuotaShare,
+};
 
 use account::CounterState;
 use budget_queue::{BudgetQueue, Charges};
@@ -113,7 +121,11 @@ impl<'a> QuotaPlanner<'a> {
         self.charges.into_inner()
     }
 
-    fn account<'b>(&'b self, asked: &'b LimitDemand, version: Option<[u8; 32]>) -> CounterState<'b> {
+    fn account<'b>(
+        &'b self,
+        asked: &'b LimitDemand,
+        version: Option<[u8; 32]>,
+    ) -> CounterState<'b> {
         let mut known = self.booked.borrow_mut();
         let booked = known.entry(asked.meter.clone()).or_insert_with(|| {
             let start = window_start(self.case.now_ms, asked.meter.window());

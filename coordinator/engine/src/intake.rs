@@ -6,7 +6,27 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{
     Case, Decision, Judge, Judgement, NewRequest, Record, RequestId,
 };
-use quorate_policy::{conflict::{ConflictKey, exclusive_keys}, document::{Document, Wallet}, evaluate::{Code, Denied, Facts, Fraction, Reason, Verdict, attempt::FirstSeen, entry::{evaluate_with, obligations}, approval_times::{has_approval_delay, time_key_of}}, governance::Installed, id::WalletId, intent::{Intent, MAX_SIGNED, SignedIntent}, context::SummaryVersion, deposit::resolve_sender, wallet_selector::wallet_id, reading::summary::{Summaries, Summary, decode_intent, details}, payload::PayloadKind, transfers::{rounds::acknowledgement_quorum, initiator::authenticate}, statement::SignedStatement, time::Period};
+use quorate_policy::{
+    conflict::{ConflictKey, exclusive_keys},
+    context::SummaryVersion,
+    deposit::resolve_sender,
+    document::{Document, Wallet},
+    evaluate::{
+        Code, Denied, Facts, Fraction, Reason, Verdict,
+        approval_times::{has_approval_delay, time_key_of},
+        attempt::FirstSeen,
+        entry::{evaluate_with, obligations},
+    },
+    governance::Installed,
+    id::WalletId,
+    intent::{Intent, MAX_SIGNED, SignedIntent},
+    payload::PayloadKind,
+    reading::summary::{Summaries, Summary, decode_intent, details},
+    statement::SignedStatement,
+    time::Period,
+    transfers::{initiator::authenticate, rounds::acknowledgement_quorum},
+    wallet_selector::wallet_id,
+};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},

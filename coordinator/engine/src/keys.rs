@@ -12,7 +12,7 @@ use quorate_coordinator_store::{
 use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId, Purpose},
     keys::PublicKeyPackage,
-    lineage::{Learned, Lineage, Refusal, Sharing},
+    lineage::{Learned, Lineage, LineageRefusal, Sharing},
     reshare::Certificate,
 };
 use quorate_policy::{document::Wallet, intent::SignedIntent};
@@ -62,20 +62,20 @@ impl Key {
     /// Returns the key after applying a certificate, and the certificate's effect.
     ///
     /// # Errors
-    /// [`Refusal`] if it does not continue the key's lineage.
+    /// [`LineageRefusal`] if it does not continue the key's lineage.
     pub(crate) fn learn(
         &self,
         certificate: Certificate,
         now_ms: u64,
-    ) -> Result<(Self, Learned), Refusal> {
+    ) -> Result<(Self, Learned), LineageRefusal> {
         self.update(now_ms, |lineage| lineage.learn(certificate, &OUTSIDER))
     }
 
     fn update(
         &self,
         now_ms: u64,
-        change: impl FnOnce(&mut Lineage) -> Result<Learned, Refusal>,
-    ) -> Result<(Self, Learned), Refusal> {
+        change: impl FnOnce(&mut Lineage) -> Result<Learned, LineageRefusal>,
+    ) -> Result<(Self, Learned), LineageRefusal> {
         let mut key = self.clone();
         let learned = change(&mut key.lineage)?;
         if matches!(learned, Learned::Activated(_)) {
@@ -96,15 +96,15 @@ impl Key {
     }
 
     /// Epoch and attempt of the active sharing, as they appear in what nodes sign.
-    pub(crate) fn place(&self) -> (u32, u32) {
-        let (epoch, attempt) = self.sharing().place();
+    pub(crate) fn epoch_and_attempt(&self) -> (u32, u32) {
+        let (epoch, attempt) = self.sharing().epoch_and_attempt();
         (epoch.0, attempt.0)
     }
 
     /// Returns the certificates of the sharings after `place`, oldest first.
     pub(crate) fn above(&self, place: (Epoch, Attempt)) -> Vec<&Certificate> {
         let chain = self.lineage.chain().iter();
-        chain.filter(|certificate| certificate.sharing().place() > place).collect()
+        chain.filter(|certificate| certificate.sharing().epoch_and_attempt() > place).collect()
     }
 
     /// Returns the former members that took no part in the reshare that last removed them, and so

@@ -20,8 +20,19 @@ use quorate_coordinator_store::{
     store::{FailedSet, RequestId, bookings::Plan},
 };
 use quorate_core::id::{KeyId, Purpose};
-use quorate_policy::{evaluate::Approved, quota_holders::QuotaHolderHistory, transaction::{Scheme, Task}};
-use quorate_proto::{convert::{reshare::{sharing_of, sharing_to_wire}, wallet_keys::PackageKeys}, batch::MAX_CALLS, v1::{self, coordinator_frame, node_frame}};
+use quorate_policy::{
+    evaluate::Approved,
+    quota_holders::QuotaHolderHistory,
+    transaction::{Scheme, Task},
+};
+use quorate_proto::{
+    batch::MAX_CALLS,
+    convert::{
+        reshare::{sharing_of, sharing_to_wire},
+        wallet_keys::PackageKeys,
+    },
+    v1::{self, coordinator_frame, node_frame},
+};
 use tokio::sync::{Notify, Semaphore, futures::Notified};
 
 use crate::{

@@ -10,7 +10,25 @@ use quorate_coordinator_engine::{
     intake::unread::{Counted, Unread},
     links::LinkService,
 };
-use quorate_proto::{FILE_DESCRIPTOR_SET, channel::acceptor::{self, Incoming}, v1::{books_server::BooksServer, budgets_server::BudgetsServer, closings_server::ClosingsServer, fitness_server::FitnessServer, node_link_server::NodeLinkServer, members_server::MembersServer, quotes_server::QuotesServer, receipts_server::ReceiptsServer, recipients_server::RecipientsServer, renewals_server::RenewalsServer, address_book_server::AddressBookServer, allowances_server::AllowancesServer, audit_server::AuditServer, node_reader_server::NodeReaderServer, node_recovery_server::NodeRecoveryServer, node_witness_server::NodeWitnessServer, operator_server::OperatorServer, proposals_server::ProposalsServer, quorate_server::QuorateServer, readiness_server::ReadinessServer, readings_server::ReadingsServer, recovery_server::RecoveryServer, restrictions_server::RestrictionsServer, transfers_server::TransfersServer}, limits};
+use quorate_proto::{
+    FILE_DESCRIPTOR_SET,
+    channel::acceptor::{self, Incoming},
+    limits,
+    v1::{
+        address_book_server::AddressBookServer, allowances_server::AllowancesServer,
+        audit_server::AuditServer, books_server::BooksServer, budgets_server::BudgetsServer,
+        closings_server::ClosingsServer, fitness_server::FitnessServer,
+        members_server::MembersServer, node_link_server::NodeLinkServer,
+        node_reader_server::NodeReaderServer, node_recovery_server::NodeRecoveryServer,
+        node_witness_server::NodeWitnessServer, operator_server::OperatorServer,
+        proposals_server::ProposalsServer, quorate_server::QuorateServer,
+        quotes_server::QuotesServer, readiness_server::ReadinessServer,
+        readings_server::ReadingsServer, receipts_server::ReceiptsServer,
+        recipients_server::RecipientsServer, recovery_server::RecoveryServer,
+        renewals_server::RenewalsServer, restrictions_server::RestrictionsServer,
+        transfers_server::TransfersServer,
+    },
+};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;

@@ -4,8 +4,24 @@ use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
 use quorate_cluster_testkit::people::{common, person_key, sign_intent};
-use quorate_policy::{chain::Address, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, Observation, SignedObservation, TransferIntent, round_id}, solana::{marker::Marker, attempt::{SolanaOptions, solana_attempt}}, transfers::closing::verify_closing, statement::{Cancel, StatementHeader, SignedStatement, Statement}};
-use quorate_proto::{channel::identity::Role, v1::{TransferClosing, closings_client::ClosingsClient, self, Failure, FailureCode, RequestState, quorate_client::QuorateClient, transfers_client::TransfersClient}};
+use quorate_policy::{
+    chain::Address,
+    intent::{Intent, SignedIntent},
+    payload::{Attempt, Claim, Observation, SignedObservation, TransferIntent, round_id},
+    solana::{
+        attempt::{SolanaOptions, solana_attempt},
+        marker::Marker,
+    },
+    statement::{Cancel, SignedStatement, Statement, StatementHeader},
+    transfers::closing::verify_closing,
+};
+use quorate_proto::{
+    channel::identity::Role,
+    v1::{
+        self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
+        quorate_client::QuorateClient, transfers_client::TransfersClient,
+    },
+};
 use tonic::transport::Channel;
 
 use super::world::{self, WAIT_TIMEOUT, World};

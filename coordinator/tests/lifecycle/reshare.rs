@@ -105,8 +105,10 @@ async fn a_key_operation_waits_only_for_its_quorum() {
     // Different content under the same id is a different operation.
     let mut twin = plan.clone();
     twin.fresh_pairs = true;
-    let twin =
-        world.submit(World::signed(&KeyOperation::Reshare(twin), &["frank"])).await.expect_err("refused");
+    let twin = world
+        .submit(World::signed(&KeyOperation::Reshare(twin), &["frank"]))
+        .await
+        .expect_err("refused");
     assert_eq!(failure(&twin).code(), FailureCode::Malformed, "{twin:?}");
 
     let second = World::signed(&matter, &["frank"]);

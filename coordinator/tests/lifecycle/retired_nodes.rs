@@ -2,8 +2,8 @@
 
 use quorate_cluster_testkit::people::person_key;
 use quorate_proto::channel::identity::Role;
-use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
 use quorate_proto::v1::{CreateKeyRequest, RequestState};
+use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
 
 use crate::lifecycle::world::World;
 

@@ -10,7 +10,13 @@ use quorate_cluster_testkit::cluster::{
 use quorate_cluster_testkit::people::{common, sign_statement, signed_policy};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
-use quorate_policy::{cluster::{ClusterFile, NodeEntry}, document::PolicyHash, governance::KeyOperation, intent::Intent, statement::Plan};
+use quorate_policy::{
+    cluster::{ClusterFile, NodeEntry},
+    document::PolicyHash,
+    governance::KeyOperation,
+    intent::Intent,
+    statement::Plan,
+};
 use quorate_proto::{
     channel::{dial, identity::Role},
     convert::reshare::{Draft, roster_of},

@@ -4,7 +4,14 @@ use ed25519_dalek::Signer as _;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{chain::Address, document::PolicyHash};
-use quorate_proto::{books::{MAX_BATCH_PAGES, MAX_PAGE_BYTES, BooksPage, PageHash, Row, RowKind, SignedAmount}, channel::identity::Role, v1::{AddressBalancesQuery, NewestPage, PagesQuery, SignedPage, SignedPages, WalletTotalsQuery, books_client::BooksClient, Failure, FailureCode}};
+use quorate_proto::{
+    books::{BooksPage, MAX_BATCH_PAGES, MAX_PAGE_BYTES, PageHash, Row, RowKind, SignedAmount},
+    channel::identity::Role,
+    v1::{
+        AddressBalancesQuery, Failure, FailureCode, NewestPage, PagesQuery, SignedPage,
+        SignedPages, WalletTotalsQuery, books_client::BooksClient,
+    },
+};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::wait::Deadline;
 use tonic::transport::Channel;
@@ -37,7 +44,12 @@ fn sign(page: &BooksPage) -> SignedPage {
 }
 
 fn first(watcher: &str, book: char) -> BooksPage {
-    BooksPage::first("c-test".into(), watcher.into(), book.to_string().repeat(32), now_ms() - 60_000)
+    BooksPage::first(
+        "c-test".into(),
+        watcher.into(),
+        book.to_string().repeat(32),
+        now_ms() - 60_000,
+    )
 }
 
 fn next(previous: &BooksPage, rows: Vec<Row>) -> BooksPage {

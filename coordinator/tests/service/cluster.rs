@@ -23,7 +23,14 @@ use quorate_core::{
     keys::KeyShare,
     testing::{Committee, Signers, Simulator},
 };
-use quorate_policy::{approval::{Approval, Decision}, cluster::{ClusterFile, NodeEntry}, document::{Document, PolicyHash}, intent::Intent, records::{certificate::Certificate, RecordId}, statement::{Cancel, Freeze, Statement}};
+use quorate_policy::{
+    approval::{Approval, Decision},
+    cluster::{ClusterFile, NodeEntry},
+    document::{Document, PolicyHash},
+    intent::Intent,
+    records::{RecordId, certificate::Certificate},
+    statement::{Cancel, Freeze, Statement},
+};
 use quorate_proto::{
     channel::{config::Files, dial, identity::Role},
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},

@@ -19,8 +19,17 @@ use quorate_core::{
     testing::{Signers, rng},
     verify,
 };
-use quorate_policy::{approval::Decision, document::Document, intent::SignedIntent, reading::summary::Summaries};
-use quorate_proto::{convert::wallet_keys::PackageKeys, frames, v1::{NodeFrame, self, Failure, FailureCode, RequestState, coordinator_frame::Body as Call, node_frame::Body as Answer}};
+use quorate_policy::{
+    approval::Decision, document::Document, intent::SignedIntent, reading::summary::Summaries,
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    frames,
+    v1::{
+        self, Failure, FailureCode, NodeFrame, RequestState, coordinator_frame::Body as Call,
+        node_frame::Body as Answer,
+    },
+};
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use tokio::sync::mpsc;

@@ -2,7 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_policy::{amount::Amount, approval::Decision, document::PolicyHash, intent::Intent, quota_share::QuotaShare};
+use quorate_policy::{
+    amount::Amount, approval::Decision, document::PolicyHash, intent::Intent,
+    quota_share::QuotaShare,
+};
 use quorate_proto::v1::{self, FailureCode, RequestState, quorate_client::QuorateClient};
 use quorate_testkit::wait::Deadline;
 use tonic::transport::Channel;

@@ -19,7 +19,19 @@ use quorate_core::{
     roster::{Member, Roster},
 };
 use quorate_policy::{intent::SignedIntent, payload::transaction_of};
-use quorate_proto::{channel::identity::Role, cause::Cause, frames::{Answer, Call}, v1::{Ballot, CoordinatorFrame, CopyPage, NodeFrame, TransferHistory, node_link_client::NodeLinkClient, node_query, node_reply, transfer_call, self, Failure, FailureCode, coordinator_frame, node_frame}, non_signing::NonSigningSubject, link::{FirstSeenAcknowledgement, hello_digest}, versions::{GREETING, Versions}};
+use quorate_proto::{
+    cause::Cause,
+    channel::identity::Role,
+    frames::{Answer, Call},
+    link::{FirstSeenAcknowledgement, hello_digest},
+    non_signing::NonSigningSubject,
+    v1::{
+        self, Ballot, CoordinatorFrame, CopyPage, Failure, FailureCode, NodeFrame, TransferHistory,
+        coordinator_frame, node_frame, node_link_client::NodeLinkClient, node_query, node_reply,
+        transfer_call,
+    },
+    versions::{GREETING, Versions},
+};
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
 use rand_core::UnwrapErr;
@@ -338,9 +350,16 @@ pub(crate) fn receipt(identity: &IdentityKey, signed_intent: &[u8]) -> v1::Recei
     let intent = SignedIntent::decode(signed_intent).expect("decodes").digest();
     let node_id = *identity.public().node_id().as_bytes();
     let first_seen_ms = now_ms();
-    let signature = identity.sign(&FirstSeenAcknowledgement::digest("c-test", &intent, &node_id, first_seen_ms));
+    let signature = identity.sign(&FirstSeenAcknowledgement::digest(
+        "c-test",
+        &intent,
+        &node_id,
+        first_seen_ms,
+    ));
     v1::Receipt {
-        signed_receipt: FirstSeenAcknowledgement { intent, node_id, first_seen_ms, signature }.encode().into(),
+        signed_receipt: FirstSeenAcknowledgement { intent, node_id, first_seen_ms, signature }
+            .encode()
+            .into(),
         ..Default::default()
     }
 }
@@ -404,9 +423,9 @@ impl Actor {
         }
         let mut books = self.books.lock().expect("lock");
         match books.waive(&self.identity, self.share.public(), subject) {
-            Ok(commitment) => {
-                Answer::Body(node_frame::Body::NonSigning(v1::NonSigningAnswer { waiver: commitment.into() }))
-            }
+            Ok(commitment) => Answer::Body(node_frame::Body::NonSigning(v1::NonSigningAnswer {
+                waiver: commitment.into(),
+            })),
             Err(failure) => Answer::Refusal(Box::new(failure), Cause::MayBeSigned),
         }
     }

@@ -3,7 +3,15 @@
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::common;
-use quorate_policy::{approval::{Approval, Decision}, credential::CredentialKey, document::PolicyHash, passkey::SoftwareAuthenticator, statement::{StatementHeader, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze, signed_hash}};
+use quorate_policy::{
+    approval::{Approval, Decision},
+    credential::CredentialKey,
+    document::PolicyHash,
+    passkey::SoftwareAuthenticator,
+    statement::{
+        Freeze, PolicyConsent, SignedStatement, Statement, StatementHeader, Unfreeze, signed_hash,
+    },
+};
 use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, operator_client::OperatorClient},

@@ -5,7 +5,20 @@ use std::time::Duration;
 use coordinator::store::proposals::PER_AUTHOR;
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::people::{common, person_key};
-use quorate_policy::{approval::Decision, chain::{Address, Asset, Chain}, document::{Document, PolicyHash, address_book::{record::{Addition, Header}, entry::{AddressListEntry, Recipient}}, address_list::ListId}, records::{addresses::AddressRecord, RecordId}, statement::{StatementHeader, NamedUnfreeze, PolicyConsent, SignedStatement, Statement}};
+use quorate_policy::{
+    approval::Decision,
+    chain::{Address, Asset, Chain},
+    document::{
+        Document, PolicyHash,
+        address_book::{
+            entry::{AddressListEntry, Recipient},
+            record::{Addition, Header},
+        },
+        address_list::ListId,
+    },
+    records::{RecordId, addresses::AddressRecord},
+    statement::{NamedUnfreeze, PolicyConsent, SignedStatement, Statement, StatementHeader},
+};
 use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
@@ -193,7 +206,8 @@ async fn only_valid_signatures_of_the_quorum_are_stored() {
     let bad = |text: &str| {
         let forged =
             SignedStatement::sign(&consent_with(text, common("frank")), &person_key("alice"));
-        let old = StatementHeader { issued_ms: HOUR_MS, expires_ms: 2 * HOUR_MS, ..common("frank") };
+        let old =
+            StatementHeader { issued_ms: HOUR_MS, expires_ms: 2 * HOUR_MS, ..common("frank") };
         let foreign = StatementHeader { cluster: "c-other".to_owned(), ..common("frank") };
         let Statement::Policy(valid) = consent_with(text, common("frank")) else { panic!() };
         [
@@ -289,8 +303,9 @@ async fn an_unfreeze_is_collected_like_a_proposal() {
     let state = client.freeze(order).await.expect("frozen").into_inner();
     let record = state.standing[0].record.as_ref().try_into().expect("an id");
     let freezes = vec![RecordId::from_bytes(record)];
-    let lift =
-        |name| sign(&Statement::Lift(NamedUnfreeze { common: common(name), freezes: freezes.clone() }));
+    let lift = |name| {
+        sign(&Statement::Lift(NamedUnfreeze { common: common(name), freezes: freezes.clone() }))
+    };
     assert_eq!(service.waiting("").await.changes[0].missing, ["2 more of security (erin, frank)"]);
     assert_eq!(service.sign(lift("erin")).await.expect("stored").candidates, ["frank"]);
     assert!(service.sign(lift("frank")).await.expect("lifted").effective_ms > 0);

@@ -7,8 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::PublicKeyPackage};
-use quorate_policy::{amount::Amount, division::own_part, intent::SignedIntent, payload::{Attempt, TransferIntent}, solana::marker::MARKER_LAMPORTS, quota_share::QuotaShare};
-use quorate_proto::{non_signing::NonSigningSubject, link::{ReservationProof, NonSigningCommitment}, v1::{self, Failure, FailureCode}};
+use quorate_policy::{
+    amount::Amount,
+    division::own_part,
+    intent::SignedIntent,
+    payload::{Attempt, TransferIntent},
+    quota_share::QuotaShare,
+    solana::marker::MARKER_LAMPORTS,
+};
+use quorate_proto::{
+    link::{NonSigningCommitment, ReservationProof},
+    non_signing::NonSigningSubject,
+    v1::{self, Failure, FailureCode},
+};
 
 use super::cluster::FEE;
 
@@ -93,7 +104,8 @@ impl QuotaLedger {
         let part = self.book(signed.digest(), QuotaShare::from_be_bytes(bytes))?;
         let window = quorate_policy::time::Period::from_ms(counter.window_ms);
         let counted = quorate_policy::limit_counter::CountedQuantity::Amounts;
-        let counter = quorate_policy::limit_counter::LimitCounter::named(&counter.scope, window, counted);
+        let counter =
+            quorate_policy::limit_counter::LimitCounter::named(&counter.scope, window, counted);
         let mut proof = ReservationProof {
             intent: signed.digest(),
             node_id: *identity.public().node_id().as_bytes(),

@@ -7,7 +7,12 @@ use std::{net::SocketAddr, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_cluster_testkit::cluster::reserve_port;
-use quorate_policy::{chain::Address, intent::Intent, payload::TransferIntent, solana::{Version, build}};
+use quorate_policy::{
+    chain::Address,
+    intent::Intent,
+    payload::TransferIntent,
+    solana::{Version, build},
+};
 use quorate_proto::v1::RequestState;
 use quorate_testkit::postgres::{database, query};
 use tokio::{

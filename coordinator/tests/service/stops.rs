@@ -1,6 +1,9 @@
 //! A stop succeeds only if fewer than a threshold of nodes lack it.
 
-use quorate_proto::{metadata::LACKING_NODES, v1::{self, Failure, FailureCode}};
+use quorate_proto::{
+    metadata::LACKING_NODES,
+    v1::{self, Failure, FailureCode},
+};
 
 use super::{
     cluster::{freeze, start},

@@ -6,8 +6,28 @@ use ed25519_dalek::Signer as _;
 use prost::{Message as _, bytes::Bytes};
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_cluster_testkit::people::person_key;
-use quorate_policy::{approval::Decision, chain::Address, document::PolicyHash, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent, round_id}, solana::{marker::Marker, attempt::{SolanaOptions, solana_attempt}}, report::report_hash};
-use quorate_proto::{channel::identity::Role, v1::{TransferClosing, closings_client::ClosingsClient, self, Failure, FailureCode, RequestState, quorate_client::QuorateClient, transfers_client::TransfersClient}};
+use quorate_policy::{
+    approval::Decision,
+    chain::Address,
+    document::PolicyHash,
+    intent::{Intent, SignedIntent},
+    payload::{
+        Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent,
+        round_id,
+    },
+    report::report_hash,
+    solana::{
+        attempt::{SolanaOptions, solana_attempt},
+        marker::Marker,
+    },
+};
+use quorate_proto::{
+    channel::identity::Role,
+    v1::{
+        self, Failure, FailureCode, RequestState, TransferClosing, closings_client::ClosingsClient,
+        quorate_client::QuorateClient, transfers_client::TransfersClient,
+    },
+};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
 use quorate_testkit::wait::Deadline;

@@ -2,7 +2,10 @@
 //! that this build does not know.
 
 use coordinator::store::Store as _;
-use quorate_proto::{v1::{NodeFrame, self, Failure, FailureCode, RequestState, node_frame}, versions::Versions};
+use quorate_proto::{
+    v1::{self, Failure, FailureCode, NodeFrame, RequestState, node_frame},
+    versions::Versions,
+};
 use quorate_testkit::wait::Deadline;
 
 use super::{

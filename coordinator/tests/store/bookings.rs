@@ -405,7 +405,8 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
         }
         let cancel = Move::plain(Event::Cancel, NOW);
         store.advance(id(4), cancel).await.expect("stored");
-        let count = LimitCounter::new(&scope(), Period::from_ms(24 * HOUR), CountedQuantity::Requests);
+        let count =
+            LimitCounter::new(&scope(), Period::from_ms(24 * HOUR), CountedQuantity::Requests);
         for (own, sum, payments) in [(None, 107, 2), (Some([1; 32]), 100, 1), (Some([2; 32]), 7, 1)]
         {
             let counters = [counter(), count.clone()];

@@ -2,8 +2,18 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use coordinator::store::{transfers::TransferStore, books::{BalanceQuery, BookChoice, PageRefusal, RowFilter, RowPosition, SILENCE_MS, StatementCursor, StatementQuery, VerifiedPage}, Store};
-use quorate_proto::{books::{ChainProgress, MAX_BATCH_BYTES, BooksPage, PageHash, Row, RowKind, SignedAmount}, v1::SignedPage};
+use coordinator::store::{
+    Store,
+    books::{
+        BalanceQuery, BookChoice, PageRefusal, RowFilter, RowPosition, SILENCE_MS, StatementCursor,
+        StatementQuery, VerifiedPage,
+    },
+    transfers::TransferStore,
+};
+use quorate_proto::{
+    books::{BooksPage, ChainProgress, MAX_BATCH_BYTES, PageHash, Row, RowKind, SignedAmount},
+    v1::SignedPage,
+};
 use sha2::{Digest as _, Sha256};
 
 use super::{Backend, PostgresBackend};

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::id::WalletId;
-use quorate_policy::ledger::{Debit, LedgerEntry, Ledger, LedgerView as _};
+use quorate_policy::ledger::{Debit, Ledger, LedgerEntry, LedgerView as _};
 use quorate_proto::v1;
 use quorate_testkit::size::quick_or_full;
 

@@ -2,10 +2,36 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use coordinator::{transfer_machine::{ClosingOutcome, NewReport, TransferState::{self, Final, Included, Sent, Signed}}, store::{transfers::{PageBounds, TransferFilter, TransferStore}, Case, Decided, Decision, Judge, Move, NewRequest, Reach, Release, RequestId, Store, StoreError, lists::Query, search::{Indexed, KeyFinder, Search}}, ids::TransferId, state::{Event, State}};
+use coordinator::{
+    ids::TransferId,
+    state::{Event, State},
+    store::{
+        Case, Decided, Decision, Judge, Move, NewRequest, Reach, Release, RequestId, Store,
+        StoreError,
+        lists::Query,
+        search::{Indexed, KeyFinder, Search},
+        transfers::{PageBounds, TransferFilter, TransferStore},
+    },
+    transfer_machine::{
+        ClosingOutcome, NewReport,
+        TransferState::{self, Final, Included, Sent, Signed},
+    },
+};
 use ed25519_dalek::SigningKey;
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation, TransferIntent}, transaction_hash::transaction_hash};
-use quorate_proto::{books::RowKind, v1::{Quote, QuoteQuery, self}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    intent::{Intent, SignedIntent},
+    payload::{
+        Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation,
+        TransferIntent,
+    },
+    transaction_hash::transaction_hash,
+};
+use quorate_proto::{
+    books::RowKind,
+    v1::{self, Quote, QuoteQuery},
+};
 
 use super::{Backend, approve, books, judgement, reason, wait};
 

@@ -89,10 +89,8 @@ kinds! {
     /// Entries were lost before they reached the disk.
     LOSS = "loss";
     /// The watcher saw a deposit on a chain.
-    #[doc(hidden)]
     DEPOSIT = "deposit";
     /// The watcher found an outflow, an account or an RPC endpoint that needs attention.
-    #[doc(hidden)]
     ALERT = "alert";
 }
 

@@ -83,7 +83,6 @@ pub enum Error {
         size: u64,
     },
     /// The entry, or its hash, is in another folder of a log that has been archived.
-    #[doc(hidden)]
     #[error("the log has been archived, and {} does not hold entry {index}", path.display())]
     OutOfRange {
         /// The folder.
@@ -92,13 +91,11 @@ pub enum Error {
         index: u64,
     },
     /// The folder, the journal or a tile of an open log is no longer at its path.
-    #[doc(hidden)]
     #[error(
         "{0}; put it back, or rename what remains of the audit folder and restart the service, which begins a new log"
     )]
     Lost(String),
     /// The folder cannot be used for archiving.
-    #[doc(hidden)]
     #[error("cannot use {}: {problem}", path.display())]
     Unsuitable {
         /// The folder.

@@ -60,7 +60,6 @@ impl LogKey {
     ///
     /// # Errors
     /// `cluster` is not a valid cluster name.
-    #[doc(hidden)]
     pub fn watcher(seed: &[u8; 32], cluster: &str) -> Result<Arc<Self>, Invalid> {
         Self::derive(seed, cluster, Party::Watcher)
     }

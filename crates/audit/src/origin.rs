@@ -14,7 +14,6 @@ pub enum Party {
     /// A coordinator.
     Coordinator,
     /// A watcher. No node cosigns its log, so no [`Trust`](crate::Trust) admits it.
-    #[doc(hidden)]
     Watcher,
 }
 

@@ -113,7 +113,6 @@ impl Reader {
     }
 
     /// The indices of the entries that this folder holds: all of them, until the log is archived.
-    #[doc(hidden)]
     #[must_use]
     pub fn range(&self) -> Range<u64> {
         self.range.clone()
@@ -304,7 +303,6 @@ impl Reader {
     ///
     /// # Errors
     /// The folder has no hash of this entry, or a tile is damaged.
-    #[doc(hidden)]
     pub fn cursor(&self, index: u64) -> Result<Cursor, Error> {
         if index >= self.size() {
             return Err(Error::Beyond { size: self.size() });

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::{text, settings::sync_folder_of};
+use quorate_proto::{settings::sync_folder_of, text};
 use quorate_service::secrets::{self, SecretOwner};
 use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;

@@ -12,12 +12,17 @@ use chacha20poly1305::{
     aead::{Aead as _, KeyInit as _, Payload},
 };
 use ed25519_dalek::SigningKey;
-use quorate_proto::text::to_utf8;
 use quorate_proto::settings::Reader;
+use quorate_proto::text::to_utf8;
 use quorate_service::secrets::SecretOwner;
 use zeroize::Zeroizing;
 
-use crate::{Cause, Curve, Device, DeviceError, Key, Places, PublicKey, Signer, device::{key_of, random}, files::{self, Origin}, DEVICE_KINDS, signing::Secret};
+use crate::{
+    Cause, Curve, DEVICE_KINDS, Device, DeviceError, Key, Places, PublicKey, Signer,
+    device::{key_of, random},
+    files::{self, Origin},
+    signing::Secret,
+};
 
 const DEVICE: &str = "device";
 const KEY: &str = "key";

@@ -48,12 +48,12 @@ pub use files::{
 pub use initiator::Initiator;
 #[cfg(not(quorate_node_only))]
 pub use key_file::{DeviceFile, KeyFile};
+pub use pkcs11::end_login;
 #[cfg(not(quorate_node_only))]
 pub use signing::{Curve, PublicKey, Signer};
+pub use subprocess::kill_running_programs;
 #[cfg(not(quorate_node_only))]
 pub use tls::use_for_tls;
-pub use pkcs11::end_login;
-pub use subprocess::kill_running_programs;
 pub use untrusted_path::UntrustedPath;
 
 /// Every valid value of a device's `kind`.

@@ -12,28 +12,22 @@
 //! *Governors* are the people who may sign a version, and the *cluster file* is the founding
 //! configuration. A *clause* is a quorum with a delay, set in the policy's `[governance]` table.
 
-pub mod classify;
+pub(crate) mod classify;
 mod error;
 mod freeze;
-#[cfg(not(quorate_node_only))]
-mod freeze_state;
 mod install;
 pub(crate) mod key_operation;
-#[cfg(not(quorate_node_only))]
-mod policies;
 mod quorum;
 pub mod records;
 
-pub use self::classify::{Classification, classify};
+pub use self::classify::{Classification, UnsafeTightening, check_tightening, classify};
 pub use self::error::{FreezeError, GovernanceError};
 pub use self::freeze::Phase;
-#[cfg(not(quorate_node_only))]
-pub use self::freeze_state::FreezeState;
 pub use self::install::{MAX_SIGNATURES, SignedDocument, check_keepers};
 pub use self::key_operation::{
     KeyOperation, KeyOperationError, MAX_STATEMENTS, REFRESH_SLACK_MS, STANDING_ATTEMPTS,
     ScheduledRefreshError, authorise, refresh_every, standing_refresh,
 };
 #[cfg(not(quorate_node_only))]
-pub use self::policies::{Policies, install};
+pub use self::install::install;
 pub use crate::rules::installed::{Change, Installed};

@@ -4,7 +4,13 @@
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, document::Document, intent::{Intent, SignedIntent}, payload::{Attempt, Claim, RoundEnd, TransferIntent}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    document::Document,
+    intent::{Intent, SignedIntent},
+    payload::{Attempt, Claim, RoundEnd, TransferIntent},
+};
 
 use crate::{
     chains::{directory::Directory, driver::Account},

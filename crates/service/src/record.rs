@@ -21,7 +21,7 @@ use std::{
     time::Instant,
 };
 
-use quorate_audit::{Kind, Log, Origin, Party, Ticket, Trust, Witness, AuditEntry};
+use quorate_audit::{AuditEntry, Kind, Log, Origin, Party, Ticket, Trust, Witness};
 use quorate_proto::{channel::identity::Serial, v1::Failure};
 use tokio::sync::Semaphore;
 

@@ -8,7 +8,11 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use quorate_proto::{bounded, disk::folder_of, settings::{check_readable, check_secret_file}};
+use quorate_proto::{
+    bounded,
+    disk::folder_of,
+    settings::{check_readable, check_secret_file},
+};
 use rustix::process::{getegid, geteuid, getgroups};
 use zeroize::Zeroizing;
 

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_audit::{Log, Origin, IndexedEntry};
+use quorate_audit::{IndexedEntry, Log, Origin};
 use tokio::task::JoinSet;
 
 pub use self::settings::Settings;

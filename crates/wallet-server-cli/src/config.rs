@@ -10,11 +10,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hyper::Uri;
-use quorate_keystore::internal::DEVICE_KINDS;
-use quorate_keystore::{Device, Places, UntrustedPath};
-use quorate_proto::internal::disk::folder_of;
-use quorate_proto::internal::{bounded, text};
+use quorate_keystore::{DEVICE_KINDS, Device, Places, UntrustedPath};
+use quorate_proto::disk::folder_of;
 use quorate_proto::settings::{ConfigError, Reader};
+use quorate_proto::{bounded, text};
 use quorate_wallet_server::ServerConfig;
 use quorate_wallet_server::review::Reviewer;
 use tracing::Level;

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_service::internal::{Proxy, caller_with_limit, get, with_proxy};
+use quorate_service::outbound::large::{caller_with_limit, get};
+use quorate_service::outbound::proxy::{Proxy, with_proxy};
 use quorate_service::outbound::{Target, TargetError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -12,9 +12,9 @@ use std::{fs, io};
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use quorate_keystore::{Device, Key, create_draft, write_private};
-use quorate_proto::internal::{bounded, disk};
 use quorate_proto::settings::sync_folder_of;
-use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_proto::{bounded, disk};
+use quorate_service::secrets::{SecretOwner, check_secret};
 use quorate_service::sinks::webhook;
 use zeroize::Zeroizing;
 

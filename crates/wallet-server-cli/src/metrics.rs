@@ -1,19 +1,27 @@
 //! The counters of one replica.
 
-use quorate_service::metrics::{Figure, Scrape, Tally};
+use quorate_service::metrics::{MetricDescriptor, Scrape, Tally};
 
 use crate::events;
 
-const RESPONSES: Figure = Figure::counter("wallet_server_responses", "Responses to devices");
-const EVENTS: Figure = Figure::counter("wallet_server_events", "Events, delivered or not");
-const CALL_FAILURES: Figure =
-    Figure::counter("wallet_server_call_failures", "Failed calls to other services");
-pub(crate) const ISSUER_KEYS: Figure =
-    Figure::gauge("wallet_server_issuer_keys", "Usable signing keys of the login provider");
-pub(crate) const CONNECTIONS: Figure =
-    Figure::gauge("wallet_server_connections", "Open signing channels and wallet exchanges");
-pub(crate) const RESERVED_MEMORY: Figure =
-    Figure::gauge("wallet_server_reserved_memory_bytes", "Memory reserved by connections");
+const RESPONSES: MetricDescriptor =
+    MetricDescriptor::counter("wallet_server_responses", "Responses to devices");
+const EVENTS: MetricDescriptor =
+    MetricDescriptor::counter("wallet_server_events", "Events, delivered or not");
+const CALL_FAILURES: MetricDescriptor =
+    MetricDescriptor::counter("wallet_server_call_failures", "Failed calls to other services");
+pub(crate) const ISSUER_KEYS: MetricDescriptor = MetricDescriptor::gauge(
+    "wallet_server_issuer_keys",
+    "Usable signing keys of the login provider",
+);
+pub(crate) const CONNECTIONS: MetricDescriptor = MetricDescriptor::gauge(
+    "wallet_server_connections",
+    "Open signing channels and wallet exchanges",
+);
+pub(crate) const RESERVED_MEMORY: MetricDescriptor = MetricDescriptor::gauge(
+    "wallet_server_reserved_memory_bytes",
+    "Memory reserved by connections",
+);
 
 #[derive(Default)]
 pub(crate) struct Metrics {

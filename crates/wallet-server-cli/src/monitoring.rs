@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use quorate_service::internal::prometheus_text;
+use quorate_service::metrics::prometheus_text;
 use tokio::time::timeout;
 
 use crate::http::{Request, Response, response};

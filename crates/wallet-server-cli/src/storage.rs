@@ -1,8 +1,9 @@
 //! Opens the configured databases with the keys of the key folder.
 
 use quorate_net::postgres::{Connector, PemReader, TlsRules};
-use quorate_proto::internal::disk::folder_of;
-use quorate_service::internal::{certificates, private_key, read_secret_line};
+use quorate_proto::disk::folder_of;
+use quorate_service::outbound::pem::{certificates, private_key};
+use quorate_service::secrets::read_secret_line;
 use quorate_wallet_server::{Database, MasterKey, ServerSecret, Storage, checkpoint_sqlite};
 
 use crate::config::{Config, DatabaseSettings};

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_service::internal::webhook_signatures;
 use quorate_service::outbound::{Answer, Caller, Target};
-use quorate_service::sinks::webhook::Key;
+use quorate_service::sinks::webhook::{Key, signatures as webhook_signatures};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;

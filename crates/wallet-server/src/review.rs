@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::party::channel::Charge;
 use quorate_policy::chain::{Asset, Chain};
-use quorate_policy::internal::spending::AssetList;
+use quorate_policy::spending::AssetList;
 
 use self::payloads::Payload;
 pub use self::settings::{AssetSettings, Limit, LimitSettings, ReviewSettings, SettingsError};

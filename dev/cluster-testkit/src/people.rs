@@ -1,7 +1,15 @@
 //! People and machines whose keys follow from their names.
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{cluster::Governor, credential::CredentialKey, document::PolicyHash, governance::SignedDocument, id::{CredentialId, PersonId}, intent::{Intent, SignedIntent}, statement::{StatementHeader, PolicyConsent, SignedStatement, Statement}};
+use quorate_policy::{
+    cluster::Governor,
+    credential::CredentialKey,
+    document::PolicyHash,
+    governance::SignedDocument,
+    id::{CredentialId, PersonId},
+    intent::{Intent, SignedIntent},
+    statement::{PolicyConsent, SignedStatement, Statement, StatementHeader},
+};
 use quorate_proto::v1;
 
 use crate::cluster::{CLUSTER, now_ms};

@@ -10,9 +10,9 @@ use quorate_fuzz::attempts::{
 };
 use quorate_fuzz::tron::{Raw, TransferContract, TriggerSmartContract, canonical};
 use quorate_policy::evaluate::Verdict;
-use quorate_policy::solana::marker::Marker;
-use quorate_policy::solana::attempt::{SolanaOptions, solana_reclaim};
 use quorate_policy::solana::TokenProgram;
+use quorate_policy::solana::attempt::{SolanaOptions, solana_reclaim};
+use quorate_policy::solana::marker::Marker;
 use quorate_policy::transaction::Scheme;
 use quorate_policy::{address, chain};
 

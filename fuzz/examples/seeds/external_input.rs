@@ -7,7 +7,9 @@ use prost::Message as _;
 use quorate_client::connect::ClusterState;
 use quorate_core::party::wallet::GuardianKey;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::{governance::SignedDocument, records::GovernanceRecord, statement::SignedStatement};
+use quorate_policy::{
+    governance::SignedDocument, records::GovernanceRecord, statement::SignedStatement,
+};
 use quorate_proto::v1;
 
 use crate::{Seeds, named};
@@ -27,7 +29,10 @@ pub fn cli_files() -> Seeds {
     signed.document = document.to_vec();
     let freeze = SignedStatement::decode(include_bytes!("../../corpus/statement/freeze-signed"));
     let mut export = v1::Records::default();
-    let records = [GovernanceRecord::Policy(signed), GovernanceRecord::Order(vec![freeze.expect("a freeze")])];
+    let records = [
+        GovernanceRecord::Policy(signed),
+        GovernanceRecord::Order(vec![freeze.expect("a freeze")]),
+    ];
     export.records.extend(records.iter().map(v1::Record::from));
     let mut state = ClusterState::default();
     state.cluster =

@@ -1,15 +1,20 @@
 //! Seeds of the `statement` target: the statements about keys, blockhashes, freezes and credentials.
 
 use quorate_policy::records::RecordId;
-use quorate_policy::statement::reshare::{ReshareKey, CommitteeMember};
-use quorate_policy::statement::{StatementHeader, Export, KeyExport, KeyRef, LateBlockhash, NamedUnfreeze, Plan, Reshare, Retire, Retirement, Statement, Suspend};
+use quorate_policy::statement::reshare::{CommitteeMember, ReshareKey};
+use quorate_policy::statement::{
+    Export, KeyExport, KeyRef, LateBlockhash, NamedUnfreeze, Plan, Reshare, Retire, Retirement,
+    Statement, StatementHeader, Suspend,
+};
 
 use crate::Seeds;
 
 pub fn texts() -> Seeds {
     let late = LateBlockhash { common: common(), request: [1; 32], blockhash: [2; 32] };
-    let lift =
-        NamedUnfreeze { common: common(), freezes: [[1; 32], [2; 32]].map(RecordId::from_bytes).into() };
+    let lift = NamedUnfreeze {
+        common: common(),
+        freezes: [[1; 32], [2; 32]].map(RecordId::from_bytes).into(),
+    };
     let suspend =
         Suspend { common: common(), holder: "bob".to_owned(), suspended: "phone".to_owned() };
     let retire = Retire {
@@ -65,7 +70,11 @@ fn key() -> KeyRef {
 }
 
 fn reshare(members: &[u8], new_threshold: u16) -> Statement {
-    let seat = |(index, node): (u16, &u8)| CommitteeMember { index, node: u16::from(*node), id: [*node; 32] };
+    let seat = |(index, node): (u16, &u8)| CommitteeMember {
+        index,
+        node: u16::from(*node),
+        id: [*node; 32],
+    };
     let plan = Plan {
         request: [1; 32],
         keys: vec![ReshareKey { key: key(), first: 1, last: 3 }],

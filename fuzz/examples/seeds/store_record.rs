@@ -6,7 +6,6 @@ use std::path::Path;
 use quorate_core::codec::Writer;
 use quorate_fuzz::store::{owner, secret};
 use quorate_policy::chain::{Asset, Chain};
-use quorate_policy::governance::FreezeState;
 use quorate_signer_node::fuzzing::RECORDS;
 use quorate_signer_node::seal::{Effort, Vault};
 
@@ -126,7 +125,8 @@ pub fn seeds(folder: &Path) -> Seeds {
         (
             "order",
             record(&|out| {
-                out.u64(1).u64(2).u32(1).var(&statement).var(&FreezeState::new().encode());
+                // The first release stored its freeze state after the statements.
+                out.u64(1).u64(2).u32(1).var(&statement).var(&[&[1, 0][..], &[0; 24]].concat());
             }),
         ),
         ("greeting", [&[3][..], &[7; 52]].concat()),

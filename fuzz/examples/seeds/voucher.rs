@@ -2,7 +2,7 @@
 
 use quorate_policy::amount::Amount;
 use quorate_policy::quota_share::QuotaShare;
-use quorate_proto::link::{ReservationProof, NonSigningCommitment};
+use quorate_proto::link::{NonSigningCommitment, ReservationProof};
 
 use crate::{Seeds, named};
 

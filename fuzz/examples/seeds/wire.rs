@@ -52,8 +52,12 @@ pub fn seeds() -> Seeds {
         signers: vec![1, 2],
         ..Default::default()
     };
-    let receipt =
-        FirstSeenAcknowledgement { intent: [1; 32], node_id: [2; 32], first_seen_ms: 3, signature: [4; 64] };
+    let receipt = FirstSeenAcknowledgement {
+        intent: [1; 32],
+        node_id: [2; 32],
+        first_seen_ms: 3,
+        signature: [4; 64],
+    };
     named([
         (
             "node-hello",

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 
 use tokio::sync::broadcast;
 
-pub(crate) use self::details::{ConfigSection, HandshakeRefusal};
 pub use self::details::{ConfigSection, HandshakeRefusal};
 use super::{config::ConfigError, identity::Peer};
 

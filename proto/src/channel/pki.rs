@@ -219,7 +219,6 @@ pub fn make_ca(cluster: &ClusterId, validity: Validity) -> Result<Authority, Pki
 ///
 /// # Errors
 /// [`PkiError::Randomness`].
-#[doc(hidden)]
 pub fn generate_key_pem() -> Result<Zeroizing<String>, PkiError> {
     Ok(Signer::generate()?.pem())
 }
@@ -315,7 +314,6 @@ impl Authority {
     ///
     /// # Errors
     /// As [`Self::issue`].
-    #[doc(hidden)]
     pub fn issue_requested(
         &self,
         role: Role,

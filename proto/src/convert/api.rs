@@ -48,29 +48,3 @@ impl From<FieldError> for Status {
     }
 }
 
-/// Returns whether the same request may be retried automatically.
-#[must_use]
-pub const fn may_retry(code: FailureCode) -> bool {
-    match code {
-        FailureCode::Stale | FailureCode::Unavailable | FailureCode::TimedOut => true,
-        FailureCode::Unspecified
-        | FailureCode::Malformed
-        | FailureCode::NotAuthorised
-        | FailureCode::Denied
-        | FailureCode::NotYet
-        | FailureCode::Replayed
-        | FailureCode::Unknown
-        | FailureCode::Frozen
-        | FailureCode::Limit
-        | FailureCode::Aborted
-        | FailureCode::Version
-        | FailureCode::SecurityAbort
-        | FailureCode::Conflict
-        | FailureCode::Internal
-        | FailureCode::NeedCertificate
-        | FailureCode::StaleSharing
-        | FailureCode::ShareLost
-        | FailureCode::CatchingUp => false,
-    }
-}
-

@@ -1,6 +1,9 @@
 //! Health checks on the status that a node reports about itself and its pair setups.
 
-use crate::{states::{PairSetupState, Stateful as _}, v1::{NodeStatus, PairState}};
+use crate::{
+    states::{PairSetupState, Stateful as _},
+    v1::{NodeStatus, PairState},
+};
 
 impl NodeStatus {
     /// Returns whether the node can sign: its clock is trusted, it has enough disk space, and it is

@@ -1,6 +1,6 @@
 //! Conversions between the MPC protocols' types and wire values.
 use quorate_core::{
-    Error, Rejection,
+    Rejection,
     id::{KeyId, NodeId, Purpose, RequestId},
 };
 
@@ -57,75 +57,9 @@ pub const fn code_of_rejection(rejection: &Rejection) -> FailureCode {
     }
 }
 
-/// Converts a protocol error to a failure. `index` maps a node to its roster index, by which blamed
-/// nodes are reported. The text of internal errors stays in the local log, because it may reveal
-/// the state of a key.
-#[must_use]
-pub fn protocol_failure(error: &Error, index: impl Fn(&NodeId) -> Option<u16>) -> Failure {
-    match error {
-        Error::Aborted(_) => {
-            let mut failure = Failure::new(FailureCode::Aborted, error.to_string())
-                .hint("investigate the blamed nodes before retrying");
-            failure.culprits = error.culprits().iter().filter_map(index).map(u32::from).collect();
-            failure
-        }
-        Error::TimedOut { missing } => {
-            let name = |node: &NodeId| match index(node) {
-                Some(index) => format!("node {index} did not respond"),
-                None => format!("node {node} did not respond"),
-            };
-            Failure::new(FailureCode::TimedOut, error.to_string())
-                .hint("check that these nodes are running, then retry")
-                .reasons(missing.iter().map(name))
-        }
-        Error::Rejected(rejection) => Failure::new(code_of_rejection(rejection), error.to_string())
-            .hint("nothing has changed"),
-        Error::RandomnessUnavailable => Failure::new(FailureCode::Unavailable, error.to_string())
-            .hint("check the random number generator of the node's host"),
-        Error::Misuse(_) | Error::Unreachable(_) => {
-            Failure::new(FailureCode::Internal, "internal error")
-                .hint("report this bug; the node's log has details")
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use quorate_core::{Abort, Fault, Misuse};
-
     use super::*;
-
-    fn node(byte: u8) -> NodeId {
-        NodeId::from_bytes([byte; 32])
-    }
-
-    fn failure(error: &Error) -> Failure {
-        protocol_failure(error, |id| (*id == node(3)).then_some(3))
-    }
-
-    #[test]
-    fn protocol_violation_blames_a_node_and_timeout_does_not() {
-        let aborted = failure(&Abort::local(node(3), Fault::InvalidShare).into());
-        assert_eq!((aborted.code(), aborted.culprits), (FailureCode::Aborted, vec![3]));
-        let silent = failure(&Error::TimedOut { missing: BTreeSet::from([node(3)]) });
-        assert_eq!(silent.code(), FailureCode::TimedOut);
-        assert!(silent.culprits.is_empty());
-        assert_eq!(silent.reasons, ["node 3 did not respond"]);
-    }
-
-    #[test]
-    fn internal_error_details_are_not_sent() {
-        for error in [
-            Misuse::InvalidKey("details about a share").into(),
-            Error::Unreachable("details about a share"),
-        ] {
-            let failure = failure(&error);
-            assert_eq!(failure.code(), FailureCode::Internal);
-            assert!(!format!("{failure:?}").contains("share"));
-        }
-    }
 
     #[test]
     fn rejections_map_to_distinct_failure_codes() {
@@ -136,13 +70,13 @@ mod tests {
             (Rejection::VersionMismatch { got: 9 }, FailureCode::Version),
             (Rejection::BufferFull, FailureCode::Unavailable),
         ] {
-            assert_eq!(failure(&rejection.into()).code(), code);
+            assert_eq!(code_of_rejection(&rejection), code);
         }
     }
 
     #[test]
     fn id_lengths_and_scheme_names_are_validated() {
-        assert_eq!(node_id("from", &[3; 32]), Ok(node(3)));
+        assert_eq!(node_id("from", &[3; 32]), Ok(NodeId::from_bytes([3; 32])));
         let error = FieldError::Length { field: "from", expected: 32, got: 31 };
         assert_eq!(node_id("from", &[3; 31]), Err(error));
         assert!(key_id("key_id", &[0; 33]).is_err() && request_id("request_id", &[]).is_err());

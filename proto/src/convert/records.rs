@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::governance::{MAX_SIGNATURES, SignedDocument};
-use quorate_policy::records::pages::AttestationSet;
 use quorate_policy::records::certificate::Certificate;
-use quorate_policy::statement::SignedStatement;
+use quorate_policy::records::pages::AttestationSet;
 use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, RecordId};
+use quorate_policy::statement::SignedStatement;
 
 use super::{FieldError, array};
 use crate::v1::{self, Failure, FailureCode};
@@ -85,7 +85,6 @@ pub fn testimonies(
 }
 
 /// Like [`testimonies`], with the attestation pages.
-#[doc(hidden)]
 #[must_use]
 pub fn attestations(records: &v1::Records, cluster: &ClusterFile) -> AttestationSet {
     let mut newest = AttestationSet::default();
@@ -107,7 +106,6 @@ pub fn attestations(records: &v1::Records, cluster: &ClusterFile) -> Attestation
 }
 
 /// Returns the well-formed certificates of policy versions in a message, unverified.
-#[doc(hidden)]
 #[must_use]
 pub fn certificates(records: &v1::Records) -> Vec<Certificate> {
     let all = records.testimonies.iter().filter(|bytes| Certificate::is_one(bytes));

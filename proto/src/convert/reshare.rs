@@ -21,7 +21,10 @@ use quorate_core::{
     reshare::{Proposal, Request},
     roster::{Member, Roster},
 };
-use quorate_policy::{cluster::ClusterFile, statement::{reshare::CommitteeMember, KeyRef, Plan}};
+use quorate_policy::{
+    cluster::ClusterFile,
+    statement::{KeyRef, Plan, reshare::CommitteeMember},
+};
 use thiserror::Error;
 
 #[cfg(not(quorate_node_only))]

@@ -3,7 +3,11 @@
 //! A suspension does not recount the signatures of such a change, because the result would depend
 //! on the order of arrival. People veto it instead, so the CLI and the console list it.
 
-use quorate_policy::{evaluate::MAX_SKEW_MS, records::GovernanceRecord, statement::{SignedStatement, Statement}};
+use quorate_policy::{
+    evaluate::MAX_SKEW_MS,
+    records::GovernanceRecord,
+    statement::{SignedStatement, Statement},
+};
 
 use crate::v1;
 

@@ -7,7 +7,10 @@ use super::{Answer, Call};
 use crate::cause::Cause;
 use crate::limits::{self, FrameError};
 use crate::non_signing::NonSigningSubject;
-use crate::v1::{self, CoordinatorFrame, NodeFrame, NodeQuery, TransferCall, coordinator_frame, node_frame, transfer_call};
+use crate::v1::{
+    self, CoordinatorFrame, NodeFrame, NodeQuery, TransferCall, coordinator_frame, node_frame,
+    transfer_call,
+};
 
 /// The size limit of a [`Closing`](v1::Closing), in bytes. It fits 255 sets of 32 quota holders.
 const MAX_CLOSING: usize = 256 << 10;
@@ -20,7 +23,11 @@ impl Call {
         let signed = subject.signed.encode().into();
         match subject.round {
             Some(round) => {
-                let call = v1::NonSigningRoundCall { signed_transfer: signed, round: round.into(), sharing };
+                let call = v1::NonSigningRoundCall {
+                    signed_transfer: signed,
+                    round: round.into(),
+                    sharing,
+                };
                 Self::Transfer(transfer_call::Kind::NonSigningRound(call))
             }
             None => {
@@ -44,7 +51,6 @@ impl CoordinatorFrame {
             Call::Query(kind) => Self { query: Some(NodeQuery { kind: Some(kind) }), ..frame },
         }
     }
-
 }
 
 impl NodeFrame {
@@ -85,8 +91,7 @@ impl NodeFrame {
     pub fn into_answer(self) -> Option<Answer> {
         match self.body {
             Some(node_frame::Body::Failure(failure)) => {
-                let cause =
-                    self.cause.as_ref().map_or(Cause::Unspecified, Cause::from);
+                let cause = self.cause.as_ref().map_or(Cause::Unspecified, Cause::from);
                 Some(Answer::Refusal(Box::new(failure), cause))
             }
             Some(body) => Some(Answer::Body(body)),

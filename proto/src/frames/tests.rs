@@ -5,7 +5,9 @@ use tonic::Status;
 use super::*;
 use crate::metadata::key_holder;
 use crate::non_signing::NonSigningSubject;
-use crate::v1::{CauseKind, Close, Failure, FailureCode, RefusalCause, RoundEvidence, TransferCall};
+use crate::v1::{
+    CauseKind, Close, Failure, FailureCode, RefusalCause, RoundEvidence, TransferCall,
+};
 
 fn received<M: Message + Default>(sent: &impl Message) -> M {
     M::decode(sent.encode_to_vec().as_slice()).unwrap()

@@ -11,7 +11,6 @@ impl Reader<'_> {
     /// Resolves `text`, the value of a table's `listen` key. Blocks while a host name is looked up.
     /// Of a name's addresses, the first IPv4 one is preferred: clients try all of them, and not
     /// every host has IPv6.
-    #[doc(hidden)]
     pub fn listen_address(&mut self, table: &str, text: &str, example: &str) -> Option<SocketAddr> {
         let key = full_name(table, "listen");
         let message = match text.to_socket_addrs().map(|all| all.min_by_key(SocketAddr::is_ipv6)) {

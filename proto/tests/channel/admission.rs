@@ -1,7 +1,17 @@
 //! Tests of which certificates are accepted.
 use std::{os::unix::fs::PermissionsExt as _, process::Stdio, time::Duration};
 
-use proto::{channel::{acceptor, config::{ConfigError, FileKind, Files}, dial::{self, DialError}, event::HandshakeRefusal, identity::{IdentityError, Role, RoleKind, SpkiPin}, pki::{Authority, Validity}}, v1};
+use proto::{
+    channel::{
+        acceptor,
+        config::{ConfigError, FileKind, Files},
+        dial::{self, DialError},
+        event::HandshakeRefusal,
+        identity::{IdentityError, Role, RoleKind, SpkiPin},
+        pki::{Authority, Validity},
+    },
+    v1,
+};
 use quorate_testkit::skip;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use tokio::{net::TcpListener, time::timeout};
@@ -297,7 +307,10 @@ async fn a72_a_server_that_is_not_the_coordinator_asked_for_is_refused() {
     let other = Pki::new();
     let error =
         dial::connect(server.target(other.member("node", Role::Node(1)).0)).await.unwrap_err();
-    assert!(matches!(error, DialError::Refused { why: HandshakeRefusal::Certificate(_), .. }), "{error:?}");
+    assert!(
+        matches!(error, DialError::Refused { why: HandshakeRefusal::Certificate(_), .. }),
+        "{error:?}"
+    );
 }
 
 #[tokio::test]

@@ -4,7 +4,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use proto::{channel::{acceptor::Limits, dial, event::HandshakeRefusal, identity::Role}, limits, v1};
+use proto::{
+    channel::{acceptor::Limits, dial, event::HandshakeRefusal, identity::Role},
+    limits, v1,
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,

@@ -2,7 +2,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use proto::channel::{dial::{self, DialError}, event::HandshakeRefusal, identity::Role};
+use proto::channel::{
+    dial::{self, DialError},
+    event::HandshakeRefusal,
+    identity::Role,
+};
 use tokio::net::TcpSocket;
 
 use tonic::transport::Channel;

@@ -7,7 +7,18 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use proto::{channel::{acceptor::{self, Monitor, Options}, config::Files, dial::{self, Target}, event::{Event, HandshakeRefusal}, identity::{Peer, Role, Serial, SpkiPin}, pki::{Authority, Issued, Validity, make_ca}}, limits, v1::{self, node_link_server::NodeLink, quorate_server::Quorate}};
+use proto::{
+    channel::{
+        acceptor::{self, Monitor, Options},
+        config::Files,
+        dial::{self, Target},
+        event::{Event, HandshakeRefusal},
+        identity::{Peer, Role, Serial, SpkiPin},
+        pki::{Authority, Issued, Validity, make_ca},
+    },
+    limits,
+    v1::{self, node_link_server::NodeLink, quorate_server::Quorate},
+};
 use quorate_policy::id::ClusterId;
 use tokio::{net::TcpListener, sync::broadcast, task::JoinHandle, time::timeout};
 use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
@@ -242,7 +253,7 @@ impl NodeLink for Service {
                 }
                 _ => None,
             };
-            Ok(v1::CoordinatorFrame { version: frame.version, call_id: frame.call_id, body })
+            Ok(v1::CoordinatorFrame { version: frame.version, call_id: frame.call_id, body ,..Default::default() })
         });
         Ok(Response::new(Box::pin(back)))
     }

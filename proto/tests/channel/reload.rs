@@ -7,7 +7,16 @@ use std::{
     time::Duration,
 };
 
-use proto::{channel::{config::{ConfigError, FileKind}, dial, event::{Closed, Event, ConfigSection, HandshakeRefusal}, identity::Role, pki::Validity}, v1};
+use proto::{
+    channel::{
+        config::{ConfigError, FileKind},
+        dial,
+        event::{Closed, ConfigSection, Event, HandshakeRefusal},
+        identity::Role,
+        pki::Validity,
+    },
+    v1,
+};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -45,7 +54,7 @@ impl Link {
             version: 1,
             call_id: 7,
             body: Some(v1::node_frame::Body::Tunnel(v1::Tunnel::default())),
-        };
+        ..Default::default() };
         if self.send.send(frame).await.is_err() {
             return false;
         }
@@ -197,7 +206,10 @@ async fn a72_an_expired_revocation_list_admits_nobody_and_closes_what_is_open() 
     .await;
     assert!(ask_with(&server, client).await.is_err());
     let why = refusal(&mut events).await;
-    assert!(matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("expired")), "{why:?}");
+    assert!(
+        matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("expired")),
+        "{why:?}"
+    );
     // A new list repairs it without a restart.
     pki.publish(&[], 3);
     event(&mut events, replaced(ConfigSection::Trust)).await;
@@ -234,7 +246,10 @@ async fn a72_a_bad_revocation_list_leaves_the_good_one_in_force() {
         assert!(link.works().await);
         assert!(ask_with(&server, client.clone()).await.is_err());
         let why = refusal(&mut events).await;
-        assert!(matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("Revoked")), "{why:?}");
+        assert!(
+            matches!(&why, HandshakeRefusal::Certificate(text) if text.contains("Revoked")),
+            "{why:?}"
+        );
     }
     std::fs::remove_file(pki.path("crl.pem")).unwrap();
     let (part, error) = event(&mut events, kept).await;
@@ -300,7 +315,10 @@ async fn the_server_certificate_is_replaced_without_dropping_a_connection() {
     let new = pki.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     // A certificate without its key is rejected, and loaded once the key arrives.
     pki.write("coordinator.pem", new.cert_pem.as_bytes());
-    assert_eq!(event(&mut events, kept).await, (Some(ConfigSection::Credential), ConfigError::KeyMismatch));
+    assert_eq!(
+        event(&mut events, kept).await,
+        (Some(ConfigSection::Credential), ConfigError::KeyMismatch)
+    );
     assert_eq!(server.ask(node.clone()).await, Ok("node/1".to_owned()));
     pki.write("coordinator.key", new.key_pem.as_bytes());
     event(&mut events, replaced(ConfigSection::Credential)).await;
@@ -324,7 +342,10 @@ async fn a_replaced_certificate_of_another_role_or_authority_is_not_used() {
     if last.1 == ConfigError::KeyMismatch {
         last = event(&mut events, kept).await;
     }
-    assert!(matches!(last, (Some(ConfigSection::Credential), ConfigError::Identity(_))), "{last:?}");
+    assert!(
+        matches!(last, (Some(ConfigSection::Credential), ConfigError::Identity(_))),
+        "{last:?}"
+    );
     assert_eq!(server.ask(node).await, Ok("node/1".to_owned()));
 }
 

@@ -16,10 +16,10 @@ use quorate_node_state::requests::idempotency::{
     sign_acknowledgement, sign_approval_acknowledgement,
 };
 use quorate_node_state::requests::intents::SeenIntent;
-use quorate_policy::intent::SignedIntent;
-use quorate_policy::reading::summary::{Summaries, Summary};
-use quorate_policy::reading::NodeSummary;
 use quorate_policy::context::SummaryVersion;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::reading::NodeSummary;
+use quorate_policy::reading::summary::{Summaries, Summary};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{Announce, ReadingCall, Receipt as ReceiptFrame, SignedReading, Withdraw};

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_core::id::{NodeId, PartyIndex, RequestId};
 use quorate_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
 use quorate_core::keys::KeyShare;

@@ -14,9 +14,12 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::sync::wire::{is_key_page, is_key_query};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{Origin, Role};
-use quorate_proto::frames::{Call, Answer, status_digest};
-use quorate_proto::v1::{CoordinatorFrame, NodeFrame, SigningCapacity, node_query, node_reply, transfer_call, ReshareProgress, Tunnel, coordinator_frame, node_frame};
+use quorate_proto::frames::{Answer, Call, status_digest};
 use quorate_proto::non_signing::NonSigningSubject;
+use quorate_proto::v1::{
+    CoordinatorFrame, NodeFrame, ReshareProgress, SigningCapacity, Tunnel, coordinator_frame,
+    node_frame, node_query, node_reply, transfer_call,
+};
 use quorate_proto::versions::{GREETING, Versions};
 use tonic::codegen::Bytes;
 
@@ -79,30 +82,21 @@ impl OpenCall {
 
 impl Components {
     /// Handles one frame, and returns its response if one is expected.
-    pub(super) async fn handle(
-        &self,
-        link: u32,
-        frame: CoordinatorFrame,
-    ) -> Option<NodeFrame> {
+    pub(super) async fn handle(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
         let (call, content) = OpenCall::of(frame);
         let outcome = match self.check_policy(&call).and(content) {
             Ok(Call::Query(query)) => Box::pin(self.dispatch_query(query)).await.map(Some),
             Ok(Call::Body(body)) => {
                 self.dispatch(link, body).await.map(|body| body.map(Answer::Body))
             }
-            Ok(Call::Transfer(call)) => {
-                Box::pin(self.dispatch_transfer(call)).await.map(Some)
-            }
+            Ok(Call::Transfer(call)) => Box::pin(self.dispatch_transfer(call)).await.map(Some),
             Err(refusal) => Err(refusal),
         };
         self.conclude(&call, outcome)
     }
 
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
-    pub(super) async fn call_batch(
-        &self,
-        frames: Vec<CoordinatorFrame>,
-    ) -> Vec<NodeFrame> {
+    pub(super) async fn call_batch(&self, frames: Vec<CoordinatorFrame>) -> Vec<NodeFrame> {
         let (calls, contents): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
         let bodies = calls.iter().zip(contents).map(|(call, content)| match content? {
             Call::Body(body) => self.check_policy(call).map(|()| body),
@@ -193,15 +187,10 @@ impl Components {
         }))
     }
 
-    async fn dispatch_transfer(
-        &self,
-        call: transfer_call::Kind,
-    ) -> Result<Answer, NodeRefusal> {
+    async fn dispatch_transfer(&self, call: transfer_call::Kind) -> Result<Answer, NodeRefusal> {
         let reservations = &self.reservations;
         Ok(match call {
-            transfer_call::Kind::Close(call) => {
-                Answer::Closing(reservations.close(&call).await?)
-            }
+            transfer_call::Kind::Close(call) => Answer::Closing(reservations.close(&call).await?),
             transfer_call::Kind::NonSigningRound(call) => {
                 let subject = NonSigningSubject::of_round(&call.signed_transfer, call.round)
                     .map_err(NodeRefusal::malformed)?;

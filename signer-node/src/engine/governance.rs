@@ -21,11 +21,11 @@ use quorate_node_state::governance::policies::with_document;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::records::book::catch_up::is_reversible_stop;
-use quorate_policy::records::{GovernanceRecord, RecordSet, Moment, Origin, RecordId};
+use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordId, RecordSet};
 use quorate_policy::statement::{SignedStatement, StatementKind};
 use quorate_policy::transaction::WalletKeys as _;
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_proto::v1::{FailureCode, FreezeState, InstallPolicy, GovernanceAction, PolicyState};
+use quorate_proto::v1::{FailureCode, FreezeState, GovernanceAction, InstallPolicy, PolicyState};
 
 use crate::engine::audit::AuditLog;
 use crate::engine::idempotency::IdempotencySync;

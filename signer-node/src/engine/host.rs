@@ -21,12 +21,12 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::records::{GovernanceRecord, Origin, Role};
 use quorate_policy::records::book::stops::StopError;
+use quorate_policy::records::{GovernanceRecord, Origin, Role};
 use quorate_policy::statement::StatementKind;
 use quorate_policy::time::format_utc;
 use quorate_proto::convert::records::attestations;
-use quorate_proto::v1::{self, InstallPolicy, GovernanceAction, Records};
+use quorate_proto::v1::{self, GovernanceAction, InstallPolicy, Records};
 
 use self::answer::{RecordAnswer, RecordOutcome, encode_answer};
 use crate::engine::governance::GovernanceService;

@@ -13,12 +13,14 @@ use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::time::{NowExt as _, WallTime, WitnessedTime};
 use quorate_policy::amount::Amount;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::records::book::suspended_in_policy;
+use quorate_policy::ledger::window_start;
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, standing};
 use quorate_policy::quota_share::QuotaShare;
-use quorate_policy::ledger::window_start;
+use quorate_policy::records::book::suspended_in_policy;
 use quorate_proto::states::ShareState;
-use quorate_service::metrics::{MetricDescriptor, Milliseconds, Number as _, Scrape, Tally, host, record};
+use quorate_service::metrics::{
+    MetricDescriptor, Milliseconds, Number as _, Scrape, Tally, host, record,
+};
 
 use self::backups::BackupTimes;
 use self::calls::CallMetrics;

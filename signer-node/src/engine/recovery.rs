@@ -18,8 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::records::pages::AttestationSet;
 use quorate_policy::records::book::catch_up::{CatchUp, CaughtUp, Obstacle, PeerTerms};
+use quorate_policy::records::pages::AttestationSet;
 use quorate_policy::records::{Moment, RecordId, Role};
 
 use self::request::{Answer, ENDING, Outcome, Request, SuppliedRecords};

@@ -22,10 +22,12 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::{MAX_ROUNDS, RoundEnd};
-use quorate_proto::v1::{Close, Closing, RoundEvidence};
-use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::link::{NonSigningCommitment, ReservationProof};
-use quorate_proto::v1::{self, Announce, Reservations, Refund, Kept, Receipt as AcknowledgementFrame, QuotaQuery};
+use quorate_proto::non_signing::NonSigningSubject;
+use quorate_proto::v1::{
+    self, Announce, Kept, QuotaQuery, Receipt as AcknowledgementFrame,
+};
+use quorate_proto::v1::{Close, Closing, RoundEvidence};
 
 use crate::config::Limits;
 use crate::engine::announcements::Announcements;
@@ -201,7 +203,7 @@ impl Reservations {
     }
 
     /// Refunds the reservation of a request that no possible signer has signed or will sign.
-    pub(crate) async fn refund(&self, call: &Refund) -> Result<Kept, NodeRefusal> {
+    pub(crate) async fn refund(&self, call: &v1::Refund) -> Result<Kept, NodeRefusal> {
         if call.waivers.len() > MAX_PROOFS {
             return Err(NodeRefusal::malformed("too many waivers"));
         }
@@ -239,7 +241,7 @@ impl Reservations {
     }
 
     /// Reports how much is reserved on some limit counters.
-    pub(crate) fn usage(&self, call: &QuotaQuery) -> Result<Reservations, NodeRefusal> {
+    pub(crate) fn usage(&self, call: &QuotaQuery) -> Result<v1::Reservations, NodeRefusal> {
         if call.meters.len() > MAX_COUNTERS {
             return Err(NodeRefusal::malformed("too many meters"));
         }

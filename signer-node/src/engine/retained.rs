@@ -9,7 +9,7 @@
 //! A share is retained when the active sharing does not descend from it. Changes need the store of
 //! a stopped node.
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_core::id::KeyId;
 use quorate_core::keys::KeyShare;
 use quorate_core::known::Known;
@@ -86,7 +86,7 @@ pub enum ShareError {
     NotRetained(Sharing),
     /// The lineage does not allow it.
     #[error("sharing {0} cannot be resumed: {1}")]
-    Refused(Sharing, lineage::Refusal),
+    Refused(Sharing, lineage::LineageRefusal),
     /// The node holds a share of a later sharing that was active here.
     #[error("sharing {0} cannot be resumed: this node also holds the later sharing {1}")]
     Superseded(Sharing, Sharing),
@@ -247,7 +247,8 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     // A share that was active here has no prepared record, so it could never become active again.
     let was_active = |other: &&Sharing| {
         let label = share_label(key, sharing_position(other));
-        other.place() > share.sharing.place() && share.contents.sealed(&label).is_some()
+        other.epoch_and_attempt() > share.sharing.epoch_and_attempt()
+            && share.contents.sealed(&label).is_some()
     };
     if let Some(higher) = lineage.held().iter().rfind(was_active) {
         return Err(ShareError::Superseded(share.sharing, *higher));

@@ -62,7 +62,6 @@ impl From<SealError> for OpenError {
     }
 }
 
-#[doc(hidden)]
 impl From<RowError> for OpenError {
     fn from(error: RowError) -> Self {
         Self::Store(error.into())

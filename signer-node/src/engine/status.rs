@@ -11,7 +11,6 @@ use std::time::Duration;
 use quorate_core::id::KeyId;
 use quorate_node_state::keyring::known_key::{KnownKey, sharing_of};
 use quorate_node_state::keyring::record::SharingPosition;
-use quorate_proto::limits;
 use quorate_proto::v1::{
     self, FreezeState, KeyState, NodeFrame, NodeStatus, PolicyState, PreparedState, node_frame,
 };
@@ -33,11 +32,8 @@ pub use quorate_proto::versions::SOFTWARE;
 const STORE_FAILURE_HOLD: Duration = Duration::from_secs(60);
 
 fn fits(status: &NodeStatus) -> bool {
-    limits::node_frame(&NodeFrame {
-        body: Some(node_frame::Body::Status(status.clone())),
-        ..NodeFrame::default()
-    })
-    .is_ok()
+    let body = Some(node_frame::Body::Status(status.clone()));
+    NodeFrame { body, ..NodeFrame::default() }.check().is_ok()
 }
 
 /// Builds the node's status.

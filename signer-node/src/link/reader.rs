@@ -5,8 +5,8 @@
 
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::context::SummaryVersion;
-use quorate_proto::metadata::summary_version;
 use quorate_proto::limits;
+use quorate_proto::metadata::summary_version;
 use quorate_proto::v1::node_reader_client::NodeReaderClient;
 use quorate_proto::v1::{ReadingAnswer, ReadingCall};
 use tokio::sync::mpsc;

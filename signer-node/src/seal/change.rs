@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_core::identity::ExchangeKey;
 use quorate_keystore::write_private;
 use zeroize::Zeroizing;

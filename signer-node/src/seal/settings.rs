@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_keystore::{Device, Places, DEVICE_KINDS};
+use quorate_keystore::{DEVICE_KINDS, Device, Places};
 use quorate_proto::settings::Reader;
 
 use super::{SealError, Secret};

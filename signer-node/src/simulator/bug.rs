@@ -1,7 +1,7 @@
 //! Deliberate node bugs that test the checks, each with the violation that it must cause. Bugs in
 //! decisions are mutants of the real state; those in ceremonies and write ordering are in `node`.
 
-use quorate_core::lineage::Refusal as LineageRefusal;
+use quorate_core::lineage::LineageRefusal;
 
 use crate::simulator::schedule::{Operation, Schedule};
 use crate::simulator::treasury::RequestKind;

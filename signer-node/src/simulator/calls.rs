@@ -14,12 +14,12 @@ use quorate_node_state::limits::ledger::row::ProofScope;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::amount::Amount;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::window_start;
 use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::quota_share::QuotaShare;
-use quorate_policy::ledger::window_start;
 use quorate_policy::statement::SignedStatement;
+use quorate_proto::link::{self, ReservationProof};
 use quorate_proto::v1;
-use quorate_proto::link::{ReservationProof, self};
 use tonic::codegen::Bytes;
 
 use super::state_node::StateNode;
@@ -133,7 +133,8 @@ impl StateNode {
     ) -> QuotaShare {
         let limits = &self.state.limits;
         let (scope, window_ms) = (limit_counter.scope().to_owned(), limit_counter.window().as_ms());
-        let query = v1::QuotaQuery { meters: vec![v1::Meter { scope, window_ms, requests: false }] };
+        let query =
+            v1::QuotaQuery { meters: vec![v1::Meter { scope, window_ms, requests: false }] };
         let usage = limits.usage(&query, now).expect("a valid query");
         let start_ms = window_start(now.wall_ms, limit_counter.window());
         if start_ms < usage.since_ms {

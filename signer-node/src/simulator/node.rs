@@ -22,7 +22,7 @@ use quorate_core::id::{Attempt, Epoch, KeyId, NodeId};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
 use quorate_core::lineage::{Lineage, Sharing};
-use quorate_core::reshare::{Output as Reshared, Session as ReshareSession};
+use quorate_core::reshare::{Output as Reshared, Resharing};
 use quorate_core::session::{Effects, Held, Inbound, Outbound, Recipient, Session as _, Step};
 use quorate_core::{Error, Fault};
 use quorate_node_state::effects::Effects as StateEffects;
@@ -171,8 +171,8 @@ impl Key {
 
 /// The state machine of a run.
 enum Session {
-    Generate(Box<dkg::Session>),
-    Reshare(Box<ReshareSession>),
+    Generate(Box<dkg::KeyGeneration>),
+    Reshare(Box<Resharing>),
 }
 
 impl Session {
@@ -447,7 +447,7 @@ impl Node {
         let place = memory.runs.get(run).and_then(|run| run.place);
         place.is_some_and(|(key, place)| {
             let key = memory.keys.get(&key);
-            key.is_some_and(|key| key.lineage.sharing().place() >= place)
+            key.is_some_and(|key| key.lineage.sharing().epoch_and_attempt() >= place)
         })
     }
 

@@ -15,13 +15,13 @@ use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{Installed, SignedDocument, install};
 use quorate_policy::id::{ClusterId, WalletId};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::ledger::ScopeKey;
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
+use quorate_policy::records::{Origin, RecordId, RecordSet};
 use quorate_policy::solana::{Version, build};
+use quorate_policy::statement::{SignedStatement, Statement, StatementHeader};
 use quorate_policy::time::Period;
 use quorate_policy::transaction::{self, Scheme};
-use quorate_policy::records::{RecordSet, Origin, RecordId};
-use quorate_policy::statement::{StatementHeader, SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::clock::Now;

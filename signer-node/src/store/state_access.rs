@@ -7,7 +7,6 @@ use quorate_proto::v1::FailureCode;
 use super::{Contents, Row, Store, StoreError, Table};
 use crate::clock::ClockCheckpoint;
 
-#[doc(hidden)]
 impl StoredRows for Contents {
     fn rows(&self, table: Table) -> &[Row] {
         Self::rows(self, table)
@@ -18,7 +17,6 @@ impl StoredRows for Contents {
     }
 }
 
-#[doc(hidden)]
 impl Lookup for Store {
     fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, RowError> {
         Self::lookup(self, table, key).map_err(|error| match error {
@@ -30,7 +28,6 @@ impl Lookup for Store {
     }
 }
 
-#[doc(hidden)]
 impl From<RowError> for StoreError {
     fn from(error: RowError) -> Self {
         match error {

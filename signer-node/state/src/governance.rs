@@ -20,13 +20,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_core::id::KeyId;
+use quorate_policy::deposit::resolve_sender;
 use quorate_policy::document::{Document, Wallet};
 use quorate_policy::governance::{Installed, Phase};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::records::addresses::AddressBookError;
-use quorate_policy::deposit::resolve_sender;
+use quorate_policy::records::{
+    GovernanceRecord, RecordError, RecordId, RecordSet, RestrictionError,
+};
 use quorate_policy::transfers::initiator::authenticate;
-use quorate_policy::records::{GovernanceRecord, RecordSet, RecordError, RecordId, RestrictionError};
 use quorate_proto::clock::Now;
 use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 

@@ -15,16 +15,16 @@ pub mod proofs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_policy::reservations::Totals;
+use quorate_policy::ledger::window_start;
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::QuotaShare;
-use quorate_policy::ledger::window_start;
+use quorate_policy::reservations::Totals;
 use quorate_policy::time::Period;
 use quorate_proto::clock::Now;
 use quorate_proto::convert::array;
 use quorate_proto::link::MAX_PARTS;
-use quorate_proto::v1::{self, Reservations, ReservedAt, CounterReservations, QuotaQuery};
+use quorate_proto::v1::{self, CounterReservations, QuotaQuery, Reservations, ReservedAt};
 
 use self::holders::NodeHistory;
 use self::ledger::Ledger;
@@ -125,7 +125,10 @@ impl LimitState {
         for counter in &call.meters {
             usages.push(self.counter_usage(&read_counter(Some(counter))?, now));
         }
-        Ok(Reservations { meters: usages, since_ms: self.quota_since(now).map_or(0, WallTime::as_ms) })
+        Ok(Reservations {
+            meters: usages,
+            since_ms: self.quota_since(now).map_or(0, WallTime::as_ms),
+        })
     }
 
     /// Returns the amounts in a counter's current window, with their times on the wall clock.

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::records::{RecordSet, RecordId};
+use quorate_policy::records::{RecordId, RecordSet};
 
 use crate::State;
 use crate::governance::Governance;

@@ -4,8 +4,8 @@
 //! its message, which says what failed, and its hint, which says what to do. A refusal never
 //! contains a secret.
 
-use quorate_proto::clock::{ClockFault, SettleFault};
 use quorate_proto::cause::Cause;
+use quorate_proto::clock::{ClockFault, SettleFault};
 use quorate_proto::frames::Answer;
 use quorate_proto::v1::{Failure, FailureCode, Sharing};
 use quorate_proto::versions::Versions;
@@ -25,8 +25,8 @@ impl NodeRefusal {
 }
 
 // The node needs these, but they are not part of its released API.
-#[doc(hidden)]
 impl NodeRefusal {
+    /// Creates a refusal with a hint at the next step.
     pub fn new(code: FailureCode, message: impl Into<String>, hint: &str) -> Self {
         Self::from(Failure {
             code: code.into(),
@@ -36,6 +36,7 @@ impl NodeRefusal {
         })
     }
 
+    /// Refuses a call that does not decode.
     pub fn malformed(what: impl core::fmt::Display) -> Self {
         Self::new(
             FailureCode::Malformed,
@@ -44,6 +45,7 @@ impl NodeRefusal {
         )
     }
 
+    /// Refuses a frame of an unsupported version.
     pub fn version(got: u32) -> Self {
         let ours = Versions::OURS;
         let message = format!("a frame in version {got}; this node speaks {ours}");
@@ -51,6 +53,7 @@ impl NodeRefusal {
         Self::new(FailureCode::Version, message, hint)
     }
 
+    /// Refuses a call about something that the node does not have.
     pub fn unknown(what: impl core::fmt::Display) -> Self {
         Self::new(
             FailureCode::Unknown,
@@ -59,18 +62,22 @@ impl NodeRefusal {
         )
     }
 
+    /// Refuses what the policy does not allow.
     pub fn denied(message: impl Into<String>) -> Self {
         Self::new(FailureCode::Denied, message, "this request will not be signed by this node")
     }
 
+    /// Refuses a call that a later state has overtaken.
     pub fn stale(message: impl Into<String>) -> Self {
         Self::new(FailureCode::Stale, message, "fetch fresh commitments and try again")
     }
 
+    /// Refuses a call that may succeed later.
     pub fn unavailable(message: impl Into<String>, hint: &str) -> Self {
         Self::new(FailureCode::Unavailable, message, hint)
     }
 
+    /// Reports a fault of the node itself.
     pub fn internal(message: impl core::fmt::Display) -> Self {
         Self::new(
             FailureCode::Internal,
@@ -79,6 +86,7 @@ impl NodeRefusal {
         )
     }
 
+    /// Adds reasons, one line each.
     #[must_use]
     pub fn with_reasons(mut self, reasons: Vec<String>) -> Self {
         self.0.reasons = reasons;
@@ -92,22 +100,26 @@ impl NodeRefusal {
         self
     }
 
+    /// Names the nodes that are to blame.
     #[must_use]
     pub fn with_culprits(mut self, culprits: Vec<u32>) -> Self {
         self.0.culprits = culprits;
         self
     }
 
+    /// Adds the cause by which the coordinator chooses its next step.
     #[must_use]
     pub const fn with_cause(mut self, cause: Cause) -> Self {
         self.1 = cause;
         self
     }
 
+    /// The failure that is sent.
     pub fn failure(&self) -> &Failure {
         &self.0
     }
 
+    /// The typed cause.
     pub const fn cause(&self) -> Cause {
         self.1
     }
@@ -148,7 +160,6 @@ impl From<ClockFault> for NodeRefusal {
     }
 }
 
-#[doc(hidden)]
 impl From<RowError> for NodeRefusal {
     fn from(error: RowError) -> Self {
         match error {

@@ -25,9 +25,9 @@ use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::PayloadKind;
+use quorate_proto::cause::Cause;
 use quorate_proto::clock::Now;
 use quorate_proto::link::FirstSeenAcknowledgement;
-use quorate_proto::cause::Cause;
 use quorate_proto::v1::FailureCode;
 
 use self::copies::transfer_copy;

@@ -31,7 +31,7 @@ pub struct Row {
 }
 
 impl Row {
-    #[doc(hidden)]
+    /// Creates a row.
     pub const fn new(number: u64, key: Vec<u8>, body: Vec<u8>) -> Self {
         Self { number, key, body }
     }

@@ -1,12 +1,12 @@
 //! A node applies additions and removals, and learns those that it missed from its peers.
 
 use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::document::address_book::entry::{AddressListEntry, Recipient};
+use quorate_policy::document::address_book::record::{Addition, Header, Removal};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::document::address_book::record::{Addition, Header, Removal};
-use quorate_policy::document::address_book::entry::{AddressListEntry, Recipient};
-use quorate_policy::records::addresses::AddressRecord;
 use quorate_policy::records::RecordId;
+use quorate_policy::records::addresses::AddressRecord;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
 

@@ -162,7 +162,7 @@ async fn a71_frames_from_unknown_nodes_or_for_others_change_nothing() {
                 reset,
             };
             let frame =
-                v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) };
+                v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) ,..Default::default() };
             assert!(cluster.send(0, frame).await.is_none());
         }
     }
@@ -178,7 +178,7 @@ async fn a71_frames_from_unknown_nodes_or_for_others_change_nothing() {
             reset: false,
         };
         let frame =
-            v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) };
+            v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) ,..Default::default() };
         cluster.send(victim, frame).await;
     }
     cluster.finish(&order).await;

@@ -121,7 +121,8 @@ async fn a_share_is_attested_and_refusals_are_aggregated() {
     let [first, rest @ ..] = &refusals[..] else { panic!("{entries:?}") };
     assert_eq!(first.request, Some(signed.digest()));
     assert!(first.details["reasons"].to_string().contains("treasury"));
-    let times = |entry: &&AuditEntry| entry.details.get("repeats").map_or(1, |n| n.as_u64().unwrap());
+    let times =
+        |entry: &&AuditEntry| entry.details.get("repeats").map_or(1, |n| n.as_u64().unwrap());
     assert_eq!(rest.iter().map(times).sum::<u64>(), 19);
     assert!(rest.len() <= 3, "a minute may end in between: {rest:?}");
 

@@ -25,7 +25,7 @@ use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_proto::v1::{self, CoordinatorFrame, Failure, FailureCode};
 use quorate_testkit::files::write_private;
-use signer_node::clock::Reading;
+use signer_node::clock::ClockSample;
 use signer_node::config::{Config, Unlock};
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};
 use signer_node::init::{InitError, PublicIdentity, create_store};
@@ -63,11 +63,11 @@ pub(crate) struct TestClock {
 }
 
 impl TestClock {
-    pub(crate) fn reading(&self) -> Reading {
+    pub(crate) fn reading(&self) -> ClockSample {
         let machine = self.machine.load(Ordering::SeqCst).to_be_bytes();
         let mut boot = [1; 16];
         boot[..8].copy_from_slice(&machine);
-        Reading::new(self.wall.load(Ordering::SeqCst), self.boot.load(Ordering::SeqCst), boot)
+        ClockSample::new(self.wall.load(Ordering::SeqCst), self.boot.load(Ordering::SeqCst), boot)
     }
 }
 
@@ -264,7 +264,7 @@ impl Cluster {
                                 version: FRAME_VERSION,
                                 call_id: 0,
                                 body: Some(Call::Tunnel(tunnel)),
-                            };
+                            ..Default::default() };
                             if let Some(target) = target {
                                 let _ = target
                                     .runtime
@@ -385,7 +385,7 @@ impl Cluster {
     }
 
     pub(crate) async fn call(&self, node: usize, body: Call) -> Result<Answer, Failure> {
-        let frame = CoordinatorFrame { version: FRAME_VERSION, call_id: 7, body: Some(body) };
+        let frame = CoordinatorFrame { version: FRAME_VERSION, call_id: 7, body: Some(body) ,..Default::default() };
         let answer = self.send(node, frame).await.expect("a call with a number is answered");
         assert_eq!((answer.version, answer.call_id), (FRAME_VERSION, 7));
         match answer.body.unwrap() {

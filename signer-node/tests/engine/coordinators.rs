@@ -69,7 +69,7 @@ impl Second {
                 version: SECOND_VERSION,
                 call_id: 0,
                 body: Some(Call::Tunnel(piece)),
-            };
+            ..Default::default() };
             target.call_over(SECOND, frame).await;
         }
     }

@@ -5,12 +5,12 @@ use quorate_policy::amount::Amount;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::quota_share::QuotaShare;
 use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
-use quorate_proto::link::{ReservationProof, NonSigningCommitment};
+use quorate_proto::link::{NonSigningCommitment, ReservationProof};
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 
-use signer_node::init::create_late_store;
+use signer_node::init::create_joining_store;
 
 use crate::engine::cluster::*;
 use crate::engine::reshare::Wish;
@@ -96,7 +96,12 @@ impl Cluster {
     }
 
     /// Collects reservation proofs from several nodes, all of which have quota.
-    async fn proofs(&self, nodes: &[usize], signed: &SignedIntent, part: QuotaShare) -> Vec<Vec<u8>> {
+    async fn proofs(
+        &self,
+        nodes: &[usize],
+        signed: &SignedIntent,
+        part: QuotaShare,
+    ) -> Vec<Vec<u8>> {
         let mut proofs = Vec::new();
         for node in nodes {
             proofs.push(self.reserve_quota(*node, signed, part).await.unwrap());
@@ -155,7 +160,9 @@ impl Cluster {
         match self.call(node, Call::QuotaQuery(call)).await {
             Ok(Answer::Reservations(booked)) => {
                 booked.meters[0].sums.iter().fold(QuotaShare::ZERO, |all, sum| {
-                    all.saturating_add(QuotaShare::from_be_bytes(sum.part.as_ref().try_into().unwrap()))
+                    all.saturating_add(QuotaShare::from_be_bytes(
+                        sum.part.as_ref().try_into().unwrap(),
+                    ))
                 })
             }
             other => panic!("{other:?}"),
@@ -443,7 +450,7 @@ async fn a_node_waives_nothing_that_nobody_of_the_cluster_asked_for() {
 #[tokio::test]
 async fn nodes_that_join_a_cluster_in_use_have_no_quota_for_one_window() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::with_stores(dir, 3, 3, create_late_store).await;
+    let cluster = Cluster::with_stores(dir, 3, 3, |path, unlock, id| create_joining_store(path, unlock, id, None)).await;
     for node in 0..3 {
         cluster.until_vouched(node).await;
     }

@@ -10,11 +10,12 @@ use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Reply,
 };
 use quorate_testkit::edit::EditText as _;
+use signer_node::engine::backup::records::{
+    BackupRecords, export_with_records, restore_with_records,
+};
+use signer_node::engine::recovery::request::{Answer, ENDING, Outcome, Request};
 use signer_node::host;
-use signer_node::engine::recovery::request::{Answer, Outcome, ENDING, Request};
-use signer_node::engine::backup::records::{BackupRecords, export_with_records, restore_with_records};
 use signer_node::init::create_joining_store;
-use signer_node::internal::recovery_waits;
 
 use crate::engine::cluster::*;
 use crate::engine::reshare::{Wish, ready};

@@ -4,17 +4,17 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use prost::Message as _;
-use quorate_policy::records::{RecordId, GovernanceAttestation};
+use quorate_policy::records::{GovernanceAttestation, RecordId};
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
-use quorate_proto::v1::CoordinatorFrame;
 use quorate_proto::frames;
+use quorate_proto::v1::CoordinatorFrame;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 use quorate_testkit::edit::EditText as _;
 use signer_node::engine::FRAME_VERSION;
-use signer_node::host;
 use signer_node::engine::host::answer::decode_answer;
+use signer_node::host;
 
 use crate::engine::cluster::*;
 
@@ -172,7 +172,10 @@ async fn a_returning_node_catches_up_from_one_restarted_peer() {
     let file = cluster.home(1).join("node.db.attestations");
     let stored = || v1::Records::decode(&std::fs::read(&file).unwrap_or_default()[..]).unwrap();
     let lists_it = |bytes: &[u8]| {
-        GovernanceAttestation::decode(bytes).unwrap().entries.contains_key(&RecordId::of_text(two.as_bytes()))
+        GovernanceAttestation::decode(bytes)
+            .unwrap()
+            .entries
+            .contains_key(&RecordId::of_text(two.as_bytes()))
     };
     assert!(until(&cluster, |_| stored().testimonies.iter().any(|it| lists_it(it))).await);
 
@@ -233,10 +236,8 @@ async fn a_call_that_names_another_policy_is_refused() {
     let in_force = cluster.engine(0).status().policy.unwrap().hash;
     for (policy_hash, is_refused) in [(in_force, false), (vec![7; 32].into(), true)] {
         let call = frames::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
-        let frame = CoordinatorFrame {
-            policy_hash,
-            ..CoordinatorFrame::new(FRAME_VERSION, 1, call)
-        };
+        let frame =
+            CoordinatorFrame { policy_hash, ..CoordinatorFrame::new(FRAME_VERSION, 1, call) };
         let answer = cluster.engine(0).call(frame).await.and_then(v1::NodeFrame::into_answer);
         assert_eq!(matches!(answer, Some(frames::Answer::Refusal(..))), is_refused, "{answer:?}");
     }

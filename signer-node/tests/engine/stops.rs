@@ -2,8 +2,8 @@
 
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
-use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
 use signer_node::engine::host::answer::{RecordOutcome, decode_answer, encode_submission};
+use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
 
 use crate::engine::cluster::*;
 use crate::engine::replication::{hand_in, records};

@@ -8,20 +8,20 @@ use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::reading::summary::Summary;
 use quorate_policy::payload::{Attempt, Claim, RoundEnd, TransferIntent, round_id};
-use quorate_policy::solana::marker::Marker;
+use quorate_policy::reading::summary::Summary;
 use quorate_policy::solana::attempt::{SolanaOptions, solana_attempt};
-use quorate_policy::transfers::closing::verify_closing;
+use quorate_policy::solana::marker::Marker;
 use quorate_policy::statement::{SignedStatement, Statement};
-use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_policy::transfers::closing::verify_closing;
 use quorate_proto::cause::Cause;
+use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::frames;
-use quorate_proto::v1::{Close, RoundEvidence, NonSigningRoundCall, transfer_call};
 use quorate_proto::non_signing::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use quorate_proto::v1::{Close, NonSigningRoundCall, RoundEvidence, transfer_call};
 use quorate_testkit::edit::EditText as _;
 use signer_node::config::Unlock;
 use signer_node::seal::{Owner, Secret};
@@ -116,15 +116,17 @@ impl Cluster {
     ) -> Result<Vec<u8>, Failure> {
         let signed = transfer.encode().into();
         let sharing = self.key_state(node, "hot").sharing;
-        let call = match round {
-            Some(round) => frames::Call::Transfer(transfer_call::Kind::NonSigningRound(NonSigningRoundCall {
-                signed_transfer: signed,
-                round: round.into(),
-                sharing,
-            })),
-            None => frames::Call::Body(Call::NonSigning(v1::NonSigningCall { signed_intent: signed, sharing })),
-        };
-        match crate::engine::cluster::answer_of(&self.engine(node), call).await.unwrap() {
+        let call =
+            match round {
+                Some(round) => frames::Call::Transfer(transfer_call::Kind::NonSigningRound(
+                    NonSigningRoundCall { signed_transfer: signed, round: round.into(), sharing },
+                )),
+                None => frames::Call::Body(Call::NonSigning(v1::NonSigningCall {
+                    signed_intent: signed,
+                    sharing,
+                })),
+            };
+        match answer_of(&self.engine(node), call).await.unwrap() {
             frames::Answer::Body(Answer::NonSigning(answer)) => Ok(answer.waiver.to_vec()),
             frames::Answer::Refusal(failure, _) => Err(*failure),
             other => panic!("{other:?}"),
@@ -331,7 +333,7 @@ impl Cluster {
             rounds: evidence.into_iter().collect(),
         };
         let call = frames::Call::Transfer(transfer_call::Kind::Close(call));
-        match crate::engine::cluster::answer_of(&self.engine(node), call).await.unwrap() {
+        match answer_of(&self.engine(node), call).await.unwrap() {
             frames::Answer::Closing(closing) => Ok(closing.commitment),
             frames::Answer::Refusal(_, cause) => Err(cause),
             other => panic!("{other:?}"),
@@ -498,7 +500,8 @@ async fn transfers_do_not_count_against_the_limit_for_waiting_requests() {
     ] {
         let call = v1::Announce { signed_intent: signed.encode().into(), ..Default::default() };
         let answer =
-            crate::engine::cluster::answer_of(&engine, frames::Call::Body(Call::Announce(call))).await;
+            answer_of(&engine, frames::Call::Body(Call::Announce(call)))
+                .await;
         assert_eq!(matches!(answer, Some(frames::Answer::Body(_))), is_admitted, "{answer:?}");
     }
     engine.close().await;

@@ -9,7 +9,22 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
-use quorate_policy::{chain::Chain, governance::Installed, document::{address_book::{index::AcceptedAddition, record::Addition, entry::AddressListEntry}, address_list::ListId}, records::{addresses::{AddressRecord, EntryId, EntryPage, EntryQuery, EntryState, EntryWarning, ListedEntry, WarningKind}, RecordSet, Moment, RecordId}, recipients::KnownAddresses};
+use quorate_policy::{
+    chain::Chain,
+    document::{
+        address_book::{entry::AddressListEntry, index::AcceptedAddition, record::Addition},
+        address_list::ListId,
+    },
+    governance::Installed,
+    recipients::KnownAddresses,
+    records::{
+        Moment, RecordId, RecordSet,
+        addresses::{
+            AddressRecord, EntryId, EntryPage, EntryQuery, EntryState, EntryWarning, ListedEntry,
+            WarningKind,
+        },
+    },
+};
 use quorate_proto::v1::{self, Failure, FailureCode, address_book_server::AddressBook};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};

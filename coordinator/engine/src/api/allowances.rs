@@ -4,7 +4,13 @@ use futures_util::future::BoxFuture;
 use prost::Message as _;
 use quorate_audit::Kind;
 use quorate_coordinator_store::{failure::from_store, store::allowances::WalletAllowances};
-use quorate_policy::{amount::Amount, chain::{Address, Chain}, document::Document, evaluate::MAX_SKEW_MS, report::is_allowance_report_signed_by};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Chain},
+    document::Document,
+    evaluate::MAX_SKEW_MS,
+    report::is_allowance_report_signed_by,
+};
 use quorate_proto::{
     convert::at_most,
     v1::{self, Failure, FailureCode, allowances_server::Allowances},

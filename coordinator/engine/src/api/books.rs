@@ -13,7 +13,10 @@ use quorate_coordinator_store::{
     },
 };
 use quorate_policy::{chain::Asset, id::WalletId, wallet_selector::WalletSelector};
-use quorate_proto::{books::{MAX_BATCH_BYTES, MAX_BATCH_PAGES, PageHash}, v1::{AddressBalances, AddressBalancesQuery, SignedPages, Failure, FailureCode}};
+use quorate_proto::{
+    books::{MAX_BATCH_BYTES, MAX_BATCH_PAGES, PageHash},
+    v1::{AddressBalances, AddressBalancesQuery, Failure, FailureCode, SignedPages},
+};
 
 use super::Calls;
 use crate::intake;

@@ -2,7 +2,10 @@
 
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::RequestId;
-use quorate_proto::{convert::protocol, v1::{BudgetList, BudgetQuery, budgets_server::Budgets, Failure}};
+use quorate_proto::{
+    convert::protocol,
+    v1::{BudgetList, BudgetQuery, Failure, budgets_server::Budgets},
+};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};

@@ -9,7 +9,11 @@ use quorate_coordinator_store::store::{
     lists::{Page, Query},
     search::{Found, Search},
 };
-use quorate_policy::{governance::{Installed, MAX_STATEMENTS}, tally::SummaryComparison, statement::StatementKind};
+use quorate_policy::{
+    governance::{Installed, MAX_STATEMENTS},
+    statement::StatementKind,
+    tally::SummaryComparison,
+};
 use quorate_proto::{
     channel::identity::RoleKind,
     convert::at_most,

@@ -4,7 +4,18 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::{Record, RequestId};
-use quorate_policy::{address, amount::Amount, approval::Decision, chain::Address, document::{PolicyHash, Wallet}, limit_counter::{LimitCounter, LimitDemand}, passkey::{Assertion, Passkey}, records::RecordSet, statement::StatementHeader, transaction::{Transaction, WalletKeys as _}};
+use quorate_policy::{
+    address,
+    amount::Amount,
+    approval::Decision,
+    chain::Address,
+    document::{PolicyHash, Wallet},
+    limit_counter::{LimitCounter, LimitDemand},
+    passkey::{Assertion, Passkey},
+    records::RecordSet,
+    statement::StatementHeader,
+    transaction::{Transaction, WalletKeys as _},
+};
 use quorate_proto::{
     convert::{waiting::WaitingChange, wallet_keys::PackageKeys},
     v1::{self, Failure},
@@ -81,7 +92,10 @@ impl Calls {
 
     /// Returns the spending on each of these limit counters.
     #[must_use]
-    pub fn spending(&self, meters: Vec<LimitCounter>) -> BoxFuture<'_, Result<Vec<Spending>, Failure>> {
+    pub fn spending(
+        &self,
+        meters: Vec<LimitCounter>,
+    ) -> BoxFuture<'_, Result<Vec<Spending>, Failure>> {
         Box::pin(async move { self.api.engine.queries.spending(meters).await })
     }
 
@@ -114,7 +128,11 @@ impl Calls {
     }
 
     /// Returns the common fields of a new statement.
-    pub fn statement_header(&self, person: &str, credential: &str) -> Result<StatementHeader, Failure> {
+    pub fn statement_header(
+        &self,
+        person: &str,
+        credential: &str,
+    ) -> Result<StatementHeader, Failure> {
         self.api.engine.governance.statement_header(person, credential)
     }
 

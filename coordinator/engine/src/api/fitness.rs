@@ -2,7 +2,10 @@
 
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
-use quorate_proto::{v1::{FitnessEvidence, FitnessQuery, fitness_server::Fitness}, verdict::Assessment};
+use quorate_proto::{
+    v1::{FitnessEvidence, FitnessQuery, fitness_server::Fitness},
+    verdict::Assessment,
+};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};

@@ -4,8 +4,19 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_core::id::{KeyId, NodeId, PartyIndex};
-use quorate_policy::{address, optional_families::OptionalFamilies, document::relayer::relayers, transaction::WalletKeys as _};
-use quorate_proto::{convert::wallet_keys::PackageKeys, v1::{FormerMember, FormerMembers, FormerMembersList, FormerMembersQuery, members_server::Members, self, readiness_server::Readiness, recovery_server::Recovery}, metadata::{SNAPSHOT_TIMEOUT, STALLED_WALLET}, versions::{SOFTWARE, Versions}};
+use quorate_policy::{
+    address, document::relayer::relayers, optional_families::OptionalFamilies,
+    transaction::WalletKeys as _,
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    metadata::{SNAPSHOT_TIMEOUT, STALLED_WALLET},
+    v1::{
+        self, FormerMember, FormerMembers, FormerMembersList, FormerMembersQuery,
+        members_server::Members, readiness_server::Readiness, recovery_server::Recovery,
+    },
+    versions::{SOFTWARE, Versions},
+};
 use tonic::{Request, Response, Status};
 
 use super::Api;

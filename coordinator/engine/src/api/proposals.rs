@@ -6,7 +6,10 @@ use std::{sync::Arc, time::Duration};
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
 use quorate_policy::statement::{SignedStatement, Statement};
-use quorate_proto::{states::{OperationState, Stateful as _}, v1::{self, Failure, proposals_server::Proposals}};
+use quorate_proto::{
+    states::{OperationState, Stateful as _},
+    v1::{self, Failure, proposals_server::Proposals},
+};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};

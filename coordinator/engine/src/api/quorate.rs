@@ -4,7 +4,11 @@ use std::pin::Pin;
 
 use futures_util::{Stream, StreamExt as _};
 use quorate_coordinator_store::store::RequestId;
-use quorate_proto::{convert::protocol, metadata::LACKING_NODES, v1::{self, Failure, quorate_server::Quorate}};
+use quorate_proto::{
+    convert::protocol,
+    metadata::LACKING_NODES,
+    v1::{self, Failure, quorate_server::Quorate},
+};
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status};
 

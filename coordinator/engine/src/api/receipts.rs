@@ -4,8 +4,20 @@
 use std::fmt::Display;
 
 use prost::bytes::Bytes;
-use quorate_policy::{chain::{Address, Asset, Chain}, records::{addresses::{EntryId, MAX_SEARCHED_DESTINATIONS}, GovernanceRecord, RecordId}, evaluate::destinations::ListDestination, document::address_list::ListId, statement::SignedStatement};
-use quorate_proto::v1::{EntryPosition, EntrySearch, EntryPositions, SignedRecordQuery, SignedRecord, self, receipts_server::Receipts, Failure, FailureCode};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::address_list::ListId,
+    evaluate::destinations::ListDestination,
+    records::{
+        GovernanceRecord, RecordId,
+        addresses::{EntryId, MAX_SEARCHED_DESTINATIONS},
+    },
+    statement::SignedStatement,
+};
+use quorate_proto::v1::{
+    self, EntryPosition, EntryPositions, EntrySearch, Failure, FailureCode, SignedRecord,
+    SignedRecordQuery, receipts_server::Receipts,
+};
 use tonic::{Request, Response, Status};
 
 use super::Api;

@@ -1,8 +1,17 @@
 //! The known addresses with which the console and the CLI compare a payment's recipients.
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{chain::Address, recipients::{AddressSource, KnownAddress, KnownAddresses}};
-use quorate_proto::{limits::MAX_COMPARED_ADDRESSES, v1::{KnownAddressEntry, KnownAddressList, KnownAddressQuery, recipients_server::Recipients, Failure, FailureCode}};
+use quorate_policy::{
+    chain::Address,
+    recipients::{AddressSource, KnownAddress, KnownAddresses},
+};
+use quorate_proto::{
+    limits::MAX_COMPARED_ADDRESSES,
+    v1::{
+        Failure, FailureCode, KnownAddressEntry, KnownAddressList, KnownAddressQuery,
+        recipients_server::Recipients,
+    },
+};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};

@@ -10,7 +10,21 @@ use quorate_coordinator_store::{
     store::renewals::{RenewalFile, RenewalKind},
 };
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{channel::{config::{Trust, now}, identity::Peer, pki::Revocations}, convert::at_most, bounded, v1::{CertificateBatch, CertificateQuery, CertificatesPublished, PublishedCertificate, RenewalList, RenewalSlot, RenewalStored, RenewalsQuery, renewals_server::Renewals, Failure, FailureCode}, renewals::{MAX_ITEM_BYTES, MAX_ITEMS, verify_certificate}};
+use quorate_proto::{
+    bounded,
+    channel::{
+        config::{Trust, now},
+        identity::Peer,
+        pki::Revocations,
+    },
+    convert::at_most,
+    renewals::{MAX_ITEM_BYTES, MAX_ITEMS, verify_certificate},
+    v1::{
+        CertificateBatch, CertificateQuery, CertificatesPublished, Failure, FailureCode,
+        PublishedCertificate, RenewalList, RenewalSlot, RenewalStored, RenewalsQuery,
+        renewals_server::Renewals,
+    },
+};
 use sha2::{Digest as _, Sha256};
 use tonic::{Extensions, Request, Response, Status};
 

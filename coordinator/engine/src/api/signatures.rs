@@ -4,7 +4,15 @@
 //! of a request, the initiators of the transfers that it pays, and operators receive it.
 
 use quorate_coordinator_store::store::search::Payment;
-use quorate_policy::{document::{Document, relayer::{observer_key, relayers}}, intent::SignedIntent, chain::implementation, payload::Attempt};
+use quorate_policy::{
+    chain::implementation,
+    document::{
+        Document,
+        relayer::{observer_key, relayers},
+    },
+    intent::SignedIntent,
+    payload::Attempt,
+};
 use quorate_proto::v1;
 
 /// Reason code on a released request whose signatures the caller does not receive.

@@ -22,8 +22,21 @@ use quorate_coordinator_store::{
         TransferRecord, TransferState, UnknownReason, is_transaction_hash, payload_of,
     },
 };
-use quorate_policy::{amount::Amount, chain::Asset, evaluate::Code, id::WalletId, intent::{MAX_IDEMPOTENCY_KEY, SignedIntent}, wallet_selector::wallet_id, document::units::format::format_amount, payload::Payload, prepare::{PrepareError, prepare}};
-use quorate_proto::{convert::protocol, v1::{TransferClosing, ReceivedAmount, self, Failure, FailureCode}};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::units::format::format_amount,
+    evaluate::Code,
+    id::WalletId,
+    intent::{MAX_IDEMPOTENCY_KEY, SignedIntent},
+    payload::Payload,
+    prepare::{PrepareError, prepare},
+    wallet_selector::wallet_id,
+};
+use quorate_proto::{
+    convert::protocol,
+    v1::{self, Failure, FailureCode, ReceivedAmount, TransferClosing},
+};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use self::status::Audience;

@@ -9,7 +9,10 @@ use quorate_coordinator_store::store::{
     Case,
     bookings::{Booked, EVERYBODY},
 };
-use quorate_policy::{amount::Amount, division::passes, ledger::window_start, limit_counter::LimitDemand, quota_share::QuotaShare};
+use quorate_policy::{
+    amount::Amount, division::passes, ledger::window_start, limit_counter::LimitDemand,
+    quota_share::QuotaShare,
+};
 
 use super::Nodes;
 
@@ -91,7 +94,11 @@ impl CounterState<'_> {
         let limit = QuotaShare::of(self.asked.limit, 1);
         // Subtraction never exhausts an unbounded limit, so treat an unbounded total as leaving
         // nothing.
-        if spent == QuotaShare::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
+        if spent == QuotaShare::ENDLESS {
+            Amount::ZERO
+        } else {
+            limit.saturating_sub(spent).floor()
+        }
     }
 
     /// Returns the largest amount that would pass if `up` are reachable and `provers` issue

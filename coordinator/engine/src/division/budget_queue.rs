@@ -86,7 +86,8 @@ mod tests {
     #[test]
     fn a_transfer_counts_once_and_not_against_itself() {
         let day = Period::parse("1d").unwrap();
-        let counter = LimitCounter::named("budget/daily/ETH", day, CountedQuantity::Amounts).unwrap();
+        let counter =
+            LimitCounter::named("budget/daily/ETH", day, CountedQuantity::Amounts).unwrap();
         let charge = |amount| Charges::from([(counter.clone(), Amount::from_u64(amount))]);
         let [first, second] = [[1; 32], [2; 32]].map(RequestId::from_bytes);
         let queue = BudgetQueue::default();

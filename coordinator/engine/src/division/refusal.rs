@@ -4,14 +4,21 @@
 use core::fmt;
 use std::collections::BTreeSet;
 
-use quorate_policy::{amount::Amount, ledger::unlocks, limit_counter::{CountedQuantity, LimitOutcome}, quota_share::QuotaShare, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    ledger::unlocks,
+    limit_counter::{CountedQuantity, LimitOutcome},
+    quota_share::QuotaShare,
+    time::format_utc,
+};
 
 use super::account::CounterState;
 
 pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> String) -> LimitOutcome {
     let (asked, start) = (account.asked, account.start_ms());
     let fits = |since_ms: u64| {
-        QuotaShare::of(asked.asked, 1) < QuotaShare::ENDLESS && asked.asked <= account.passes(since_ms)
+        QuotaShare::of(asked.asked, 1) < QuotaShare::ENDLESS
+            && asked.asked <= account.passes(since_ms)
     };
     if fits(start) {
         return LimitOutcome::Fits;

@@ -1,7 +1,12 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
 use quorate_coordinator_store::store::bookings::Books;
-use quorate_policy::{chain::{Address, Asset, Chain}, ledger::Ledger, limit_counter::CountedQuantity, time::Period};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    ledger::Ledger,
+    limit_counter::CountedQuantity,
+    time::Period,
+};
 
 use super::*;
 
@@ -134,7 +139,8 @@ fn an_exhausted_window_reports_when_quota_returns() {
         spent: 30,
         ..FakeBooks::default()
     };
-    let LimitOutcome::Exceeds { message, remedy } = weigh(&books, &nodes(&[1, 2, 3]), &metered(1, 30))
+    let LimitOutcome::Exceeds { message, remedy } =
+        weigh(&books, &nodes(&[1, 2, 3]), &metered(1, 30))
     else {
         panic!("the limit should be exceeded");
     };

@@ -5,7 +5,10 @@ use std::{io, sync::Arc, time::Duration};
 use quorate_audit::{Kind, LogKey, Trust};
 use quorate_coordinator_store::store::Store;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::channel::{config::read_leaf, event::{Event, ConfigSection}};
+use quorate_proto::channel::{
+    config::read_leaf,
+    event::{ConfigSection, Event},
+};
 use quorate_service::record::{OpenError, Recorder, Start, coordinator_seed};
 use tokio::sync::{
     Mutex,

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::{failure::from_store, store::Store};
-use quorate_policy::{cluster::ClusterFile, governance::Installed, quota_holders::QuotaHolderHistory};
+use quorate_policy::{
+    cluster::ClusterFile, governance::Installed, quota_holders::QuotaHolderHistory,
+};
 use quorate_proto::v1::Failure;
 use tokio_util::sync::CancellationToken;
 

@@ -11,7 +11,10 @@ use std::{
 };
 
 use quorate_policy::document::PolicyHash;
-use quorate_proto::{batch::{BatchSize, MAX_CALLS, omit_request, timeout_factor}, v1::{coordinator_frame, node_frame}};
+use quorate_proto::{
+    batch::{BatchSize, MAX_CALLS, omit_request, timeout_factor},
+    v1::{coordinator_frame, node_frame},
+};
 use tokio::{
     sync::{Notify, oneshot},
     time::Instant,

@@ -4,7 +4,15 @@
 use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_policy::optional_families::OptionalFamilies;
-use quorate_proto::{convert::array, frames::Call, v1::{CoordinatorFrame, NodeFrame, Challenge, Failure, FailureCode, coordinator_frame, node_frame}, link::hello_digest, versions::{GREETING, TooFarApart, Versions}};
+use quorate_proto::{
+    convert::array,
+    frames::Call,
+    link::hello_digest,
+    v1::{
+        Challenge, CoordinatorFrame, Failure, FailureCode, NodeFrame, coordinator_frame, node_frame,
+    },
+    versions::{GREETING, TooFarApart, Versions},
+};
 use tonic::{Status, Streaming};
 
 use super::{Links, link::Outgoing};

@@ -15,7 +15,16 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::{document::PolicyHash, optional_families::OptionalFamilies};
-use quorate_proto::{cause::Cause, frames::{Answer, Call, status_digest}, v1::{CapacityQuery, Close, CoordinatorFrame, SigningCapacity, node_query, node_reply, transfer_call, self, coordinator_frame, node_frame}, non_signing::NonSigningSubject, versions::Versions};
+use quorate_proto::{
+    cause::Cause,
+    frames::{Answer, Call, status_digest},
+    non_signing::NonSigningSubject,
+    v1::{
+        self, CapacityQuery, Close, CoordinatorFrame, SigningCapacity, coordinator_frame,
+        node_frame, node_query, node_reply, transfer_call,
+    },
+    versions::Versions,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;

@@ -3,7 +3,13 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use quorate_coordinator_store::log;
-use quorate_proto::{channel::identity::{Peer, Role}, frames::Answer, v1::{CoordinatorFrame, NodeFrame, node_link_server::NodeLink, Failure, FailureCode, node_frame}};
+use quorate_proto::{
+    channel::identity::{Peer, Role},
+    frames::Answer,
+    v1::{
+        CoordinatorFrame, Failure, FailureCode, NodeFrame, node_frame, node_link_server::NodeLink,
+    },
+};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};

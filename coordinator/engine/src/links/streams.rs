@@ -12,7 +12,11 @@ use std::{
 };
 
 use quorate_policy::context::SummaryVersion;
-use quorate_proto::{channel::identity::{Peer, RoleKind}, metadata::summary_version, v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader}};
+use quorate_proto::{
+    channel::identity::{Peer, RoleKind},
+    metadata::summary_version,
+    v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader},
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;

@@ -23,7 +23,7 @@ use quorate_core::{
     hd::DerivationPath,
     id::{NodeId, SessionId},
 };
-use quorate_policy::transaction::{EcdsaHash, ecdsa_hash, Task};
+use quorate_policy::transaction::{EcdsaHash, Task, ecdsa_hash};
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},

@@ -10,7 +10,11 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{log, store::bookings::Plan};
 use quorate_policy::quota_share::QuotaShare;
-use quorate_proto::{convert::reshare::{sharing_of, sharing_to_wire}, link::ReservationProof, v1::{self, FailureCode, coordinator_frame, node_frame}};
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    link::ReservationProof,
+    v1::{self, FailureCode, coordinator_frame, node_frame},
+};
 
 use super::{SILENT_MS, Signing, SigningJob, reserves_nothing};
 use crate::{
@@ -210,7 +214,7 @@ impl Signing {
         proof.intent == *job.id.as_bytes()
             && proof.node_id == *link.node().as_bytes()
             && proof.key_id == *package.key_id().as_bytes()
-            && proof.sharing == job.key.place()
+            && proof.sharing == job.key.epoch_and_attempt()
             && covers
             && is_signed
     }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_core::id::Purpose;
-use quorate_policy::{wallet_selector::wallet_id, quota_holders::QuotaHolderHistory};
+use quorate_policy::{quota_holders::QuotaHolderHistory, wallet_selector::wallet_id};
 
 use super::{Signing, SigningJob};
 use crate::{clock, division::Nodes, keys::Key, links::Link};

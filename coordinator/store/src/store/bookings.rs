@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{amount::Amount, ledger::bucket_ms, limit_counter::LimitCounter, quota_share::QuotaShare};
+use quorate_policy::{
+    amount::Amount, ledger::bucket_ms, limit_counter::LimitCounter, quota_share::QuotaShare,
+};
 
 use super::RequestId;
 
@@ -76,7 +78,12 @@ pub trait Books {
 
     /// Like [`spent`](Self::spent), but counts only the largest of the requests that share a
     /// version, and none of `version`.
-    fn spent_by_payments(&self, meter: &LimitCounter, _version: Option<[u8; 32]>, since_ms: u64) -> QuotaShare {
+    fn spent_by_payments(
+        &self,
+        meter: &LimitCounter,
+        _version: Option<[u8; 32]>,
+        since_ms: u64,
+    ) -> QuotaShare {
         self.spent(meter, since_ms)
     }
 
@@ -165,7 +172,8 @@ mod tests {
     #[test]
     fn a_reservation_counts_until_the_window_has_left_its_bucket() {
         let hour = Period::from_ms(3_600_000);
-        let meter = LimitCounter::named("wallet/hot/native", hour, CountedQuantity::Amounts).unwrap();
+        let meter =
+            LimitCounter::named("wallet/hot/native", hour, CountedQuantity::Amounts).unwrap();
         let at_ms = 1_796_083_200_000 + 61_000;
         assert_eq!(step_ms(&meter, at_ms), at_ms - 1_000);
         let end = until_ms(&meter, at_ms);

@@ -8,7 +8,10 @@ mod cursor;
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
-use quorate_proto::{books::{ChainProgress, BooksPage, PageHash, Row, RowKind, SignedAmount}, v1::{AddressBalances, SignedPage, SignedPages}};
+use quorate_proto::{
+    books::{BooksPage, ChainProgress, PageHash, Row, RowKind, SignedAmount},
+    v1::{AddressBalances, SignedPage, SignedPages},
+};
 
 pub use self::cursor::{RowPosition, StatementCursor};
 use super::{

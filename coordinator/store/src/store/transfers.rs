@@ -21,7 +21,7 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_policy::{chain::Address, intent::SignedIntent, payload::SignedObservation};
-use quorate_proto::v1::{CopyCursor, Quote, QuoteQuery, self};
+use quorate_proto::v1::{self, CopyCursor, Quote, QuoteQuery};
 
 use super::{
     Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,

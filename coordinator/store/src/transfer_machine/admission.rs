@@ -10,7 +10,10 @@
 //! A transfer that a restored store has *relearnt* from the nodes awaits its *repetition*: its
 //! initiator must submit it again.
 
-use quorate_policy::{evaluate::Code, payload::{Claim, Payload, RetryIntent, RoundEnd}};
+use quorate_policy::{
+    evaluate::Code,
+    payload::{Claim, Payload, RetryIntent, RoundEnd},
+};
 use quorate_proto::{states::AWAITS_REPETITION, v1};
 
 use super::{ReportOutcome, TRANSFER_CLOSED, TransferProgress, TransferRecord, TransferState};

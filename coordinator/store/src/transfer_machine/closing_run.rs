@@ -12,7 +12,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{transfers::closing::{ClosingCommitment, verify_closing}, payload::{MAX_ROUNDS, RoundEnd}};
+use quorate_policy::{
+    payload::{MAX_ROUNDS, RoundEnd},
+    transfers::closing::{ClosingCommitment, verify_closing},
+};
 use quorate_proto::{cause::Cause, non_signing::NonSigningSubject};
 
 use super::{

@@ -16,7 +16,10 @@
 //! no new attempt until its initiator submits the payment again, which is its *repetition*.
 
 use prost::bytes::Bytes;
-use quorate_policy::{approval::Decision, payload::{Claim, RoundEnd}};
+use quorate_policy::{
+    approval::Decision,
+    payload::{Claim, RoundEnd},
+};
 use serde_json::json;
 
 use super::{LinkedRequest, StoreWrite, TransferRecord, Transition, TransitionError};

@@ -15,8 +15,11 @@
 //! share.
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{intent::SignedIntent, payload::{Payload, PayloadKind, SignedObservation, TransferIntent}};
-use quorate_proto::v1::{ReceivedAmount, self, RequestState};
+use quorate_policy::{
+    intent::SignedIntent,
+    payload::{Payload, PayloadKind, SignedObservation, TransferIntent},
+};
+use quorate_proto::v1::{self, ReceivedAmount, RequestState};
 
 use super::{Closing, ReportOutcome, TransferState};
 use crate::{

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::{evaluate::MAX_SKEW_MS, wallet_selector::wallet_id};
-use quorate_proto::v1::{Quote, ReceivedAmount, UnpaidRound, self};
+use quorate_proto::v1::{self, Quote, ReceivedAmount, UnpaidRound};
 use serde_json::json;
 
 use super::{

@@ -10,7 +10,10 @@
 //! such proof.
 
 use prost::bytes::Bytes;
-use quorate_policy::{intent::SignedIntent, payload::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation}};
+use quorate_policy::{
+    intent::SignedIntent,
+    payload::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation},
+};
 use serde_json::json;
 
 use super::{ReportOutcome, StoreWrite, TransferRecord, Transition, TransitionError, is_ready};

@@ -1,7 +1,9 @@
 //! Ready transfers count against a budget, and the service `Budgets` reports it.
 
 use prost::bytes::Bytes;
-use quorate_proto::v1::{BudgetQuery, BudgetStatus, budgets_client::BudgetsClient, self, FailureCode, RequestState};
+use quorate_proto::v1::{
+    self, BudgetQuery, BudgetStatus, FailureCode, RequestState, budgets_client::BudgetsClient,
+};
 use quorate_testkit::{edit::EditText as _, wait::Deadline};
 
 use super::{Client, policy};

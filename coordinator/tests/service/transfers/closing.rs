@@ -5,8 +5,23 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::KeyShare};
-use quorate_policy::{intent::{Intent, SignedIntent}, transfers::closing::ClosingCommitment, payload::RoundEnd};
-use quorate_proto::{channel::identity::Role, cause::Cause, frames::{Answer, Call}, v1::{Close, Closing, NodeFrame, node_link_client::NodeLinkClient, transfer_call::Kind, self, FailureCode, RequestState, coordinator_frame, node_frame}, non_signing::NonSigningSubject, link::hello_digest, versions::GREETING};
+use quorate_policy::{
+    intent::{Intent, SignedIntent},
+    payload::RoundEnd,
+    transfers::closing::ClosingCommitment,
+};
+use quorate_proto::{
+    cause::Cause,
+    channel::identity::Role,
+    frames::{Answer, Call},
+    link::hello_digest,
+    non_signing::NonSigningSubject,
+    v1::{
+        self, Close, Closing, FailureCode, NodeFrame, RequestState, coordinator_frame, node_frame,
+        node_link_client::NodeLinkClient, transfer_call::Kind,
+    },
+    versions::GREETING,
+};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -65,12 +80,14 @@ impl ClosingNode {
                 node_frame::Body::Receipt(receipt(&self.identity, &call.signed_intent))
             }
             (Call::Transfer(Kind::Close(call)), _) => return Some(self.close(&call)),
-            (Call::Transfer(Kind::WaiveRound(call)), _) => {
+            (Call::Transfer(Kind::NonSigningRound(call)), _) => {
                 let signed = SignedIntent::decode(&call.signed_transfer).ok()?;
                 let subject = NonSigningSubject { signed, round: call.round.try_into().ok() };
                 let commitment =
                     QuotaLedger::default().waive(&self.identity, self.share.public(), &subject);
-                node_frame::Body::NonSigning(v1::NonSigningAnswer { waiver: commitment.ok()?.into() })
+                node_frame::Body::NonSigning(v1::NonSigningAnswer {
+                    waiver: commitment.ok()?.into(),
+                })
             }
             (Call::Query(query), _) => return Some(answer_query(&query)),
             _ => return Some(refuse(FailureCode::Malformed, Cause::Unspecified)),

@@ -116,8 +116,10 @@ async fn a_transfer_that_fits_after_a_refund_waits_for_the_node_that_the_refund_
     client.approve(&cancelled.transfer_id).await;
     client.until(&cancelled, "approved", "coordinator").await;
     client.attempt(&cancelled, 0).await.expect("stored");
-    eventually("the reservation", || nodes[0].books.lock().expect("lock").total() > QuotaShare::ZERO)
-        .await;
+    eventually("the reservation", || {
+        nodes[0].books.lock().expect("lock").total() > QuotaShare::ZERO
+    })
+    .await;
     drop(nodes.pop());
     wait_connected(&cluster, &running, 2).await;
 

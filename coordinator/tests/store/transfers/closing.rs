@@ -1,6 +1,15 @@
 //! Tests of closing in the store: publication, the schedule, and the rows of earlier releases.
 
-use coordinator::{transfer_machine::{ClosingObstacle, ClosingOutcome, TransferState::{Failed, Unknown, Void, Waiting}, UnknownReason::{self, HistoryLost, KeyTaken, MayBeSigned, NodesUnavailable}}, ids::TransferId, state::{Event, State}, store::{Postgres, Reach}};
+use coordinator::{
+    ids::TransferId,
+    state::{Event, State},
+    store::{Postgres, Reach},
+    transfer_machine::{
+        ClosingObstacle, ClosingOutcome,
+        TransferState::{Failed, Unknown, Void, Waiting},
+        UnknownReason::{self, HistoryLost, KeyTaken, MayBeSigned, NodesUnavailable},
+    },
+};
 use quorate_policy::intent::SignedIntent;
 use quorate_testkit::postgres::database;
 

@@ -2,7 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain, Family, SpellingError, implementation, token_address, token_at}, document::{Document, units::Units, address_list::AddressList, address_book::entry::{AddressListEntry, Recipient}}, pasted::{PasteError, PastedAddress, parse_bare, trim}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{
+        Address, Asset, Chain, Family, SpellingError, implementation, token_address, token_at,
+    },
+    document::{
+        Document,
+        address_book::entry::{AddressListEntry, Recipient},
+        address_list::AddressList,
+        units::Units,
+    },
+    pasted::{PasteError, PastedAddress, parse_bare, trim},
+};
 
 use super::table::is_rounded_number;
 
@@ -194,7 +206,9 @@ fn read_asset(units: &Units<'_>, text: &str) -> Result<Asset, FieldError> {
         return Ok(token);
     }
     let id = match address {
-        Err(SpellingError::Unknown(_)) if text.eq_ignore_ascii_case("native") => "native".to_owned(),
+        Err(SpellingError::Unknown(_)) if text.eq_ignore_ascii_case("native") => {
+            "native".to_owned()
+        }
         Err(SpellingError::Unknown(_)) => text.to_owned(),
         _ => format!("erc20:{text}"),
     };

@@ -9,7 +9,12 @@ use std::{
 };
 
 use quorate_audit::export::inert;
-use quorate_policy::{chain::{Address, SpellingError}, document::{Document, address_list::AddressList, address_book::entry::AddressListEntry}, records::addresses::{EntryState, MAX_BOOK_ENTRIES}, pasted::{PasteError, PastedAddress}};
+use quorate_policy::{
+    chain::{Address, SpellingError},
+    document::{Document, address_book::entry::AddressListEntry, address_list::AddressList},
+    pasted::{PasteError, PastedAddress},
+    records::addresses::{EntryState, MAX_BOOK_ENTRIES},
+};
 use quorate_proto::v1;
 
 use super::{
@@ -145,7 +150,9 @@ fn column_of(cell: &str) -> Option<Column> {
 /// Returns the addresses anywhere in a cell, including those with a wrong checksum.
 fn addresses_in(cell: &str) -> impl Iterator<Item = Address> {
     long_words(cell).filter_map(|word| match Address::read(word) {
-        Ok(address) | Err(SpellingError::Case(address) | SpellingError::Checksum(address)) => Some(address),
+        Ok(address) | Err(SpellingError::Case(address) | SpellingError::Checksum(address)) => {
+            Some(address)
+        }
         Err(_) => None,
     })
 }

@@ -3,7 +3,18 @@
 use std::sync::Arc;
 
 use base64::prelude::*;
-use quorate_policy::{document::{PolicyHash, address_book::{entry::{AddressListEntry, Recipient}, record::{Header, RecordKind, Removal}}, address_list::ListId}, records::{addresses::AddressRecord, RecordId}, statement::{SignedStatement, Statement, signed_hash}};
+use quorate_policy::{
+    document::{
+        PolicyHash,
+        address_book::{
+            entry::{AddressListEntry, Recipient},
+            record::{Header, RecordKind, Removal},
+        },
+        address_list::ListId,
+    },
+    records::{RecordId, addresses::AddressRecord},
+    statement::{SignedStatement, Statement, signed_hash},
+};
 use quorate_proto::v1::{self, FailureCode};
 use serde::Deserialize;
 use serde_json::json;

@@ -4,7 +4,15 @@ use std::collections::BTreeSet;
 
 use futures_util::future::try_join_all;
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::{approval::Decision, statement::{batch::{MAX_BATCH, challenge_of}, signing::sign_batch, SignedStatement, Statement}, passkey::AssertionError};
+use quorate_policy::{
+    approval::Decision,
+    passkey::AssertionError,
+    statement::{
+        SignedStatement, Statement,
+        batch::{MAX_BATCH, challenge_of},
+        signing::sign_batch,
+    },
+};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -3,7 +3,14 @@
 use std::collections::BTreeSet;
 
 use quorate_coordinator_engine::clock;
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, Limit, units::format::format_amount}, compare::{Action, Cautions, Difference, Direction, Value, cautions, compare}, governance::Change, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    compare::{Action, Cautions, Difference, Direction, Value, cautions, compare},
+    document::{Document, Limit, units::format::format_amount},
+    governance::Change,
+    time::format_utc,
+};
 
 use super::{
     display::{self, Fact, Mark, Tone},

@@ -10,7 +10,18 @@ use quorate_coordinator_store::{
     state::State,
     store::search::{Payment, Transfer},
 };
-use quorate_policy::{amount::Amount, chain::{Asset, Chain, Kind, implementation, kind_class}, document::{Clause, Document, Requirement, Wallet, units::format::{format_amount, network_unit}}, id::WalletId, wallet_selector::wallet_id, labels::Labels, time::{Period, format_utc}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain, Kind, implementation, kind_class},
+    document::{
+        Clause, Document, Requirement, Wallet,
+        units::format::{format_amount, network_unit},
+    },
+    id::WalletId,
+    labels::Labels,
+    time::{Period, format_utc},
+    wallet_selector::wallet_id,
+};
 
 use super::text::Text;
 

@@ -3,7 +3,13 @@
 
 use askama::Template;
 use quorate_coordinator_engine::clock;
-use quorate_policy::{credential::CredentialKey, document::Document, draft, id::{CredentialId, PersonId}, passkey::{Passkey, PasskeyError}};
+use quorate_policy::{
+    credential::CredentialKey,
+    document::Document,
+    draft,
+    id::{CredentialId, PersonId},
+    passkey::{Passkey, PasskeyError},
+};
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;

@@ -9,7 +9,16 @@ use futures_util::{StreamExt as _, stream};
 use quorate_audit::export::inert;
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::search::{MAX_LIMIT, Payment, Search, Transfer};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, units::format::{format_amount, network_unit}}, labels::Labels, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{
+        Document,
+        units::format::{format_amount, network_unit},
+    },
+    labels::Labels,
+    time::format_utc,
+};
 use quorate_proto::v1;
 
 use super::{

@@ -3,7 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_coordinator_store::{state::State, store::search::Search};
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, document::{Document, units::{written::{UnitError, WrittenAmount}, format::network_unit}}, pasted::PastedAddress, text::composed, time::parse_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    document::{
+        Document,
+        units::{
+            format::network_unit,
+            written::{UnitError, WrittenAmount},
+        },
+    },
+    pasted::PastedAddress,
+    text::composed,
+    time::parse_utc,
+};
 
 use super::{text::Text, timeline::ListPosition};
 use crate::{

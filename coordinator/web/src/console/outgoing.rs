@@ -7,8 +7,17 @@ use quorate_coordinator_store::{
     state::State,
     store::search::{Payment, Transfer},
 };
-use quorate_policy::{chain::{Address, Asset, Chain, implementation, token_accounts, token_address}, document::{Wallet, children::children_of}, intent::SignedIntent, wallet_selector::WalletSelector};
-use quorate_proto::{books::RowKind, v1::{ReceivedAmount, self}, states::{Stateful as _, TransferState}};
+use quorate_policy::{
+    chain::{Address, Asset, Chain, implementation, token_accounts, token_address},
+    document::{Wallet, children::children_of},
+    intent::SignedIntent,
+    wallet_selector::WalletSelector,
+};
+use quorate_proto::{
+    books::RowKind,
+    states::{Stateful as _, TransferState},
+    v1::{self, ReceivedAmount},
+};
 
 use super::{display, run_blocking, visit::Visit};
 use crate::http::Problem;

@@ -5,7 +5,11 @@ use std::sync::Arc;
 use axum::response::Response;
 use quorate_coordinator_engine::api::Api;
 use quorate_coordinator_store::failure::unknown;
-use quorate_policy::{document::{Document, PolicyHash, address_book::record::RecordKind}, draft, records::addresses::AddressRecord};
+use quorate_policy::{
+    document::{Document, PolicyHash, address_book::record::RecordKind},
+    draft,
+    records::addresses::AddressRecord,
+};
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;

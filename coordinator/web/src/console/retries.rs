@@ -4,8 +4,14 @@
 
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::transfer_machine::UnknownReason;
-use quorate_policy::{chain::Chain, intent::{Intent, SignedIntent}, payload::{MAX_ROUNDS, RoundKey}, document::relayer::relayer_of, time::format_utc};
-use quorate_proto::v1::{TransferClosing, self, FailureCode};
+use quorate_policy::{
+    chain::Chain,
+    document::relayer::relayer_of,
+    intent::{Intent, SignedIntent},
+    payload::{MAX_ROUNDS, RoundKey},
+    time::format_utc,
+};
+use quorate_proto::v1::{self, FailureCode, TransferClosing};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -3,7 +3,10 @@
 //! A rounded amount is marked, keeps its exact value, and is zero only if that is. An amount that
 //! somebody signs is never rounded.
 
-use quorate_policy::{chain::{Asset, Chain}, document::{Document, units::format::format_amount}};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::{Document, units::format::format_amount},
+};
 use quorate_proto::books::SignedAmount;
 
 /// The decimals that are kept from 1, and the significant digits that are kept below it.

@@ -4,7 +4,15 @@
 use std::collections::BTreeSet;
 
 use quorate_coordinator_store::store::search::Search;
-use quorate_policy::{chain::{Address, Asset, Chain}, document::{Document, units::{written::WrittenAmount, format::network_unit}}, records::addresses::EntryQuery, text::composed};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::{
+        Document,
+        units::{format::network_unit, written::WrittenAmount},
+    },
+    records::addresses::EntryQuery,
+    text::composed,
+};
 
 use super::{display, visit::Visit};
 use crate::http::Problem;

@@ -3,7 +3,13 @@
 
 use quorate_coordinator_engine::collection::{Collection, Subject, unfreeze_statement};
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::{approval::Decision, records::addresses::AddressRecord, statement::{StatementHeader, Freeze, PolicyConsent, SignedStatement, Statement, Suspend, signed_hash}};
+use quorate_policy::{
+    approval::Decision,
+    records::addresses::AddressRecord,
+    statement::{
+        Freeze, PolicyConsent, SignedStatement, Statement, StatementHeader, Suspend, signed_hash,
+    },
+};
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
@@ -84,7 +90,11 @@ pub(super) async fn draft_text(visit: Visit, draft: DraftRequest) -> Outcome {
 }
 
 /// Builds the statement with which a person consents to a change.
-async fn consent(visit: &Visit, change: &Collection, common: StatementHeader) -> Result<Statement, Problem> {
+async fn consent(
+    visit: &Visit,
+    change: &Collection,
+    common: StatementHeader,
+) -> Result<Statement, Problem> {
     Ok(match &change.subject {
         Subject::Unfreeze(freezes) => unfreeze_statement(freezes, common),
         Subject::Policy { version, .. } => Statement::Policy(PolicyConsent {

@@ -1,8 +1,15 @@
 //! Presents the state of a transfer on its chain, and who vouches for it.
 
 use quorate_coordinator_store::{state::State, store::search::Payment};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, units::format::format_amount}};
-use quorate_proto::{v1::{TransferClosing, self}, states::{ReportOutcome, Stateful as _, TransferState}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{Document, units::format::format_amount},
+};
+use quorate_proto::{
+    states::{ReportOutcome, Stateful as _, TransferState},
+    v1::{self, TransferClosing},
+};
 
 use super::{
     display::{self, Fact, Mark, Tone},

@@ -6,7 +6,23 @@
 use std::{fmt::Display, time::Duration};
 
 use quorate_coordinator_engine::clock;
-use quorate_policy::{chain::Asset, document::{Effect, Rule, units::format::format_amount, relayer::relayer_of}, id::WalletId, intent::Intent, wallet_selector::wallet_id, rule_keys::escalation_rules, lifetime::lifetime_with_delay, transfers::{initiation::{authorize, transfer_challenge}, terms}, pasted::PastedAddress, prepare::{pasted_recipient, self, PrepareError}, payload::TransferIntent, labels::Labels};
+use quorate_policy::{
+    chain::Asset,
+    document::{Effect, Rule, relayer::relayer_of, units::format::format_amount},
+    id::WalletId,
+    intent::Intent,
+    labels::Labels,
+    lifetime::lifetime_with_delay,
+    pasted::PastedAddress,
+    payload::TransferIntent,
+    prepare::{self, PrepareError, pasted_recipient},
+    rule_keys::escalation_rules,
+    transfers::{
+        initiation::{authorize, transfer_challenge},
+        terms,
+    },
+    wallet_selector::wallet_id,
+};
 use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;

@@ -1,7 +1,11 @@
 //! The rows of a statement with their running balance.
 
 use quorate_coordinator_engine::{api::books::PaymentReference, clock};
-use quorate_policy::{chain::{Asset, Chain, implementation}, document::Document, labels::Labels};
+use quorate_policy::{
+    chain::{Asset, Chain, implementation},
+    document::Document,
+    labels::Labels,
+};
 use quorate_proto::books::{Row, SignedAmount};
 
 /// The worth of an amount at a price that the user supplied.

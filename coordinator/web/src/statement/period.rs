@@ -1,7 +1,7 @@
 //! The period of a statement, and the time zone of its days.
 
 use jiff::{Timestamp, fmt::temporal::DateTimeParser, tz::TimeZone};
-use quorate_policy::time::{instant::parse_instant, MAX_INSTANT_MS, parse_utc};
+use quorate_policy::time::{MAX_INSTANT_MS, instant::parse_instant, parse_utc};
 
 use super::ScopeError;
 

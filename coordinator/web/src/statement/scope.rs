@@ -1,6 +1,13 @@
 //! The wallet, asset and period of a statement.
 
-use quorate_policy::{chain::{Asset, Chain}, document::{Document, units::{Units, format::network_unit}}, wallet_selector::WalletSelector};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::{
+        Document,
+        units::{Units, format::network_unit},
+    },
+    wallet_selector::WalletSelector,
+};
 
 use super::{Period, Zone};
 

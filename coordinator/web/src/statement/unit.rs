@@ -1,6 +1,9 @@
 //! Exact amounts in an asset's unit.
 
-use quorate_policy::{chain::{Asset, Chain}, document::{Document, units::format::network_unit}};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::{Document, units::format::network_unit},
+};
 use quorate_proto::books::SignedAmount;
 
 /// The unit in which amounts of an asset are shown.

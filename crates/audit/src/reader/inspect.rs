@@ -50,7 +50,6 @@ impl Reader {
     ///
     /// # Errors
     /// Its bundle is damaged.
-    #[doc(hidden)]
     pub fn archived_before_ms(&self) -> Result<Option<u64>, Error> {
         if self.range.start == 0 {
             return Ok(None);
@@ -63,7 +62,6 @@ impl Reader {
     ///
     /// # Errors
     /// The archive belongs to another log or history, or a tile is damaged.
-    #[doc(hidden)]
     pub fn attach(&mut self, archive: &Self) -> Result<(), Error> {
         self.check_archive(archive)?;
         self.tiles.archives.push(archive.dir.clone());

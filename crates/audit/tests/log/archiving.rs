@@ -1,6 +1,6 @@
 //! Moving old entries to archives.
 
-use audit::{archive, Error, Query, Reader};
+use audit::{Error, Query, Reader, archive};
 
 use super::cosigning::{ask, witness};
 use super::*;

@@ -1,6 +1,6 @@
 //! Witnesses and proofs.
 
-use audit::{Checkpoint, Cosignature, Error, Invalid, Offer, Proof, CosigningRefusal, Witness};
+use audit::{Checkpoint, Cosignature, CosigningRefusal, Error, Invalid, Offer, Proof, Witness};
 
 use super::*;
 
@@ -143,7 +143,10 @@ fn only_other_nodes_of_the_cluster_count() {
         assert!(matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_)))), "{party}");
     }
     let ((_other, outsider), node) = (fresh(4), witness(2));
-    assert!(matches!(ask(&outsider, &node.2), Err(CosigningRefusal::Invalid(Invalid::Untrusted(_)))));
+    assert!(matches!(
+        ask(&outsider, &node.2),
+        Err(CosigningRefusal::Invalid(Invalid::Untrusted(_)))
+    ));
 }
 
 #[test]

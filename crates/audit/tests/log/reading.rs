@@ -19,7 +19,9 @@ async fn searches_find_the_same_with_and_without_the_index() {
     let (dir, log) = fresh(1);
     fill(&log, 0..600).await;
     // The clock has jumped back.
-    log.append(AuditEntry::new(Kind::new("later"), 300_500).actor("ann").with("note", "Say \"Grüße\""));
+    log.append(
+        AuditEntry::new(Kind::new("later"), 300_500).actor("ann").with("note", "Say \"Grüße\""),
+    );
     drop(log);
     let index = dir.path().join("index");
     let whole = fs::read(&index).unwrap();

@@ -32,7 +32,6 @@ pub(crate) use self::origin::is_within;
 #[cfg(not(quorate_node_only))]
 #[cfg(feature = "passkey")]
 pub use self::software::SoftwareAuthenticator;
-use crate::base::id::CredentialId;
 
 /// The COSE numbers of the accepted algorithms, ES256 and EdDSA, for a browser's
 /// `pubKeyCredParams`.
@@ -123,12 +122,6 @@ impl Passkey {
     #[must_use]
     pub const fn is_synced(&self) -> bool {
         self.synced
-    }
-
-    /// Renders the passkey as an inline table for a person's credential list.
-    #[must_use]
-    pub fn to_toml(&self, id: &CredentialId) -> String {
-        format!("{{ id = \"{id}\", {} }}", table::pairs(self).join(", "))
     }
 
     /// Verifies that this passkey signed the challenge, at an enrolled origin and with user

@@ -63,10 +63,27 @@ pub(super) struct IncompleteQuorum {
     pub(super) ignored: Vec<String>,
 }
 
-/// Like [`install`](crate::governance::install()), with explicit rules for succession and
-/// signatures. The delay starts at `from_ms`. A newly submitted document must also keep the schema
-/// and the sending addresses; [`install`](crate::governance::install()) cannot ask for that,
-/// because it also replays stored histories. `SignatureCheck::Fresh` marks a new submission.
+/// Installs the successor of `current`, or the first version.
+///
+/// It becomes active at the latest of: its `not_before`, the end of its clause's delay (counted
+/// from `now_ms`), and the activation of `current`.
+///
+/// # Errors
+/// [`GovernanceError`]; nothing changes.
+#[cfg(not(quorate_node_only))]
+pub fn install(
+    current: Option<&Installed>,
+    cluster: &ClusterFile,
+    signed: &SignedDocument,
+    now_ms: u64,
+) -> Result<Installed, GovernanceError> {
+    let signature_check = SignatureCheck::Fresh(now_ms);
+    verify_successor(current, cluster, signed, Succession::Next, signature_check, now_ms)
+}
+
+/// Installs a version under explicit rules for succession and signatures. The delay starts at
+/// `from_ms`. `SignatureCheck::Fresh` marks a new submission, which must also keep the schema and
+/// the sending addresses.
 pub(crate) fn install_after(
     current: Option<&Installed>,
     cluster: &ClusterFile,
@@ -85,7 +102,7 @@ pub(crate) fn install_after(
 
 /// Checks a document's place in the chain of versions and its quorum. Its delay starts at
 /// `from_ms`.
-pub(super) fn verify_successor(
+fn verify_successor(
     current: Option<&Installed>,
     cluster: &ClusterFile,
     signed: &SignedDocument,

@@ -111,7 +111,6 @@ impl GovernanceRecord {
     }
 
     /// The kind of address book record, if it is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn address_kind(&self) -> Option<RecordKind> {
         match self {
@@ -121,7 +120,6 @@ impl GovernanceRecord {
     }
 
     /// The document and its consents, if it is a policy version.
-    #[doc(hidden)]
     #[must_use]
     pub fn version(&self) -> Option<&SignedDocument> {
         match self {
@@ -158,7 +156,6 @@ impl GovernanceRecord {
 
     /// Returns whether the record is a stop: a freeze, a suspension, a restriction, a removal from
     /// an address list or a key retirement.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_stop(&self) -> bool {
         self.only_stops() || self.restriction().is_some() || self.kind() == StatementKind::Retire

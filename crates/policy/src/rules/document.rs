@@ -190,7 +190,6 @@ impl Document {
     ///
     /// # Errors
     /// The schema is lower.
-    #[doc(hidden)]
     pub fn check_schema_kept(&self, before: &Self) -> Result<(), DocumentError> {
         if self.schema >= before.schema {
             return Ok(());

@@ -131,7 +131,7 @@ pub struct Facts<'a> {
     /// The time at which it first saw this request, in Unix milliseconds; `None` the first time.
     pub first_seen_ms: Option<u64>,
     /// Whether signing is stopped, see
-    /// [`FreezeState::is_frozen`](crate::governance::FreezeState::is_frozen).
+    /// [`RecordSet::phase`](crate::records::RecordSet::phase).
     pub frozen: bool,
     /// Earlier spending, without the request being evaluated.
     pub ledger: &'a dyn LedgerView,

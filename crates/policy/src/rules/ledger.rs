@@ -152,7 +152,6 @@ pub trait LedgerView {
 
     /// Returns the party's witnessed time at `now_ms`; see [`Moment`](crate::records::Moment). The
     /// waits of additions to address lists are measured with it.
-    #[doc(hidden)]
     fn witnessed(&self, now_ms: u64) -> u64 {
         now_ms
     }
@@ -166,7 +165,6 @@ pub trait LedgerView {
     }
 
     /// Like [`weigh`](Self::weigh), with a function that formats amounts for the message.
-    #[doc(hidden)]
     fn weigh_in_units(
         &self,
         asked: &LimitDemand,
@@ -178,14 +176,12 @@ pub trait LedgerView {
 
     /// Returns the total that was charged to a budget's counter at `since_ms` or later, for a party
     /// that does not [`weigh`](Self::weigh). With `None`, the default, no payment fits the counter.
-    #[doc(hidden)]
     fn charged(&self, _counter: &LimitCounter, _since_ms: u64) -> Option<Amount> {
         None
     }
 
     /// Receives the charge of a request, or of a transfer in an attempt, on each budget whose
     /// `above` it does not meet. The charge may not fit.
-    #[doc(hidden)]
     fn note_charge(&self, _charge: &BudgetCharge<'_>) {}
 }
 

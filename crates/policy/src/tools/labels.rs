@@ -26,7 +26,6 @@ impl<'d> Labels<'d> {
     }
 
     /// Also uses the address book's entries without a tag that are in force at this time.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_address_book(self, now_ms: u64) -> Self {
         Self { now: Some(Moment::of_wall(now_ms)), ..self }

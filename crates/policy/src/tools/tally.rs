@@ -22,7 +22,7 @@ pub enum Verdict {
     Differs,
     /// The node differs, but operators have drained it and a threshold of nodes agree.
     SetAside,
-    /// There is no valid summary: the node is offline, slow, or runs an older build.
+    /// There is no valid summary: the node is offline or slow.
     Silent,
 }
 
@@ -61,14 +61,12 @@ pub struct SummaryComparison {
     policy: PolicyHash,
     nodes: Vec<CheckedNodeSummary>,
     labels: Vec<EntryLabel>,
-    headlines_count: bool,
     threshold: u16,
 }
 
 impl SummaryComparison {
     /// Compares signed summaries with the `lines` rendered locally under `policy`. Only each node's
-    /// first summary is used. Set `headlines_count` only if no older build has to count the
-    /// approvals, because it would reject a vote that covers the headlines.
+    /// first summary is used.
     #[must_use]
     pub fn compare(
         cluster: &ClusterFile,
@@ -76,7 +74,6 @@ impl SummaryComparison {
         lines: TransactionSummary,
         signed: &[SignedNodeSummary],
         is_drained: impl Fn(u16) -> bool,
-        headlines_count: bool,
     ) -> Self {
         let compare_node = |node: &NodeEntry| {
             let signed = signed.iter().find(|summary| summary.reading().node() == node.index);
@@ -98,7 +95,6 @@ impl SummaryComparison {
             lines,
             policy,
             labels: Vec::new(),
-            headlines_count,
             threshold: cluster.threshold,
         };
 
@@ -135,7 +131,6 @@ impl SummaryComparison {
     }
 
     /// The address book entries for the request's destinations that a threshold of nodes name.
-    #[doc(hidden)]
     #[must_use]
     pub fn labels(&self) -> &[EntryLabel] {
         &self.labels
@@ -157,7 +152,7 @@ impl SummaryComparison {
     /// a rejection is accepted whichever party is right.
     #[must_use]
     pub fn sign_headlines(&self) -> bool {
-        self.headlines_count && self.allow_approval()
+        self.allow_approval()
     }
 
     /// The lines that a vote should cover.

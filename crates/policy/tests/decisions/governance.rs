@@ -2,9 +2,10 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
-    Change, FreezeError, FreezeState, GovernanceError, Installed, Phase, Policies, SignedDocument,
+    Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument,
     classify, install,
 };
+use quorate_policy::records::{GovernanceRecord, Moment, RecordError, RecordSet};
 use quorate_policy::statement::{PolicyConsent, SignedStatement, Statement};
 use quorate_testkit::edit::EditText as _;
 
@@ -14,6 +15,35 @@ const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet
 
 fn with_rules(version: u64, prev: &PolicyHash, rules: &str) -> String {
     document_of(version, Some(prev), &[GOVERNANCE, &people(), &wallet(), rules])
+}
+
+/// A party that gets policy versions directly.
+#[derive(Clone)]
+struct Party(RecordSet);
+
+impl Party {
+    fn start(first: &SignedDocument) -> Self {
+        let mut party = Self(RecordSet::new(cluster()));
+        party.install(first, NOW).unwrap();
+        party
+    }
+
+    fn install(&mut self, signed: &SignedDocument, now_ms: u64) -> Result<(), GovernanceError> {
+        match self.0.with(GovernanceRecord::Policy(signed.clone()), Moment::of_wall(now_ms)) {
+            Ok(next) => self.0 = next,
+            Err(RecordError::Policy(error)) => return Err(error),
+            Err(other) => panic!("{other}"),
+        }
+        Ok(())
+    }
+
+    fn in_force(&self, now_ms: u64) -> &Installed {
+        self.0.in_force(&Moment::of_wall(now_ms)).unwrap()
+    }
+
+    fn pending(&self, now_ms: u64) -> Option<&Installed> {
+        self.0.pending(&Moment::of_wall(now_ms))
+    }
 }
 
 fn looser() -> String {
@@ -130,23 +160,20 @@ fn a_tightening_is_immediate_and_a_loosening_needs_quorum_and_delay() {
 #[test]
 fn a94_an_older_version_cannot_be_reinstalled() {
     let mut all = vec![signed_document(&document(RULE), &["erin", "frank"], NOW)];
-    let mut policies = Policies::start(&cluster(), &all[0], NOW).unwrap();
+    let mut policies = Party::start(&all[0]);
     for version in 2..=4 {
         let rules = RULE.edit("\"1000\"", &format!("\"{}\"", 1000 - version));
         let text = with_rules(version, policies.in_force(NOW).hash(), &rules);
         let signed = signed_document(&text, &["erin", "frank", "grace"], NOW);
-        policies.install(&cluster(), &signed, NOW).unwrap();
+        policies.install(&signed, NOW).unwrap();
         all.push(signed);
     }
     let before = policies.clone();
-    for (old, version) in all[..3].iter().zip(1..) {
-        let error = policies.install(&cluster(), old, NOW).unwrap_err();
-        assert_eq!(error, GovernanceError::Version { expected: 5, found: version });
+    for old in &all {
+        // A known record may be repeated, but changes nothing.
+        let _ = policies.install(old, NOW);
+        assert_eq!(policies.in_force(NOW).document().version(), 4);
     }
-    assert_eq!(
-        policies.install(&cluster(), &all[3], NOW).unwrap_err(),
-        GovernanceError::AlreadyInstalled { version: 4 }
-    );
     // Skipping a version, another history, another chain, another cluster.
     let skip = with_rules(6, policies.in_force(NOW).hash(), &tighter());
     let other = PolicyHash::from_bytes([9; 32]);
@@ -157,7 +184,7 @@ fn a94_an_older_version_cannot_be_reinstalled() {
     let mut errors = Vec::new();
     for text in [&skip, &fork, &chain, &cluster_id] {
         let signed = signed_document(text, &["erin", "frank", "grace"], NOW);
-        errors.push(policies.install(&cluster(), &signed, NOW).unwrap_err());
+        errors.push(policies.install(&signed, NOW).unwrap_err());
     }
     assert_eq!(errors[0], GovernanceError::Version { expected: 5, found: 6 });
     assert_eq!(
@@ -166,18 +193,18 @@ fn a94_an_older_version_cannot_be_reinstalled() {
     );
     assert!(matches!(errors[2], GovernanceError::WrongPolicy { .. }));
     assert!(matches!(errors[3], GovernanceError::WrongCluster { .. }));
-    assert_eq!(policies, before);
-    assert!(policies.install(&cluster(), &signed_document(&good, &["erin"], NOW), NOW).is_ok());
+    assert_eq!(policies.0.summary(), before.0.summary());
+    assert!(policies.install(&signed_document(&good, &["erin"], NOW), NOW).is_ok());
 }
 
 #[test]
 fn a94_a_loosening_waits_and_can_be_vetoed_by_a_tightening() {
     let first = signed_document(&document(RULE), &["erin", "frank"], NOW);
-    let mut policies = Policies::start(&cluster(), &first, NOW).unwrap();
+    let mut policies = Party::start(&first);
     let hash = *policies.in_force(NOW).hash();
     let loosening =
         signed_document(&with_rules(2, &hash, &looser()), &["erin", "frank", "grace"], NOW);
-    policies.install(&cluster(), &loosening, NOW).unwrap();
+    policies.install(&loosening, NOW).unwrap();
     assert_eq!(*policies.in_force(NOW).hash(), hash);
     assert_eq!(policies.in_force(NOW + 48 * HOUR - 1).document().version(), 1);
     assert_eq!(policies.in_force(NOW + 48 * HOUR).document().version(), 2);
@@ -188,49 +215,45 @@ fn a94_a_loosening_waits_and_can_be_vetoed_by_a_tightening() {
     let waiting = *policies.pending(NOW).unwrap().hash();
     let on_top = signed_document(&with_rules(3, &waiting, &tighter()), &["erin"], NOW);
     assert!(matches!(
-        policies.install(&cluster(), &on_top, NOW),
+        policies.install(&on_top, NOW),
         Err(GovernanceError::Version { expected: 2, found: 3 })
     ));
     // Another loosening cannot replace it.
     let other = RULE.edit("\"1000\"", "\"3000\"");
     let other = signed_document(&with_rules(2, &hash, &other), &["erin", "frank", "grace"], NOW);
     let pending = GovernanceError::Pending { version: 2, effective_ms: NOW + 48 * HOUR };
-    assert_eq!(policies.install(&cluster(), &other, NOW).unwrap_err(), pending);
+    assert_eq!(policies.install(&other, NOW).unwrap_err(), pending);
     // The veto.
     let at = NOW + HOUR;
     let veto = signed_document(&with_rules(2, &hash, &tighter()), &["frank"], at);
-    policies.install(&cluster(), &veto, at).unwrap();
+    policies.install(&veto, at).unwrap();
     assert!(policies.pending(at).is_none());
     assert_eq!(*policies.in_force(NOW + 1000 * HOUR).hash(), PolicyHash::of(&veto.document));
     // The vetoed document can no longer be installed.
-    assert!(policies.install(&cluster(), &loosening, at).is_err());
-    // The same history gives the same state.
-    let accepted = [(first, NOW), (loosening, NOW), (veto, at)];
-    assert_eq!(Policies::replay(&cluster(), &accepted).unwrap(), Some(policies));
-    assert_eq!(Policies::replay(&cluster(), &[]).unwrap(), None);
-    assert!(Policies::replay(&cluster(), &accepted[1..]).is_err());
+    let _ = policies.install(&loosening, at);
+    assert_eq!(*policies.in_force(NOW + 1000 * HOUR).hash(), PolicyHash::of(&veto.document));
 }
 
 #[test]
 fn only_a_tighter_version_replaces_a_pending_tightening() {
     let first = signed_document(&document(RULE), &["erin", "frank"], NOW);
-    let mut policies = Policies::start(&cluster(), &first, NOW).unwrap();
+    let mut policies = Party::start(&first);
     let hash = *policies.in_force(NOW).hash();
     let version = |max: &str, from: &str| {
         let text = with_rules(2, &hash, &RULE.edit("\"1000\"", max));
         signed_document(&text.edit("2026-11-01", from), &["erin"], NOW)
     };
-    policies.install(&cluster(), &version("\"500\"", "2026-12-05"), NOW).unwrap();
+    policies.install(&version("\"500\"", "2026-12-05"), NOW).unwrap();
     // Neither a looser version nor a tighter one that starts later, which would postpone the
     // tightening.
     for other in [version("\"900\"", "2026-12-05"), version("\"400\"", "2026-12-06")] {
         assert!(matches!(
-            policies.install(&cluster(), &other, NOW),
+            policies.install(&other, NOW),
             Err(GovernanceError::Pending { .. })
         ));
     }
     for from in ["2026-12-05", "2026-12-04"] {
-        assert!(policies.install(&cluster(), &version("\"400\"", from), NOW).is_ok());
+        assert!(policies.install(&version("\"400\"", from), NOW).is_ok());
     }
 }
 
@@ -536,63 +559,57 @@ fn shrinking_the_allow_list_tightens_unless_another_rule_allows_the_address() {
     assert_eq!(change(&with(&list, &open), &with(&short, &open)).0, Change::Loosen);
 }
 
+fn act(
+    book: &RecordSet,
+    statements: &[SignedStatement],
+    now_ms: u64,
+) -> Result<RecordSet, FreezeError> {
+    let action = GovernanceRecord::order(statements.to_vec()).unwrap();
+    book.with(action, Moment::of_wall(now_ms)).map_err(|error| match error {
+        RecordError::Freeze(error) => error,
+        other => panic!("{other}"),
+    })
+}
+
+fn running() -> RecordSet {
+    Party::start(&signed_document(&document(RULE), &["erin", "frank"], NOW)).0
+}
+
 #[test]
 fn freezing_takes_one_signer_and_unfreezing_a_quorum_and_delay() {
-    let policy: Installed = installed(&document(RULE));
-    let document = policy.document();
-    let running = FreezeState::new();
-    assert!(!running.is_frozen(NOW));
-    let first = freeze("siem-1", "key", NOW);
-    let frozen = running.freeze(document, &first, NOW).unwrap();
-    assert!(frozen.is_frozen(NOW));
-    assert_eq!(frozen.phase(NOW), Phase::Frozen { since_ms: NOW });
+    let phase = |book: &RecordSet, now_ms| book.phase(&Moment::of_wall(now_ms));
+    assert_eq!(phase(&running(), NOW), Phase::Running);
+    let frozen = act(&running(), &[freeze("siem-1", "key", NOW)], NOW).unwrap();
+    assert_eq!(phase(&frozen, NOW), Phase::Frozen { since_ms: NOW });
 
     let at = NOW + MINUTE;
-    let quorum = || vec![unfreeze("erin", at), unfreeze("frank", at), unfreeze("grace", at)];
-    for few in [&quorum()[..2], &quorum()[1..], &[]] {
-        assert!(matches!(frozen.unfreeze(document, few, at), Err(FreezeError::Quorum { .. })));
+    let quorum = |at_ms| ["erin", "frank", "grace"].map(|name| unfreeze(name, at_ms));
+    for few in [&quorum(at)[..2], &quorum(at)[1..]] {
+        assert!(matches!(act(&frozen, few, at), Err(FreezeError::Quorum { .. })));
     }
-    let thawing = frozen.unfreeze(document, &quorum(), at).unwrap();
+    let thawing = act(&frozen, &quorum(at), at).unwrap();
     let resumes_ms = at + 4 * HOUR;
-    assert_eq!(thawing.phase(at), Phase::Thawing { since_ms: NOW, resumes_ms });
-    assert!(thawing.is_frozen(resumes_ms - 1));
-    assert!(!thawing.is_frozen(resumes_ms));
-    // Another unfreeze, with or without a quorum, neither restarts the delay nor is recorded.
-    for again in [&quorum()[..], &[unfreeze("mallory", at)], &[]] {
-        assert_eq!(
-            thawing.unfreeze(document, again, at + HOUR / 2),
-            Err(FreezeError::Thawing { resumes_ms })
-        );
-    }
-    assert_eq!(thawing.unfreeze(document, &quorum(), resumes_ms), Err(FreezeError::NotFrozen));
+    assert_eq!(phase(&thawing, resumes_ms - 1), Phase::Thawing { since_ms: NOW, resumes_ms });
+    assert_eq!(phase(&thawing, resumes_ms), Phase::Running);
+    // Another unfreeze does not restart the delay.
+    let later = at + HOUR / 2;
+    let repeated = act(&thawing, &quorum(later), later).unwrap_err();
+    assert_eq!(repeated, FreezeError::Thawing { resumes_ms });
 
-    // The old freeze cannot be replayed. A new one applies, and the old consents do not lift it.
-    assert_eq!(thawing.freeze(document, &first, at), Err(FreezeError::Replayed));
-    let again = thawing.freeze(document, &freeze("erin", "laptop", at + 1), at + MINUTE).unwrap();
-    assert_eq!(again.phase(at + MINUTE), Phase::Frozen { since_ms: at + MINUTE });
-    let error = again.unfreeze(document, &quorum(), at + 2 * MINUTE).unwrap_err();
+    // A new freeze applies, and neither earlier nor post-dated consents lift it.
+    let again = act(&thawing, &[freeze("erin", "laptop", at + 1)], at + MINUTE).unwrap();
+    assert!(matches!(phase(&again, resumes_ms), Phase::Frozen { .. }));
+    let error = act(&again, &quorum(at + 2), at + 2 * MINUTE).unwrap_err();
     assert!(matches!(&error, FreezeError::Quorum { ignored, .. } if ignored.len() == 3), "{error}");
-    // Nor do post-dated consents.
-    let ahead: Vec<_> =
-        ["erin", "frank", "grace"].iter().map(|name| unfreeze(name, at + 3 * MINUTE)).collect();
-    assert!(again.unfreeze(document, &ahead, at + 2 * MINUTE).is_err());
-    assert!(again.unfreeze(document, &ahead, at + 3 * MINUTE).is_ok());
-
-    for state in [running, frozen, thawing, again] {
-        let bytes = state.encode();
-        assert_eq!(FreezeState::decode(&bytes).unwrap(), state);
-        for length in 0..bytes.len() {
-            assert!(FreezeState::decode(&bytes[..length]).is_err());
-        }
-    }
+    let ahead = quorum(at + 3 * MINUTE);
+    assert!(act(&again, &ahead, at + 2 * MINUTE).is_err());
+    assert!(act(&again, &ahead, at + 3 * MINUTE).is_ok());
 }
 
 #[test]
 fn a_freeze_needs_an_authorised_signer() {
-    let policy = installed(&document(RULE));
-    let document = policy.document();
-    let state = FreezeState::new();
-    let check = |signed: &SignedStatement| state.freeze(document, signed, NOW).unwrap_err();
+    let book = running();
+    let check = |signed: &SignedStatement| act(&book, std::slice::from_ref(signed), NOW).unwrap_err();
     assert_eq!(
         check(&freeze("alice", "laptop", NOW)),
         FreezeError::NotEntitled { name: "alice".to_owned() }
@@ -609,5 +626,4 @@ fn a_freeze_needs_an_authorised_signer() {
     elsewhere.common.cluster = "c-02".to_owned();
     assert_eq!(check(&sign(&Statement::Freeze(elsewhere))), FreezeError::WrongCluster);
     assert!(matches!(check(&freeze("erin", "laptop", NOW - 2 * HOUR)), FreezeError::Timing(_)));
-    assert_eq!(check(&unfreeze("erin", NOW)), FreezeError::WrongKind { expected: "freeze" });
 }

@@ -3,7 +3,7 @@
 use quorate_policy::chain::Chain;
 use quorate_policy::compare::describe;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::governance::{Policies, SignedDocument};
+use quorate_policy::governance::SignedDocument;
 use quorate_policy::installed::key_history::KeyHistory;
 use quorate_policy::installed::networks::check_networks;
 use quorate_policy::lint::limits::lint_limit_chains;
@@ -59,8 +59,9 @@ fn history(versions: &[&str]) -> Vec<(SignedDocument, u64)> {
 }
 
 fn accepts(earlier: &[&str], wallets: &str) -> bool {
-    let policies = Policies::replay(&cluster(), &history(earlier)).unwrap();
-    let current = policies.as_ref().map(|policies| policies.in_force(NOW));
+    let row = |(signed, at_ms)| (GovernanceRecord::Policy(signed), at(at_ms), None);
+    let book = RecordSet::restore(cluster(), history(earlier).into_iter().map(row));
+    let current = book.in_force(&at(NOW));
     check_networks(current, &parse(&policy(1, None, wallets)), &public_key).is_ok()
 }
 

@@ -6,7 +6,7 @@ use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain, Family, Kind};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
-use quorate_policy::document::units::format::amount_in_words;
+use quorate_policy::document::units::format::format_amount;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::{Change, classify};
 use quorate_policy::intent::{Intent, MAX_NOTE, SignedIntent};
@@ -146,7 +146,7 @@ fn the_first_headline_totals_all_transfers() {
 fn an_asset_name_applies_only_on_its_chain() {
     let document = parse(&ethereum(&asset("ethereum:137", Asset::Native, "POL", 18)));
     let one = Amount::from_u64(10_u64.pow(18));
-    let on = |id| amount_in_words(&document, Chain::Ethereum(id), Asset::Native, one);
+    let on = |id| format_amount(&document, Chain::Ethereum(id), Asset::Native, one);
     assert_eq!([1, 137, 5].map(on), ["1 ETH", "1 POL", "1 coins"]);
 }
 
@@ -360,7 +360,6 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
             lines,
             signed,
             |node| node == drained,
-            true,
         )
     };
     for (signed, drained, expected) in [
@@ -393,7 +392,7 @@ fn a104_formatted_amounts_parse_back_with_alloy() {
     let document = parse(&ethereum(&token("USDC", 6)));
     proptest!(|(units: u64, shift in 0..64)| {
         let units = units >> shift;
-        let words = amount_in_words(&document, Chain::Ethereum(1), Asset::Erc20(TOKEN), Amount::from_u64(units));
+        let words = format_amount(&document, Chain::Ethereum(1), Asset::Erc20(TOKEN), Amount::from_u64(units));
         let number = words.strip_suffix(" USDC").unwrap();
         let read = alloy_primitives::utils::parse_units(&number.replace(',', ""), 6).unwrap();
         prop_assert_eq!(read.to_string(), units.to_string());

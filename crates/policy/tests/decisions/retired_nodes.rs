@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::governance::classify::check_tightening;
-use quorate_policy::governance::{Change, check_keepers, classify};
+use quorate_policy::governance::{check_tightening, Change, check_keepers, classify};
 use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordSet, Role};
 use quorate_testkit::edit::EditText as _;
 

@@ -2,7 +2,6 @@
 
 use quorate_policy::compare::compare;
 use quorate_policy::draft::successor;
-use quorate_policy::governance::Policies;
 use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordSet, Role};
 use quorate_testkit::edit::EditText as _;
 
@@ -42,8 +41,6 @@ fn a_lower_schema_is_refused_unless_it_was_accepted_before() {
     }
 
     let stored = [(one, NOW), (two, NOW)];
-    let replayed = Policies::replay(&cluster(), &stored).unwrap().unwrap();
-    assert_eq!(replayed.in_force(NOW).document().version(), 2);
     let records = stored.map(|(signed, _)| GovernanceRecord::Policy(signed));
     let restored = RecordSet::restore(cluster(), records.clone().map(|it| (it, at(NOW), None)));
     let entries = restored.attestation(&at(NOW));

@@ -5,7 +5,11 @@ use std::{
     sync::Arc,
 };
 
-use quorate_policy::{chain::{Address, Asset, Chain}, document::Document, wallet_selector::wallet_id};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::Document,
+    wallet_selector::wallet_id,
+};
 
 /// The watched addresses of one chain, with the facts that describe their movements.
 #[derive(Debug)]

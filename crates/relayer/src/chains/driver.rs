@@ -7,7 +7,12 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use quorate_client::{admin::Wallet, internal::consolidation_threshold};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, intent::{Intent, SignedIntent}, payload::TransferIntent};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    intent::{Intent, SignedIntent},
+    payload::TransferIntent,
+};
 
 use crate::chains::{
     rpc::{Endpoint, Endpoints, IdentityCheck, RpcError},

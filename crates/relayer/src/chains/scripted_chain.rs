@@ -16,7 +16,12 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use quorate_client::admin::Wallet;
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, intent::{Intent, SignedIntent}, payload::TransferIntent};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    intent::{Intent, SignedIntent},
+    payload::TransferIntent,
+};
 use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;

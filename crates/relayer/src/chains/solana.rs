@@ -20,7 +20,11 @@ mod tests;
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, solana::marker::{MARKER_LAMPORTS, Marker}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    solana::marker::{MARKER_LAMPORTS, Marker},
+};
 
 pub(crate) use self::{balances::SolanaBalances, blocks::SolanaBlocks, node::MAX_ACCOUNTS};
 use self::{

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{chain::{Asset, Chain, token_address}, document::{Document, Effect, Rule, Wallet}};
+use quorate_policy::{
+    chain::{Asset, Chain, token_address},
+    document::{Document, Effect, Rule, Wallet},
+};
 
 /// Returns whether a rule can apply to a wallet.
 pub(crate) fn covers(rule: &Rule, wallet: &Wallet) -> bool {

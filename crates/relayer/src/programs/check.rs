@@ -7,7 +7,13 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
 use quorate_client::{Client, admin::Wallet};
-use quorate_policy::{chain::{Asset, Chain, implementation}, document::{Document, relayer::{is_top_up_machine, observer_key, relayer_key, relayers}}};
+use quorate_policy::{
+    chain::{Asset, Chain, implementation},
+    document::{
+        Document,
+        relayer::{is_top_up_machine, observer_key, relayer_key, relayers},
+    },
+};
 
 use self::books::Rotation;
 use crate::{

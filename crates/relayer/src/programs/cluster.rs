@@ -10,8 +10,14 @@ use std::{
 
 use prost::Message as _;
 use quorate_client::{Ask, Client, Error, Fix, Options, Prepared, Stop, internal};
-use quorate_policy::{document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent, report::report_hash};
-use quorate_proto::{v1::{RelayerReportAdditions, self}, states::{Stateful as _, TransferState}};
+use quorate_policy::{
+    document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
+    report::report_hash,
+};
+use quorate_proto::{
+    states::{Stateful as _, TransferState},
+    v1::{self, RelayerReportAdditions},
+};
 use tokio::sync::Semaphore;
 
 use crate::{

@@ -6,8 +6,20 @@ use std::{
 };
 
 use quorate_client::Error;
-use quorate_policy::{amount::Amount, document::Document, evaluate::Code, id::WalletId, intent::SignedIntent, wallet_selector::{WalletSelector, wallet_id}, payload::{MAX_ROUNDS, RoundEnd, TransferIntent}, transfers::{initiator::authenticate, terms::fee_cap}};
-use quorate_proto::{states::{AWAITS_REPETITION, TransferState}, v1};
+use quorate_policy::{
+    amount::Amount,
+    document::Document,
+    evaluate::Code,
+    id::WalletId,
+    intent::SignedIntent,
+    payload::{MAX_ROUNDS, RoundEnd, TransferIntent},
+    transfers::{initiator::authenticate, terms::fee_cap},
+    wallet_selector::{WalletSelector, wallet_id},
+};
+use quorate_proto::{
+    states::{AWAITS_REPETITION, TransferState},
+    v1,
+};
 
 use crate::programs::{
     cluster::{Cluster, RETRY_PAUSE},

@@ -16,28 +16,46 @@ const POLLED: MetricDescriptor = MetricDescriptor::gauge(
     "relayer_last_poll_time_seconds",
     "Time of the last successful poll of the coordinator",
 );
-const STANDBY: MetricDescriptor = MetricDescriptor::gauge("relayer_standby", "1 while another instance is active");
-const OPEN: MetricDescriptor =
-    MetricDescriptor::gauge("relayer_open_transfers", "Transfers that the relayer is sending or tracking");
-const BLOCKED: MetricDescriptor =
-    MetricDescriptor::gauge("relayer_blocked_transfers", "Transfers that cannot be sent, by problem");
+const STANDBY: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_standby", "1 while another instance is active");
+const OPEN: MetricDescriptor = MetricDescriptor::gauge(
+    "relayer_open_transfers",
+    "Transfers that the relayer is sending or tracking",
+);
+const BLOCKED: MetricDescriptor = MetricDescriptor::gauge(
+    "relayer_blocked_transfers",
+    "Transfers that cannot be sent, by problem",
+);
 const EVENTS: MetricDescriptor =
     MetricDescriptor::counter("relayer_events", "Attempts, reorgs and outcomes of rounds, by kind");
-const UP: MetricDescriptor =
-    MetricDescriptor::gauge("relayer_rpc_up", "1 unless the last call to an RPC endpoint has failed");
-const QUORUM: MetricDescriptor = MetricDescriptor::gauge("relayer_rpc_quorum", "RPC endpoints that must agree");
-const CALLS: MetricDescriptor = MetricDescriptor::counter("relayer_rpc_calls", "Calls to an RPC endpoint");
-const FAILURES: MetricDescriptor =
-    MetricDescriptor::counter("relayer_rpc_failures", "Failures after which an RPC endpoint was paused");
-const RATE: MetricDescriptor =
-    MetricDescriptor::gauge("relayer_rpc_call_budget", "Calls a second that an RPC endpoint may get now");
+const UP: MetricDescriptor = MetricDescriptor::gauge(
+    "relayer_rpc_up",
+    "1 unless the last call to an RPC endpoint has failed",
+);
+const QUORUM: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_rpc_quorum", "RPC endpoints that must agree");
+const CALLS: MetricDescriptor =
+    MetricDescriptor::counter("relayer_rpc_calls", "Calls to an RPC endpoint");
+const FAILURES: MetricDescriptor = MetricDescriptor::counter(
+    "relayer_rpc_failures",
+    "Failures after which an RPC endpoint was paused",
+);
+const RATE: MetricDescriptor = MetricDescriptor::gauge(
+    "relayer_rpc_call_budget",
+    "Calls a second that an RPC endpoint may get now",
+);
 const QUEUED: MetricDescriptor =
     MetricDescriptor::gauge("relayer_rpc_queued_calls", "Calls that wait for an RPC endpoint");
-const HEIGHT: MetricDescriptor = MetricDescriptor::gauge("relayer_chain_height", "Highest block that a quorum has");
-const FINAL_HEIGHT: MetricDescriptor =
-    MetricDescriptor::gauge("relayer_chain_final_height", "Highest block that is final at a quorum");
-const FEE_RATE: MetricDescriptor =
-    MetricDescriptor::gauge("relayer_chain_fee_rate", "Market fee rate, in the unit of min_fee_rate");
+const HEIGHT: MetricDescriptor =
+    MetricDescriptor::gauge("relayer_chain_height", "Highest block that a quorum has");
+const FINAL_HEIGHT: MetricDescriptor = MetricDescriptor::gauge(
+    "relayer_chain_final_height",
+    "Highest block that is final at a quorum",
+);
+const FEE_RATE: MetricDescriptor = MetricDescriptor::gauge(
+    "relayer_chain_fee_rate",
+    "Market fee rate, in the unit of min_fee_rate",
+);
 const STALLED: MetricDescriptor =
     MetricDescriptor::gauge("relayer_chain_stalled", "1 while the chain has no new block");
 

@@ -4,8 +4,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use quorate_client::internal;
-use quorate_policy::{initiator::InitiatorKey, payload::{Observation, RoundEnd, SignedObservation}};
-use quorate_proto::{states::{ReportOutcome, Stateful as _, TransferState}, v1};
+use quorate_policy::{
+    initiator::InitiatorKey,
+    payload::{Observation, RoundEnd, SignedObservation},
+};
+use quorate_proto::{
+    states::{ReportOutcome, Stateful as _, TransferState},
+    v1,
+};
 
 use crate::{
     chains::{

@@ -23,7 +23,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{chain::Asset, initiator::InitiatorKey, document::relayer::relayers};
+use quorate_policy::{chain::Asset, document::relayer::relayers, initiator::InitiatorKey};
 use tokio::{
     sync::{Notify, mpsc},
     task::JoinSet,

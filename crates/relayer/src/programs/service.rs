@@ -6,7 +6,10 @@ use futures_util::future::BoxFuture;
 use quorate_client::Error;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::bounded;
-use quorate_service::{metrics::{tls::report_tls_files, Exporter, Scrape}, systemd};
+use quorate_service::{
+    metrics::{Exporter, Scrape, tls::report_tls_files},
+    systemd,
+};
 
 use crate::{
     chains::configured::Chains,

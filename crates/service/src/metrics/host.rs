@@ -3,7 +3,10 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use quorate_proto::{bounded, disk, v1::{PairState, PolicyState}};
+use quorate_proto::{
+    bounded, disk,
+    v1::{PairState, PolicyState},
+};
 use x509_parser::{
     certificate::X509Certificate, pem::Pem, prelude::FromDer as _,
     revocation_list::CertificateRevocationList,

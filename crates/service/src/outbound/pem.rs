@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use quorate_proto::{bounded, text, settings::check_readable};
+use quorate_proto::{bounded, settings::check_readable, text};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 

@@ -16,7 +16,7 @@ use hyper::{
     header::{HOST, PROXY_AUTHORIZATION},
 };
 use hyper_util::rt::TokioIo;
-use quorate_proto::{tcp::connect_any, settings::Reader};
+use quorate_proto::{settings::Reader, tcp::connect_any};
 use tokio::net::{TcpStream, lookup_host};
 use zeroize::Zeroizing;
 

@@ -14,7 +14,9 @@ use std::{
     sync::Arc,
 };
 
-use quorate_audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Witness, CosigningRefusal};
+use quorate_audit::{
+    Checkpoint, Cosignature, CosigningRefusal, Kind, Offer, Origin, Party, Witness,
+};
 use quorate_proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
 use super::{Health, OpenLog, Recorder, lock, prove};

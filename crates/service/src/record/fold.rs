@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 
 const WINDOW: Duration = Duration::from_secs(60);
 /// The number of distinct entries per class that may be written after a quiet period.

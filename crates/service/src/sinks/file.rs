@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_audit::{Origin, export::Format, IndexedEntry};
+use quorate_audit::{IndexedEntry, Origin, export::Format};
 use quorate_proto::settings::sync_folder_of;
 
 use super::Failure;

@@ -3,7 +3,7 @@
 //! This module selects those entries, and turns each into the body of a webhook: a JSON event or a
 //! chat message.
 
-use quorate_audit::{Kind, Origin, export::printable, AuditEntry, IndexedEntry};
+use quorate_audit::{AuditEntry, IndexedEntry, Kind, Origin, export::printable};
 use quorate_proto::settings::Reader;
 use serde_json::{Map, Value, json};
 

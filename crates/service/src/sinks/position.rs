@@ -35,7 +35,6 @@ pub struct Position {
 impl Position {
     /// Returns the index of the sink's next entry, which may have been archived. A sink without a
     /// cursor of this log begins at the first entry that the folder holds.
-    #[doc(hidden)]
     #[must_use]
     pub fn next(&self, log: &Reader) -> u64 {
         let cursor = self.cursor.as_ref().and_then(|text| text.parse().ok());
@@ -104,7 +103,6 @@ impl Files {
     ///
     /// # Errors
     /// The file cannot be read, or is damaged.
-    #[doc(hidden)]
     pub fn pending_resume(&self) -> io::Result<Option<u64>> {
         Ok(read::<Resume>(&self.resume)?.and_then(|resume| resume.from))
     }

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_audit::{Kind, export::Format, AuditEntry};
+use quorate_audit::{AuditEntry, Kind, export::Format};
 use quorate_proto::settings::{Problem, Reader};
 
 use super::{Outlet, payments::PaymentFormat};

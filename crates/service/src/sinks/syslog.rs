@@ -6,7 +6,10 @@
 
 use std::{io, time::Duration};
 
-use quorate_audit::{Kind, Origin, export::{Format, is_failure}, IndexedEntry};
+use quorate_audit::{
+    IndexedEntry, Kind, Origin,
+    export::{Format, is_failure},
+};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_util::either::Either;
 

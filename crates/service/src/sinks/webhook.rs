@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_audit::{Origin, export::Format, IndexedEntry};
+use quorate_audit::{IndexedEntry, Origin, export::Format};
 use quorate_proto::bounded;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;

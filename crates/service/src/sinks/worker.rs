@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_audit::{Cursor, Error, Log, IndexedEntry};
+use quorate_audit::{Cursor, Error, IndexedEntry, Log};
 
 use super::{
     Failure, Outlet, Sink,

@@ -314,8 +314,7 @@ async fn a_sink_never_skips_archived_entries_unless_it_is_new() {
     host.append(0..2).await;
     caught_up(&host.start(file)).await;
     host.append(2..600).await;
-    quorate_audit::archive(host.log.dir(), &host.path("archive"), 600, &mut || ())
-        .unwrap();
+    quorate_audit::archive(host.log.dir(), &host.path("archive"), 600, &mut || ()).unwrap();
     std::fs::remove_file(host.path("lines")).unwrap();
     let sinks = host.start(file);
     eventually("failed", || health(&sinks).failures > 0).await;

@@ -5,7 +5,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use quorate_keystore::write_private;
-use quorate_proto::internal::disk::folder_of;
+use quorate_proto::disk::folder_of;
 use serde_json::json;
 
 use super::maintenance;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use quorate_keystore::create_private;
-use quorate_proto::internal::disk::with_suffix;
+use quorate_proto::disk::with_suffix;
 use quorate_proto::settings::sync_folder_of;
 use quorate_wallet_server::{WalletCount, copy_sqlite};
 use serde_json::json;

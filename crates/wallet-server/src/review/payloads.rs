@@ -8,9 +8,9 @@ use quorate_core::party::channel::{Item, Scheme};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Asset, Chain, Family, Kind};
 use quorate_policy::conflict::ConflictKey;
-use quorate_policy::internal::spending::{Spending, SpendingError};
+use quorate_policy::spending::{Spending, SpendingError};
 use quorate_policy::transaction::{self, Transaction, Transfer};
-use quorate_policy::{ethereum, message, solana};
+use quorate_policy::{ethereum, message};
 
 use super::keys::{BatchKeys, are_same};
 use super::{Refusal, Reviewer, UncheckedParts, declined};
@@ -181,31 +181,24 @@ fn family_of(scheme: Scheme) -> Result<Family, Refusal> {
 /// Returns the chain id that a payload names, if it was refused for that.
 fn other_chain_id(error: &SpendingError) -> Option<String> {
     let SpendingError::Refused(error) = error else { return None };
-    match error.released() {
-        transaction::Refusal::Ethereum(ethereum::Refusal::ChainId { got, .. }) => {
+    match error {
+        transaction::DecodeError::Ethereum(ethereum::EvmRefusal::ChainId { got, .. }) => {
             Some(got.to_string())
         }
-        transaction::Refusal::Message(message::Refusal::ChainId { got, .. }) => Some(got),
+        transaction::DecodeError::Message(message::MessageRefusal::ChainId { got, .. }) => {
+            Some(got.clone())
+        }
         _ => None,
     }
 }
 
 fn has_malformed_arguments(error: &SpendingError) -> bool {
     let SpendingError::Refused(error) = error else { return false };
-    matches!(error.released(), transaction::Refusal::Ethereum(ethereum::Refusal::Arguments { .. }))
+    matches!(error, transaction::DecodeError::Ethereum(refusal) if refusal.concerns_arguments())
 }
 
 /// Returns whether the decoder has stopped at accounts or instructions that it cannot interpret.
 fn is_unknown_solana_message(error: &SpendingError) -> bool {
     let SpendingError::Refused(error) = error else { return false };
-    matches!(
-        error.released(),
-        transaction::Refusal::Solana(
-            solana::Refusal::LookupTables { .. }
-                | solana::Refusal::Token2022 { .. }
-                | solana::Refusal::UncheckedTokenTransfer { .. }
-                | solana::Refusal::UnknownInstruction { .. }
-                | solana::Refusal::UnknownProgram { .. }
-        )
-    )
+    matches!(error, transaction::DecodeError::Solana(refusal) if refusal.has_unknown_effect())
 }

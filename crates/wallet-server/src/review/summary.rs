@@ -2,7 +2,7 @@
 
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::Asset;
-use quorate_policy::internal::spending::AssetList;
+use quorate_policy::spending::AssetList;
 use quorate_policy::transaction::Transfer;
 use serde::Serialize;
 

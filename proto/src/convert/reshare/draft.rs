@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use quorate_core::{keys::PublicKeyPackage, roster::Roster};
-use quorate_policy::statement::{reshare::{CommitteeMember, ReshareKey}, Plan};
+use quorate_policy::statement::{
+    Plan,
+    reshare::{CommitteeMember, ReshareKey},
+};
 
 use super::{PlanError, by_number, key_ref, seats};
 

@@ -7,14 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_core::id::KeyId;
 use quorate_node_state::governance::decision::RecordSource;
 use quorate_policy::document::restriction::Restriction;
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordId};
 use quorate_policy::records::addresses::AddressRecord;
 use quorate_policy::records::book::catch_up::CaughtUp;
+use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordId};
 use quorate_policy::statement::{SignedStatement, StatementKind};
 
 use super::AuditLog;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 
 use super::AuditLog;
 use crate::engine::inbox::{list_files, open_folder, read_file, write_file};

@@ -3,17 +3,17 @@
 //! A share leaves only after its entry is durable, so the log misses no signature. The `attest_`
 //! methods therefore return a [`Promise`] to wait for, while nobody waits for the `note_` methods.
 
-use quorate_audit::{Kind, AuditEntry};
+use quorate_audit::{AuditEntry, Kind};
 use quorate_core::id::{KeyId, NodeId};
 use quorate_node_state::authorize::AuditContext;
 use quorate_node_state::id::key_id_of;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::Debit;
+use quorate_policy::payload::{Attempt, Claim};
 use quorate_policy::statement::{KeyExport, SignedStatement};
 use quorate_policy::wallet_selector::{WalletSelector, wallet_id};
-use quorate_policy::payload::{Attempt, Claim};
-use quorate_policy::ledger::Debit;
 use quorate_service::record::Promise;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};

@@ -16,7 +16,7 @@ use quorate_node_state::load::CatchUpRows;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::records::book::catch_up::CatchUp;
-use quorate_policy::records::{GovernanceAttestation, RecordSet, Moment};
+use quorate_policy::records::{GovernanceAttestation, Moment, RecordSet};
 use quorate_proto::v1;
 
 use super::{RestoreError, Secrets, create_store, read_secrets};

@@ -8,8 +8,8 @@ use prost::Message as _;
 use quorate_node_state::keyring::known_key::{position_of, sharing_of};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_proto::link::backups::backup_digest;
-use quorate_proto::v1::{BackupReport, BackupStatement, ShareBackup};
 use quorate_proto::states::ShareState;
+use quorate_proto::v1::{BackupReport, BackupStatement, ShareBackup};
 
 use super::source::BackupSource;
 use crate::engine::identity::NodeIdentity;

@@ -14,7 +14,7 @@ mod import;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_core::dkg::{Session, Setup};
+use quorate_core::dkg::{KeyGeneration, Setup};
 use quorate_core::id::{Attempt, Params, PartyIndex, Purpose, RequestId};
 use quorate_core::roster::{Member, Roster};
 use quorate_node_state::id::CeremonyId;
@@ -145,8 +145,8 @@ impl KeyGenerator {
         let rng = &mut UnwrapErr(getrandom::SysRng);
         let identity = Arc::clone(&local.identity);
         let started = match import {
-            None => Session::start(setup, identity, rng, boot_ms, timeout),
-            Some(import) => Session::import(setup, import, identity, rng, boot_ms, timeout),
+            None => KeyGeneration::start(setup, identity, rng, boot_ms, timeout),
+            Some(import) => KeyGeneration::import(setup, import, identity, rng, boot_ms, timeout),
         };
         let (mut session, step) = started.map_err(NodeRefusal::malformed)?;
 

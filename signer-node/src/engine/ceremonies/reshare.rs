@@ -26,7 +26,7 @@ use quorate_core::id::{KeyId, NodeId};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
-use quorate_core::reshare::{Certificate, Request, Session, Setup};
+use quorate_core::reshare::{Certificate, Request, Resharing, Setup};
 use quorate_node_state::id::{CeremonyId, read_key_id};
 use quorate_node_state::keyring::known_key::{KnownKey, position_of, sharing_of};
 use quorate_node_state::keyring::record::SharingPosition;
@@ -36,7 +36,6 @@ use quorate_policy::governance::MAX_STATEMENTS;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::array;
 use quorate_proto::states::CeremonyStage;
-use quorate_proto::limits;
 use quorate_proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
     node_frame,
@@ -187,9 +186,9 @@ impl Resharer {
         let identity = Arc::clone(&self.local.identity);
         let rng = &mut UnwrapErr(getrandom::SysRng);
         let start = if approved.is_batched && self.limits.reshare_batches {
-            Session::start_batched
+            Resharing::start_batched
         } else {
-            Session::start
+            Resharing::start
         };
         let started = start(setup, identity, rng, boot_ms, approved.timeout.as_ms());
         let (mut session, step) = started.map_err(NodeRefusal::malformed)?;
@@ -525,7 +524,7 @@ impl Resharer {
             body: Some(node_frame::Body::Chain(chain.clone())),
             ..NodeFrame::default()
         };
-        limits::node_frame(&frame).map_err(|error| {
+        frame.check().map_err(|error| {
             NodeRefusal::unavailable(
                 format!("the chain of the key does not fit into one answer: {error}"),
                 "move what the key holds to a new key",

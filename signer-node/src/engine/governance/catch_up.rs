@@ -12,8 +12,8 @@ use quorate_node_state::governance::decision::{Decision, RecordSource};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::time::{NowExt as _, WitnessedTime};
-use quorate_policy::records::{RecordSet, Moment};
 use quorate_policy::records::book::catch_up::{CaughtUp, Obstacle};
+use quorate_policy::records::{Moment, RecordSet};
 
 use super::{GovernanceService, stopping};
 use crate::store::{Change, Table};

@@ -31,10 +31,10 @@ use quorate_node_state::governance::replication::{
 };
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::time::WallTime;
-use quorate_policy::records::{GovernanceAttestation, RecordSet, RecordError, RecordId, Role};
+use quorate_policy::records::{GovernanceAttestation, RecordError, RecordId, RecordSet, Role};
+use quorate_proto::bounded;
 use quorate_proto::channel::nested::MAX_MESSAGE;
 use quorate_proto::convert::records::{certificates, record_names};
-use quorate_proto::bounded;
 use quorate_proto::disk::{replace_private, with_suffix};
 use quorate_proto::v1::{Records, RecordsQuery};
 

@@ -8,8 +8,8 @@ use quorate_core::id::KeyId;
 use quorate_node_state::keyring::known_key::DisableReason;
 use quorate_node_state::keyring::retirement::read_key_action;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::records::GovernanceRecord;
 use quorate_policy::governance::KeyOperation;
+use quorate_policy::records::GovernanceRecord;
 use quorate_proto::v1::{KeyState, Retire};
 
 use super::GovernanceService;

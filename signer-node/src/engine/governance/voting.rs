@@ -7,7 +7,7 @@
 use quorate_node_state::governance::decision::RecordSource;
 use quorate_node_state::governance::voting::evaluate_vote;
 use quorate_node_state::refusal::NodeRefusal;
-use quorate_policy::records::{RecordSet, Origin, RecordId};
+use quorate_policy::records::{Origin, RecordId, RecordSet};
 use quorate_proto::convert::array;
 use quorate_proto::v1::{Ballot, BallotQuery};
 

@@ -31,7 +31,7 @@ pub const MAX_SUPPLIED_BYTES: usize = 1 << 30;
 const PAGE_BYTES: usize = 4 << 20;
 
 /// One page of a request to recover.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Request {
     /// Random, and the same in all pages.
     pub id: [u8; 16],

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_policy::records::book::catch_up::HistoryReport;
-use quorate_policy::records::{GovernanceRecord, RecordSet, RecordId};
+use quorate_policy::records::{GovernanceRecord, RecordId, RecordSet};
 use quorate_proto::v1;
 
 use super::wire::{MAX_WANTED, Message, PAGE_RECORDS, Query, Reply};

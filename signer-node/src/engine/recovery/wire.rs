@@ -19,8 +19,10 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-use quorate_policy::records::{RecordSet, Moment, RecordId};
-use quorate_policy::records::book::catch_up::{HistoryReport, ListedRecord, PolicyReport, RecordClass};
+use quorate_policy::records::book::catch_up::{
+    HistoryReport, ListedRecord, PolicyReport, RecordClass,
+};
+use quorate_policy::records::{Moment, RecordId, RecordSet};
 use quorate_proto::channel::nested::MAX_MESSAGE;
 use quorate_proto::v1;
 

@@ -14,9 +14,9 @@ use quorate_node_state::effects::PeerTimes;
 use quorate_node_state::id::{RequestDigest, key_id_of};
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::refusal::NodeRefusal;
+use quorate_policy::chain::implementation;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::chain::implementation;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorate_node_state::id::RequestDigest;
 use quorate_node_state::limits::ledger::row::LedgerRow;
 use quorate_policy::amount::Amount;
-use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::window_start;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::Period;
 use quorate_proto::link::ReservationProof;
 

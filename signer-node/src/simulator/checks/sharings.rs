@@ -59,7 +59,8 @@ impl Sharings {
     }
 
     pub(super) fn place(&self, node: usize, key: &KeyId) -> (u32, u32) {
-        let place = self.lineage(node, key).map_or(ORIGIN, |lineage| lineage.sharing().place());
+        let place =
+            self.lineage(node, key).map_or(ORIGIN, |lineage| lineage.sharing().epoch_and_attempt());
         (place.0.0, place.1.0)
     }
 }
@@ -120,7 +121,7 @@ impl Checks {
         }
         known.insert(from, part.to_vec());
         sharings.of.insert(row, (sharing, digest));
-        let before = sharings.signed.insert((from, key, sharing.place()), sharing);
+        let before = sharings.signed.insert((from, key, sharing.epoch_and_attempt()), sharing);
         if before.is_some_and(|before| before != sharing) {
             return Err(format!(
                 "node {from} certified two sharings for one epoch and attempt: {sharing}"
@@ -144,7 +145,7 @@ impl Checks {
             let stored = memo::lineage(row);
             let lineage = stored.1.clone();
             if let Some((_, before)) = known.get(&key)
-                && before.sharing().place() > lineage.sharing().place()
+                && before.sharing().epoch_and_attempt() > lineage.sharing().epoch_and_attempt()
             {
                 return Err(format!("node {node} went back to {}", lineage.sharing()));
             }
@@ -201,7 +202,7 @@ impl Checks {
             .rows(Table::Lineage)
             .filter(|(_, row)| row.starts_with(request.as_bytes()))
             .map(|(_, row)| memo::lineage(row));
-        rows.any(|row| row.1.sharing().place() > ORIGIN)
+        rows.any(|row| row.1.sharing().epoch_and_attempt() > ORIGIN)
             || self.sharings.is_excused(node, request.as_bytes())
     }
 
@@ -213,7 +214,7 @@ impl Checks {
                 continue;
             };
             let sharing = lineage.sharing();
-            if sharing.place() == ORIGIN {
+            if sharing.epoch_and_attempt() == ORIGIN {
                 continue;
             }
             let lineage = lineage.clone();
@@ -239,7 +240,7 @@ impl Checks {
         let honest =
             self.sharings.lineages.iter().filter(|(node, _)| !self.malicious.contains(node));
         let all = honest.filter_map(|(node, lineages)| Some((&lineages.get(key)?.1, *node)));
-        all.max_by_key(|(lineage, _)| lineage.sharing().place())
+        all.max_by_key(|(lineage, _)| lineage.sharing().epoch_and_attempt())
     }
 
     /// Returns whether the key can still sign without this node's disk, now and after any
@@ -253,7 +254,8 @@ impl Checks {
             });
             let newest = self.sharings.lineages.values().flat_map(BTreeMap::values);
             let is_over = newest.into_iter().any(|(row, lineage)| {
-                row.starts_with(request.as_bytes()) && lineage.sharing().place() > ORIGIN
+                row.starts_with(request.as_bytes())
+                    && lineage.sharing().epoch_and_attempt() > ORIGIN
             });
             if !is_over && !made.parts.is_empty() && (holders.count() as u64) < self.threshold {
                 return false;
@@ -279,7 +281,7 @@ impl Checks {
         let row = row_of(&active.key_id(), &Sharing::of(active));
         let first = |node: usize| {
             let mut made = self.keys.iter().filter(|(_, made)| made.members.contains(&node));
-            Sharing::of(active).place() == ORIGIN
+            Sharing::of(active).epoch_and_attempt() == ORIGIN
                 && made.any(|(request, _)| self.sharings.is_excused(node, request.as_bytes()))
         };
         let members = self.cluster.places(active.nodes().values().copied()).into_iter();
@@ -307,7 +309,9 @@ impl Checks {
                 .into_iter()
                 .filter(|other| *other != node && !self.malicious.contains(other));
             let places = others.map(|other| {
-                self.sharings.lineage(other, key).map_or(ORIGIN, |one| one.sharing().place())
+                self.sharings
+                    .lineage(other, key)
+                    .map_or(ORIGIN, |one| one.sharing().epoch_and_attempt())
             });
             if let Some(floor) = places.min() {
                 floors.insert((node, *key), floor);

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use quorate_core::lineage::Sharing;
 use quorate_node_state::id::RequestDigest;
 use quorate_policy::amount::Amount;
+use quorate_policy::division::{Quorum, RemainingQuotas, divide};
 use quorate_policy::quota_share::QuotaShare;
-use quorate_policy::division::{Quorum, divide, RemainingQuotas};
 
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
 use crate::simulator::calls::key_record;

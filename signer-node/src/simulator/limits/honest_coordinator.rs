@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use quorate_core::testing::rng;
 use quorate_policy::amount::Amount;
+use quorate_policy::division::{Quorum, RemainingQuotas, divide, passes};
 use quorate_policy::quota_share::QuotaShare;
-use quorate_policy::division::{Quorum, divide, passes, RemainingQuotas};
 
 use super::WINDOW_MS;
 use super::cluster::Cluster;

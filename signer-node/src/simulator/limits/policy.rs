@@ -8,8 +8,8 @@ use quorate_policy::chain::{Asset, Chain, Network};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::ledger::ScopeKey;
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::time::Period;
 
 use crate::simulator::dealer::key_id;

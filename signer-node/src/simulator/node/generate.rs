@@ -65,7 +65,8 @@ impl Node {
             pairs: BTreeMap::new(),
         };
         let (now, identity) = (self.clock(context), Arc::clone(&self.identity));
-        let started = dkg::Session::start(setup, identity, &mut self.memory().rng, now, ROUND_MS);
+        let started =
+            dkg::KeyGeneration::start(setup, identity, &mut self.memory().rng, now, ROUND_MS);
         let (session, step) = started.expect("a valid setup");
         self.enter(name, Session::Generate(Box::new(session)), order.members, None);
         self.take(name, Ok(step), context);

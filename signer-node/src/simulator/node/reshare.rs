@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorate_core::Error;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_core::keys::KeyShare;
-use quorate_core::lineage::{Learned, Lineage, Refusal as LineageRefusal, Sharing};
+use quorate_core::lineage::{Learned, Lineage, LineageRefusal, Sharing};
 use quorate_core::reshare::{self, Certificate, Output, Prepared, Request, Setup};
 use quorate_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
 use quorate_node_state::id::CeremonyId;
@@ -113,7 +113,7 @@ impl Node {
         let members: Vec<usize> = self.cluster.places(request.participants()).into_iter().collect();
         let place = (key_id, (request.epoch(), request.attempt()));
         let setup = Setup { request: request.clone(), me, share, pairs };
-        let started = reshare::Session::start(setup, identity, &mut memory.rng, now, ROUND_MS);
+        let started = reshare::Resharing::start(setup, identity, &mut memory.rng, now, ROUND_MS);
         let (session, step) = started.map_err(|error| error.to_string())?;
         self.enter(name, Session::Reshare(Box::new(session)), members, Some(place));
         self.take(name, Ok::<_, Error>(step), context);
@@ -173,7 +173,9 @@ impl Node {
         let Some(key) = self.memory().keys.get_mut(&key_id) else {
             return Ok(Vec::new());
         };
-        if bug == Bug::MovesDown && certificate.sharing().place() < key.lineage.sharing().place() {
+        if bug == Bug::MovesDown
+            && certificate.sharing().epoch_and_attempt() < key.lineage.sharing().epoch_and_attempt()
+        {
             return Ok(key.move_down(&certificate, &me));
         }
         let activation = match key.lineage.learn(certificate, &me)? {
@@ -182,11 +184,12 @@ impl Node {
             Learned::Known | Learned::Behind => return Ok(Vec::new()),
         };
         key.share = None;
-        let now_active = key.lineage.sharing().place();
-        key.prepared.retain(|_, (sharing, _)| sharing.place() > now_active);
+        let now_active = key.lineage.sharing().epoch_and_attempt();
+        key.prepared.retain(|_, (sharing, _)| sharing.epoch_and_attempt() > now_active);
         let mut changes = vec![key.change()];
         for old in &activation.erase {
-            if old.place() == (quorate_core::id::Epoch(0), quorate_core::id::Attempt(0)) {
+            if old.epoch_and_attempt() == (quorate_core::id::Epoch(0), quorate_core::id::Attempt(0))
+            {
                 changes.push(Change::Erase(Table::Pending, key.request.as_bytes().to_vec()));
             }
             changes.push(Change::Erase(Table::Shares, row_of(&key_id, old)));
@@ -280,7 +283,7 @@ impl Node {
         };
         let prepared = Prepared::dangerous_from_bytes(bytes).expect("a stored row decodes");
         let active = self.memory().keys.get(&key_id).map(|key| key.lineage.sharing());
-        if active.is_some_and(|active| active.place() >= sharing.place()) {
+        if active.is_some_and(|active| active.epoch_and_attempt() >= sharing.epoch_and_attempt()) {
             return self.report_sharing(key_id, context);
         }
         match prepared.finish(parts) {
@@ -368,7 +371,7 @@ pub(super) fn load(image: &DiskImage, memory: &mut Memory) {
         let Some(key) = memory.keys.get_mut(&key_id) else {
             continue;
         };
-        if prepared.sharing().place() > key.lineage.sharing().place() {
+        if prepared.sharing().epoch_and_attempt() > key.lineage.sharing().epoch_and_attempt() {
             let digest = CeremonyId::from_bytes(prepared.request().digest());
             let part = prepared.own_part().to_vec();
             key.prepared.insert(digest, (prepared.sharing(), part));

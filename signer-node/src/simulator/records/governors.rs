@@ -6,7 +6,10 @@ use quorate_cluster_testkit::people::{person_tables, sign_statement, signed_docu
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::records::{GovernanceRecord, RecordId};
-use quorate_policy::statement::{NamedUnfreeze, StatementHeader, Freeze, KeyRef, Retire, Retirement, Statement, Suspend, Unfreeze};
+use quorate_policy::statement::{
+    Freeze, KeyRef, NamedUnfreeze, Retire, Retirement, Statement, StatementHeader, Suspend,
+    Unfreeze,
+};
 
 use super::{HOUR_MS, LIFE_MS};
 use crate::simulator::treasury::CLUSTER;

@@ -11,8 +11,10 @@ use quorate_policy::chain::{Asset, Chain, Network};
 use quorate_policy::conflict::ConflictKey;
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::payload::{
+    Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation, TransferIntent,
+};
 use quorate_policy::reading::summary::Summary;
-use quorate_policy::payload::{Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation, TransferIntent};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 

@@ -11,8 +11,8 @@ use std::rc::Rc;
 use quorate_node_state::id::TransferId;
 use quorate_node_state::time::WitnessedTime;
 use quorate_policy::amount::Amount;
-use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::payload::RoundEnd;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_proto::non_signing::NonSigningSubject;
 use tonic::codegen::Bytes;
 

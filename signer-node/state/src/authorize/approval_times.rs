@@ -10,8 +10,10 @@
 use core::slice;
 use std::collections::BTreeSet;
 
+use quorate_policy::evaluate::approval_times::{
+    has_approval_delay, time_key_of, verified_approval_keys,
+};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::evaluate::approval_times::{has_approval_delay, time_key_of, verified_approval_keys};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::clock::Now;
 use quorate_proto::convert::wallet_keys::PackageKeys;

@@ -13,12 +13,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
-use quorate_policy::records::book::closing_terms::{ClosingTerms, closing_terms, was_authentic};
 use quorate_policy::payload::{MAX_ROUNDS, PayloadKind, RoundEnd, round_id};
-use quorate_policy::transfers::rounds::{UnsignedRound, acknowledgement_quorum, observations_end_round};
-use quorate_proto::clock::Now;
+use quorate_policy::records::book::closing_terms::{ClosingTerms, closing_terms, was_authentic};
+use quorate_policy::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
+use quorate_policy::transfers::rounds::{
+    UnsignedRound, acknowledgement_quorum, observations_end_round,
+};
 use quorate_proto::cause::Cause;
+use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
 
 use super::transfers::earliest_use;

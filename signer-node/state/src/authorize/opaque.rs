@@ -6,8 +6,8 @@
 
 use quorate_core::hd::DerivationPath;
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::evaluate::Approved;
 use quorate_policy::chain::implementation;
+use quorate_policy::evaluate::Approved;
 use quorate_proto::v1::FailureCode;
 
 use crate::id::key_id_of;

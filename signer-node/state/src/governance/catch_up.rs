@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::digest::{self, Tag};
-use quorate_policy::records::{RecordSet, RecordId};
+use quorate_policy::records::{RecordId, RecordSet};
 use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
 

@@ -8,7 +8,7 @@
 
 use quorate_policy::digest::{self, Tag};
 use quorate_policy::governance::Change as PolicyChange;
-use quorate_policy::records::{GovernanceRecord, RecordSet, Moment, Origin, RecordId};
+use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordId, RecordSet};
 
 use super::freezes::encode_action_row;
 use super::policies::encode_policy_row;

@@ -7,8 +7,8 @@
 //! **A statement counts in only one action.** Repeating a whole action changes nothing, and mixing
 //! used statements with new ones is refused as a replay.
 
-use quorate_policy::records::{GovernanceRecord, RecordSet, Moment, Origin, RecordError};
 use quorate_policy::records::book::stops::StopError;
+use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordError, RecordSet};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1::FailureCode;
 

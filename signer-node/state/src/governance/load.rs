@@ -6,7 +6,7 @@
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::governance::GovernanceError;
-use quorate_policy::records::{GovernanceRecord, RecordSet, Acceptance, Moment, RecordError};
+use quorate_policy::records::{Acceptance, GovernanceRecord, Moment, RecordError, RecordSet};
 
 use super::catch_up::is_provisional;
 use super::freezes::decode_action_row;

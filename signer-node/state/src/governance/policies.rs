@@ -7,12 +7,12 @@
 //! `book` is the set of records that this node has accepted.
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::document::restriction::Restriction;
-use quorate_policy::governance::{self, Change, SignedDocument};
 use quorate_policy::document::address_book::record::RecordKind;
+use quorate_policy::document::restriction::Restriction;
+use quorate_policy::governance::check_tightening;
+use quorate_policy::governance::{self, Change, SignedDocument};
 use quorate_policy::installed::networks::{NetworkConflict, PublicKeyLookup, check_networks};
-use quorate_policy::records::{GovernanceRecord, RecordSet, Moment, Origin, RecordId};
-use quorate_policy::governance::classify::check_tightening;
+use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordId, RecordSet};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1::FailureCode;
 

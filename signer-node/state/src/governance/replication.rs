@@ -12,7 +12,9 @@ use prost::Message as _;
 use quorate_core::id::NodeId;
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::records::pages::AttestationSet;
-use quorate_policy::records::{GovernanceAttestation, RecordSet, Disagreement, Moment, RecordError, RecordId, Role};
+use quorate_policy::records::{
+    Disagreement, GovernanceAttestation, Moment, RecordError, RecordId, RecordSet, Role,
+};
 use quorate_proto::clock::Now;
 use quorate_proto::v1::RecordsQuery;
 

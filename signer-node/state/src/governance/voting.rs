@@ -7,8 +7,8 @@
 //! permits less. The `book` is the set of governance records that this node has accepted.
 
 use quorate_policy::governance::Change;
-use quorate_policy::records::{RecordSet, Moment, RecordId};
 use quorate_policy::records::certificate::Certificate;
+use quorate_policy::records::{Moment, RecordId, RecordSet};
 use quorate_proto::clock::Now;
 use quorate_proto::v1::{Ballot, FailureCode};
 

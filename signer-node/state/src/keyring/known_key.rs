@@ -14,8 +14,8 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Lineage, Sharing};
 use quorate_core::reshare::Certificate;
 use quorate_proto::convert::reshare;
-use quorate_proto::states::ShareState;
 use quorate_proto::link::KeyRecord;
+use quorate_proto::states::ShareState;
 use quorate_proto::v1::{self, FailureCode};
 
 use super::record::{SharingPosition, SharingRecord, append_sharing_record};

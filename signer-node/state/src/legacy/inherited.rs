@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 
 use quorate_core::id::KeyId;
 use quorate_policy::amount::Amount;
-use quorate_policy::reservations::{Share, QuotaReservation};
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::id::WalletId;
-use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::ScopeKey;
+use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::reservations::{QuotaReservation, Share};
 
 use super::ledger::lowest_threshold;
 use crate::codec::{Malformed, Reader};

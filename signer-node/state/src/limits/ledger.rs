@@ -21,9 +21,9 @@ pub(crate) mod totals;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_policy::reservations::{Totals, QuotaReservation, QuotaReservations};
 use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::reservations::{QuotaReservation, QuotaReservations, Totals};
 
 use self::archive::Archive;
 use self::row::{LedgerRow, ProofScope, Reservation};

@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::chain::{Chain, implementation};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::transfers::rounds::{bindings, Binding};
 use quorate_policy::payload::{Attempt, Claim, PayloadKind, RoundEnd};
-use quorate_proto::clock::Now;
+use quorate_policy::transfers::rounds;
 use quorate_proto::cause::Cause;
+use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 
@@ -224,8 +224,8 @@ impl Requests {
     /// Returns an attempt's bindings, unless one contradicts another or a recorded one.
     fn check_bindings(&self, signed: &SignedIntent) -> Result<Vec<Binding>, NodeRefusal> {
         let mut in_attempt = BTreeMap::new();
-        let check = |binding: Binding| {
-            let Binding { name, value, .. } = binding;
+        let check = |binding: rounds::Binding| {
+            let rounds::Binding { name, value, .. } = binding;
             // A closing at the expiry must see a binding whose row is still being written.
             let keep_until = WallTime::from_ms(binding.expires_ms) + ENTRY_RETENTION;
             let earlier =
@@ -241,7 +241,7 @@ impl Requests {
                 "repeat the conflict key of the round's first attempt, or end the round first",
             ))
         };
-        bindings(signed.intent()).into_iter().map(check).collect()
+        rounds::bindings(signed.intent()).into_iter().map(check).collect()
     }
 
     /// Records the facts of a checked attempt. The rows repeat known facts too, because the write

@@ -15,9 +15,9 @@
 
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::MAX_ROUNDS;
+use quorate_proto::cause::Cause;
 use quorate_proto::clock::Now;
 use quorate_proto::limits::COPY_PAGE_ENTRIES;
-use quorate_proto::cause::Cause;
 use quorate_proto::v1::{CopyCursor, CopyPage, HistoryQuery, TransferHistory};
 use sha2::{Digest as _, Sha256};
 

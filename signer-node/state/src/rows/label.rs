@@ -33,7 +33,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    #[doc(hidden)]
+    /// The byte that is stored.
     pub const fn byte(self) -> u8 {
         match self {
             Self::Exchange => 1,
@@ -47,7 +47,7 @@ impl Kind {
         }
     }
 
-    #[doc(hidden)]
+    /// The name in messages.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Check => "check",
@@ -87,7 +87,6 @@ impl Label {
 
     /// Returns the record's row ID in the store.
     #[must_use]
-    #[doc(hidden)]
     pub fn row(&self) -> Vec<u8> {
         Writer::new()
             .u8(self.kind.byte())
@@ -98,7 +97,6 @@ impl Label {
     }
 
     /// Parses a row ID; `None` if it is malformed or of another kind.
-    #[doc(hidden)]
     pub fn of_row(kind: Kind, row: &[u8]) -> Option<Self> {
         let mut reader = Reader::new("label", row);
         if reader.u8() != Ok(kind.byte()) {

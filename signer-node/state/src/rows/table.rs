@@ -53,7 +53,6 @@ impl Table {
         [Self::Entries, Self::Intents, Self::Ledger, Self::Names, Self::Replay, Self::Totals];
 
     /// Every table, in the order of the head record: new ones come last.
-    #[doc(hidden)]
     pub const STORED: [Self; 11] = [
         Self::Ceremonies,
         Self::Entries,
@@ -84,7 +83,6 @@ impl Table {
 
     /// Returns whether startup reads every row: true for logs, and for tables that hold only live
     /// requests.
-    #[doc(hidden)]
     pub const fn is_read_whole(self) -> bool {
         !self.is_keyed() || matches!(self, Self::Intents | Self::Ledger)
     }

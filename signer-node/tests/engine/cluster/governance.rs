@@ -5,13 +5,13 @@ use quorate_cluster_testkit::people::{
 };
 use quorate_core::id::Purpose;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::records::certificate::Certificate;
 use quorate_policy::records::RecordId;
-use quorate_policy::statement::{StatementHeader, Freeze, Statement, Unfreeze};
-use quorate_proto::v1::{Ballot, BallotQuery, node_query, node_reply};
-use quorate_proto::{frames, v1};
+use quorate_policy::records::certificate::Certificate;
+use quorate_policy::statement::{Freeze, Statement, StatementHeader, Unfreeze};
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
+use quorate_proto::v1::{Ballot, BallotQuery, node_query, node_reply};
+use quorate_proto::{frames, v1};
 use quorate_testkit::edit::EditText as _;
 
 use super::{Cluster, FINNEY, HOUR, place};

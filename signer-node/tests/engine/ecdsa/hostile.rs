@@ -262,7 +262,7 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
             [&length[..], item].concat()
         };
         let mut check = [
-            session.first_name().as_bytes().to_vec(),
+            session.session_seed().as_bytes().to_vec(),
             cluster.id(1).as_bytes().to_vec(),
             record.name().as_bytes().to_vec(),
             2_u32.to_be_bytes().to_vec(),
@@ -279,7 +279,7 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         };
-        let label = Label::new(Kind::Check, *session.first_name().as_bytes(), 2, 0);
+        let label = Label::new(Kind::Check, *session.session_seed().as_bytes(), 2, 0);
         let record = vault.seal(&label, &check).unwrap();
         let written = store.commit(vec![Change::Seal { label, record }], contents.mark.unwrap());
         written.durable().await.unwrap();

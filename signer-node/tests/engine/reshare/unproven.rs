@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_core::lineage::Lineage;
-use quorate_core::reshare::{Prepared, Session, Setup};
+use quorate_core::reshare::{Prepared, Resharing, Setup};
 use quorate_core::session::{Inbound, Ready, Recipient, Session as _, WriteKind};
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::keyring::known_key::{KnownKey, position_of};
@@ -66,7 +66,8 @@ impl Cluster {
             let me = self.id(node);
             let setup = Setup { request: request.clone(), me, share, pairs: BTreeMap::new() };
             let rng = &mut UnwrapErr(getrandom::SysRng);
-            let (session, step) = Session::start(setup, self.identity(node), rng, 0, HOUR).unwrap();
+            let (session, step) =
+                Resharing::start(setup, self.identity(node), rng, 0, HOUR).unwrap();
             sessions.insert(node, session);
             steps.push_back((node, step));
         }

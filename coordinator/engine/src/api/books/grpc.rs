@@ -1,7 +1,17 @@
 //! The gRPC service `Books`.
 
-use quorate_policy::{chain::{Asset, Chain}, document::{Document, units::format::format_amount}};
-use quorate_proto::{books::{PageHash, SignedAmount}, v1::{WalletTotalsQuery, SignedPages, NewestPage, self, AddressBalancesQuery, RowPaymentsQuery, RowPayments, AddressBalances, PagesQuery, WalletTotals, RowPayment, books_server::Books}};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::{Document, units::format::format_amount},
+};
+use quorate_proto::{
+    books::{PageHash, SignedAmount},
+    v1::{
+        self, AddressBalances, AddressBalancesQuery, NewestPage, PagesQuery, RowPayment,
+        RowPayments, RowPaymentsQuery, SignedPages, WalletTotals, WalletTotalsQuery,
+        books_server::Books,
+    },
+};
 use tonic::{Request, Response, Status};
 
 use super::{ListedRow, RowFilter, WalletTotal, malformed};
@@ -94,8 +104,7 @@ impl Books for Api {
         request: Request<RowPaymentsQuery>,
     ) -> Result<Response<RowPayments>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let RowPaymentsQuery { wallet, asset, from_ms, until_ms, page } =
-            request.into_inner();
+        let RowPaymentsQuery { wallet, asset, from_ms, until_ms, page } = request.into_inner();
         let filter = RowFilter {
             wallet: Some(wallet),
             asset: Some(asset),

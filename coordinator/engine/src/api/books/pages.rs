@@ -10,7 +10,11 @@ use quorate_policy::{
     document::Document,
     evaluate::MAX_SKEW_MS,
 };
-use quorate_proto::{books::{ChainProgress, MAX_BATCH_BYTES, MAX_BATCH_PAGES, BooksPage, PageHash, Row}, convert::at_most, v1::{SignedPage, Failure, FailureCode}};
+use quorate_proto::{
+    books::{BooksPage, ChainProgress, MAX_BATCH_BYTES, MAX_BATCH_PAGES, PageHash, Row},
+    convert::at_most,
+    v1::{Failure, FailureCode, SignedPage},
+};
 
 use super::{malformed, read_selector};
 use crate::{api::Calls, clock, config::is_book_id};
@@ -104,7 +108,8 @@ fn verify_page(
     signed: SignedPage,
     now_ms: u64,
 ) -> Result<VerifiedPage, Failure> {
-    let page = BooksPage::decode(&signed.page).map_err(|it| malformed(it.to_string(), FORMAT_HINT))?;
+    let page =
+        BooksPage::decode(&signed.page).map_err(|it| malformed(it.to_string(), FORMAT_HINT))?;
     let (hash, number) = (PageHash::of(&signed.page), page.number);
 
     let key = document.guardian_key(&page.watcher);

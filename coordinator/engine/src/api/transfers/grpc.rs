@@ -1,7 +1,11 @@
 //! The gRPC services `Transfers`, `Closings` and `Quotes`.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use quorate_proto::v1::{TransferClosing, closings_server::Closings, WantedQuotes, WantedQuotesQuery, QuoteAnswer, QuoteQuery, ReceivedAmountQuery, ReceivedAmount, quotes_server::Quotes, self, transfers_server::Transfers};
+use quorate_proto::v1::{
+    self, QuoteAnswer, QuoteQuery, ReceivedAmount, ReceivedAmountQuery, TransferClosing,
+    WantedQuotes, WantedQuotesQuery, closings_server::Closings, quotes_server::Quotes,
+    transfers_server::Transfers,
+};
 use tonic::{Request, Response, Status};
 
 use crate::api::Api;

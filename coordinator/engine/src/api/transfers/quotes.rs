@@ -7,8 +7,22 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use quorate_coordinator_store::failure::from_store;
-use quorate_policy::{chain::Asset, document::{Document, children::children_of, relayer::{relayer_key, relayer_of}}, wallet_selector::WalletSelector};
-use quorate_proto::{convert::protocol, v1::{QuoteAnswer, QuoteQuery, ReceivedAmount, ReceivedAmountQuery, WantedQuotes, WantedQuotesQuery, Failure, FailureCode}};
+use quorate_policy::{
+    chain::Asset,
+    document::{
+        Document,
+        children::children_of,
+        relayer::{relayer_key, relayer_of},
+    },
+    wallet_selector::WalletSelector,
+};
+use quorate_proto::{
+    convert::protocol,
+    v1::{
+        Failure, FailureCode, QuoteAnswer, QuoteQuery, ReceivedAmount, ReceivedAmountQuery,
+        WantedQuotes, WantedQuotesQuery,
+    },
+};
 use tokio::time::{Instant, sleep};
 
 use super::{MAX_DRAFT_FIELD, malformed, relayers::served_wallets, status::Audience};

@@ -8,7 +8,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::transfers::PageBounds;
-use quorate_policy::document::{Document, relayer::{observer_key, relayer_key, relayers}};
+use quorate_policy::document::{
+    Document,
+    relayer::{observer_key, relayer_key, relayers},
+};
 use quorate_proto::{
     convert::protocol,
     v1::{self, Failure, FailureCode},

@@ -7,8 +7,12 @@
 use quorate_coordinator_store::transfer_machine::{
     LinkedRequest, TRANSFER_CLOSED, TransferRecord, UnknownReason,
 };
-use quorate_policy::{amount::Amount, chain::{Chain, implementation}, transfers::terms::fee_cap};
-use quorate_proto::v1::{ReceivedAmount, self};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Chain, implementation},
+    transfers::terms::fee_cap,
+};
+use quorate_proto::v1::{self, ReceivedAmount};
 
 use crate::{api::Calls, intake};
 

@@ -125,7 +125,11 @@ impl<'e> EntryBuilder<'e> {
     }
 
     /// Adds the warning about another version to the entry of a request that ended unsigned.
-    async fn with_other_version(&self, entry: AuditEntry, record: &Record) -> Result<AuditEntry, StoreError> {
+    async fn with_other_version(
+        &self,
+        entry: AuditEntry,
+        record: &Record,
+    ) -> Result<AuditEntry, StoreError> {
         let query = ConflictQuery::Stored(record.id);
         let conflicts = conflicts::find(self.store, query).await?;
         let replaces = conflicts::replaced(&record.status, &conflicts);

@@ -5,7 +5,14 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
-use quorate_policy::{governance::Phase, records::{book::suspended_in_policy, Moment, GovernanceRecord, RecordError, RecordId, Suspension}, statement::{SignedStatement, Statement, StatementKind}, time::format_utc};
+use quorate_policy::{
+    governance::Phase,
+    records::{
+        GovernanceRecord, Moment, RecordError, RecordId, Suspension, book::suspended_in_policy,
+    },
+    statement::{SignedStatement, Statement, StatementKind},
+    time::format_utc,
+};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
 use super::{Governance, decode_statement, policies::refused, stops::lacking, verify_statement};
@@ -186,7 +193,10 @@ impl Governance {
     /// Stores a governance action, and returns the record for the nodes. For a repeated stop that is
     /// the stored one, because a repetition may carry any signature. The caller holds the
     /// administration lock.
-    async fn store_action(self: &Arc<Self>, record: GovernanceRecord) -> Result<GovernanceRecord, Failure> {
+    async fn store_action(
+        self: &Arc<Self>,
+        record: GovernanceRecord,
+    ) -> Result<GovernanceRecord, Failure> {
         let (book, now_ms) = (self.book(), clock::now_ms());
         let (id, now, signed) = (record.id(), Moment::of_wall(now_ms), record.statements());
         match book.accepted(&id) {

@@ -5,7 +5,13 @@
 //! counter against replay, since the challenge identifies what is signed.
 
 use quorate_coordinator_store::{failure::from_store, log};
-use quorate_policy::{approval::Decision, intent::SignedIntent, transfers::initiation::authorization, statement::{batch::challenge_of, SignedStatement, Statement}, passkey::{Assertion, Passkey}};
+use quorate_policy::{
+    approval::Decision,
+    intent::SignedIntent,
+    passkey::{Assertion, Passkey},
+    statement::{SignedStatement, Statement, batch::challenge_of},
+    transfers::initiation::authorization,
+};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;

@@ -11,7 +11,15 @@ use quorate_coordinator_store::{
     log,
     store::{OrderRow, PolicyRow},
 };
-use quorate_policy::{document::{MAX_DOCUMENT, PolicyHash, restriction::{self, Restriction}, address_book::record::RecordKind}, governance::{FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument}, records::{book::stops::StopError, self, Moment, GovernanceRecord, RecordError, RecordId}};
+use quorate_policy::{
+    document::{
+        MAX_DOCUMENT, PolicyHash,
+        address_book::record::RecordKind,
+        restriction::{self, Restriction},
+    },
+    governance::{FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument},
+    records::{self, GovernanceRecord, Moment, RecordError, RecordId, book::stops::StopError},
+};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 pub(super) use self::cache::RecordCache;

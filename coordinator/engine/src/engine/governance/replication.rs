@@ -10,7 +10,17 @@ use std::{
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::log;
-use quorate_policy::{evaluate::MAX_SKEW_MS, governance::{Change, GovernanceError}, records::{pages::{AttestationSet, AttestedBatch, export_cursor}, RecordSet, Disagreement, Moment, GovernanceRecord, RecordError, RecordId, Role, GovernanceAttestation}, document::address_book::record::RecordKind, statement::StatementKind};
+use quorate_policy::{
+    document::address_book::record::RecordKind,
+    evaluate::MAX_SKEW_MS,
+    governance::{Change, GovernanceError},
+    records::{
+        Disagreement, GovernanceAttestation, GovernanceRecord, Moment, RecordError, RecordId,
+        RecordSet, Role,
+        pages::{AttestationSet, AttestedBatch, export_cursor},
+    },
+    statement::StatementKind,
+};
 use quorate_proto::{
     convert::records::{attestations, certificates},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
@@ -257,7 +267,10 @@ impl Governance {
     }
 
     /// Returns as many of the records as fit, in their order, with the attestations that they need.
-    fn bundle<'a>(&self, wanted: impl Iterator<Item = (RecordId, &'a GovernanceRecord)>) -> v1::Records {
+    fn bundle<'a>(
+        &self,
+        wanted: impl Iterator<Item = (RecordId, &'a GovernanceRecord)>,
+    ) -> v1::Records {
         let said = self.attestations();
         let mut attestations: Vec<Bytes> = said.main().map(|said| said.encode().into()).collect();
         let used: usize = attestations.iter().map(Bytes::len).sum();

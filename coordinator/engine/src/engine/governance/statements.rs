@@ -1,6 +1,10 @@
 //! Decodes, verifies and drafts signed statements.
 
-use quorate_policy::{governance::Installed, passkey::AssertionError, statement::{AuthenticationError, StatementHeader, MAX_SIGNED, SignedStatement}};
+use quorate_policy::{
+    governance::Installed,
+    passkey::AssertionError,
+    statement::{AuthenticationError, MAX_SIGNED, SignedStatement, StatementHeader},
+};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Governance;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorate_policy::records::{book::stops::StopError, Moment, GovernanceRecord};
+use quorate_policy::records::{GovernanceRecord, Moment, book::stops::StopError};
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 use super::{
@@ -41,9 +41,10 @@ pub(super) fn stop_failure(error: StopError) -> Failure {
 async fn send_stop(link: &Link, record: &GovernanceRecord) -> v1::NodePolicy {
     let v1::Record { document, statements } = record.into();
     let answer = match record {
-        GovernanceRecord::Order(_) => {
-            link.call(coordinator_frame::Body::Action(v1::GovernanceAction { statements }), ACTION_TIMEOUT)
-        }
+        GovernanceRecord::Order(_) => link.call(
+            coordinator_frame::Body::Action(v1::GovernanceAction { statements }),
+            ACTION_TIMEOUT,
+        ),
         GovernanceRecord::Policy(_) => {
             let install = v1::InstallPolicy { document, signatures: statements };
             link.call(coordinator_frame::Body::InstallPolicy(install), INSTALL_TIMEOUT)

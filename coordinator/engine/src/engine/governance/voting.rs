@@ -15,8 +15,15 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
-use quorate_policy::{governance::Change, records::{certificate::{Certificate, Voters}, book::voting::HeldVersion, Moment, RecordId}};
-use quorate_proto::v1::{Ballot, BallotQuery, node_query, node_reply, self, Failure, FailureCode};
+use quorate_policy::{
+    governance::Change,
+    records::{
+        Moment, RecordId,
+        book::voting::HeldVersion,
+        certificate::{Certificate, Voters},
+    },
+};
+use quorate_proto::v1::{self, Ballot, BallotQuery, Failure, FailureCode, node_query, node_reply};
 use tokio::{sync::oneshot, task::JoinHandle};
 
 use super::{Governance, replication::give_records};

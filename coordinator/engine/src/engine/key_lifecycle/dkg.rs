@@ -22,7 +22,11 @@ use quorate_core::{
     id::{Params, PartyIndex, Purpose, RequestId},
     roster::{Member, Roster},
 };
-use quorate_proto::{convert::protocol, states::{CeremonyStage, Stateful as _}, v1::{self, Failure, FailureCode, coordinator_frame}};
+use quorate_proto::{
+    convert::protocol,
+    states::{CeremonyStage, Stateful as _},
+    v1::{self, Failure, FailureCode, coordinator_frame},
+};
 use tokio::sync::mpsc;
 
 pub(super) use self::ceremony::Ceremonies;

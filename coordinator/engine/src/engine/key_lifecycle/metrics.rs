@@ -7,7 +7,8 @@ use super::KeyLifecycle;
 use crate::clock;
 
 const KEYS: MetricDescriptor = MetricDescriptor::gauge("keys", "Keys in use");
-const OVERDUE: MetricDescriptor = MetricDescriptor::gauge("keys_refresh_overdue", "Keys whose refresh is overdue");
+const OVERDUE: MetricDescriptor =
+    MetricDescriptor::gauge("keys_refresh_overdue", "Keys whose refresh is overdue");
 const OLDEST: MetricDescriptor = MetricDescriptor::gauge(
     "oldest_sharing_timestamp_seconds",
     "Activation time of the oldest sharing of any key in use",

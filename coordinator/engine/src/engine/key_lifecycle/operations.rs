@@ -14,8 +14,15 @@ use quorate_coordinator_store::{
     store::{KeyOrderRow, StoreError},
 };
 use quorate_core::id::{KeyId, RequestId};
-use quorate_policy::{governance::KeyOperation, statement::{KeyRef, SignedStatement}};
-use quorate_proto::{convert::protocol, states::{OperationStage, OperationState, Stateful as _}, v1::{self, Failure, FailureCode}};
+use quorate_policy::{
+    governance::KeyOperation,
+    statement::{KeyRef, SignedStatement},
+};
+use quorate_proto::{
+    convert::protocol,
+    states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, Failure, FailureCode},
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -81,7 +88,12 @@ const fn key_id_of(key: &KeyRef) -> KeyId {
 }
 
 impl KeyLifecycle {
-    fn track_operation(&self, id: OperationId, matter: Option<KeyOperation>, status: v1::OrderStatus) {
+    fn track_operation(
+        &self,
+        id: OperationId,
+        matter: Option<KeyOperation>,
+        status: v1::OrderStatus,
+    ) {
         let mut table = self.operations.table();
         if let Some(entry) = table.get_mut(&id) {
             entry.status.send_replace(status);

@@ -38,7 +38,7 @@ impl KeyLifecycle {
         for key in read.await.map_err(from_store)?.all() {
             // This coordinator may have stored a newer sharing since the read.
             let known = self.keys.get(&key.id());
-            if known.is_none_or(|known| known.place() < key.place()) {
+            if known.is_none_or(|known| known.epoch_and_attempt() < key.epoch_and_attempt()) {
                 self.keys.insert(key);
             }
         }

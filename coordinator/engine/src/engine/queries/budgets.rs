@@ -9,8 +9,18 @@ use quorate_coordinator_store::{
     store::{Case, Decision, Judgement, RequestId, bookings::EVERYBODY},
     transfer_machine::{is_being_closed, is_ready},
 };
-use quorate_policy::{amount::Amount, document::{Document, budget::Budget, prices::budget_number}, limit_counter::{budget::{BudgetCharge, budget_of}, CountedQuantity, LimitCounter, standing}, ledger::{unlocks, window_start}, quota_share::QuotaShare};
-use quorate_proto::v1::{BudgetList, BudgetStatus, self, Failure};
+use quorate_policy::{
+    amount::Amount,
+    document::{Document, budget::Budget, prices::budget_number},
+    ledger::{unlocks, window_start},
+    limit_counter::{
+        CountedQuantity, LimitCounter,
+        budget::{BudgetCharge, budget_of},
+        standing,
+    },
+    quota_share::QuotaShare,
+};
+use quorate_proto::v1::{self, BudgetList, BudgetStatus, Failure};
 
 use super::{Queries, limits::CheckedBound};
 use crate::{clock, division::budget_queue::BudgetQueue};
@@ -58,7 +68,9 @@ pub(super) fn counter_status(
     let (budget, name) = budget_of(document, counter)?;
     let mut status = match counter.counted() {
         CountedQuantity::Amounts => bare_status(budget, "max"),
-        CountedQuantity::Requests => BudgetStatus { unit: String::new(), ..bare_status(budget, "count") },
+        CountedQuantity::Requests => {
+            BudgetStatus { unit: String::new(), ..bare_status(budget, "count") }
+        }
     };
     let name = name.unwrap_or_default().to_owned();
     if budget.per() == Some("wallet") {

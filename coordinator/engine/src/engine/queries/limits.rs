@@ -9,8 +9,18 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::{Case, Decision, Judgement, Record},
 };
-use quorate_policy::{amount::Amount, conflict::ConflictKey, document::Document, evaluate::{Facts, Fraction, explain}, limit_counter::{budget::BudgetCharge, LimitDemand, LimitOutcome}, ledger::{LedgerView, ScopeKey}};
-use quorate_proto::{convert::wallet_keys::PackageKeys, v1::{BudgetStatus, self, Failure}};
+use quorate_policy::{
+    amount::Amount,
+    conflict::ConflictKey,
+    document::Document,
+    evaluate::{Facts, Fraction, explain},
+    ledger::{LedgerView, ScopeKey},
+    limit_counter::{LimitDemand, LimitOutcome, budget::BudgetCharge},
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{self, BudgetStatus, Failure},
+};
 
 use super::{
     Queries,

@@ -6,7 +6,10 @@ use quorate_coordinator_store::{
     failure::from_store,
     store::{Case, Decision, Judgement, Record, RequestId, bookings::EVERYBODY},
 };
-use quorate_policy::{amount::Amount, reading::summary::decode_intent, ledger::window_start, limit_counter::LimitCounter, transaction::Transaction};
+use quorate_policy::{
+    amount::Amount, ledger::window_start, limit_counter::LimitCounter,
+    reading::summary::decode_intent, transaction::Transaction,
+};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure},
@@ -50,7 +53,10 @@ impl Queries {
     ///
     /// # Errors
     /// `UNAVAILABLE`.
-    pub(crate) async fn spending(&self, meters: Vec<LimitCounter>) -> Result<Vec<Spending>, Failure> {
+    pub(crate) async fn spending(
+        &self,
+        meters: Vec<LimitCounter>,
+    ) -> Result<Vec<Spending>, Failure> {
         let (sender, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
             let all = Vec::from_iter(meters.iter().map(|meter| spending(case, meter)));

@@ -28,8 +28,16 @@ use quorate_coordinator_store::{
     store::{Record, RequestId},
     transfer_machine::kind_of,
 };
-use quorate_policy::{evaluate::{Approved, entry::obligations}, payload::PayloadKind, transfers::rounds::acknowledgement_quorum};
-use quorate_proto::{cause::Cause, link::FirstSeenAcknowledgement, v1::{self, coordinator_frame, node_frame}};
+use quorate_policy::{
+    evaluate::{Approved, entry::obligations},
+    payload::PayloadKind,
+    transfers::rounds::acknowledgement_quorum,
+};
+use quorate_proto::{
+    cause::Cause,
+    link::FirstSeenAcknowledgement,
+    v1::{self, coordinator_frame, node_frame},
+};
 
 use super::Requests;
 use crate::{
@@ -175,7 +183,8 @@ impl Requests {
         link: &Arc<Link>,
         acknowledgement: v1::Receipt,
     ) {
-        let Some((_, intent)) = FirstSeenAcknowledgement::about(&acknowledgement.signed_receipt) else {
+        let Some((_, intent)) = FirstSeenAcknowledgement::about(&acknowledgement.signed_receipt)
+        else {
             return;
         };
         let (requests, link) = (Arc::clone(self), Arc::clone(link));
@@ -199,8 +208,9 @@ impl Requests {
         let bytes = acknowledgement.signed_receipt;
         let cluster = self.cluster.cluster_id.as_str();
         let member = self.links.roster().get(&link.node());
-        let verified =
-            member.and_then(|member| FirstSeenAcknowledgement::decode_time(&bytes, cluster, &member.identity));
+        let verified = member.and_then(|member| {
+            FirstSeenAcknowledgement::decode_time(&bytes, cluster, &member.identity)
+        });
         let is_valid = verified
             .is_some_and(|it| it.intent == *id.as_bytes() && it.node_id == *link.node().as_bytes());
         if !is_valid {

@@ -18,7 +18,15 @@ use quorate_coordinator_store::{
     state::State,
     store::{Record, RequestId},
 };
-use quorate_policy::{evaluate::{MAX_SKEW_MS, approval_times::{has_approval_delay, time_key_of}}, governance::Installed, intent::SignedIntent, statement::{SignedStatement, Statement}};
+use quorate_policy::{
+    evaluate::{
+        MAX_SKEW_MS,
+        approval_times::{has_approval_delay, time_key_of},
+    },
+    governance::Installed,
+    intent::SignedIntent,
+    statement::{SignedStatement, Statement},
+};
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{Requests, announce::ANNOUNCE_TIMEOUT, expiry::next_recheck};

@@ -11,7 +11,14 @@ use quorate_coordinator_store::{
     store::{Move, NewApproval, Record, RequestId, StoreError},
     transfer_machine::kind_of,
 };
-use quorate_policy::{approval::{Approval, Decision, Mismatch}, evaluate::{Code, late_blockhash}, governance::Installed, intent::SignedIntent, payload::PayloadKind, statement::{SignedStatement, Statement}};
+use quorate_policy::{
+    approval::{Approval, Decision, Mismatch},
+    evaluate::{Code, late_blockhash},
+    governance::Installed,
+    intent::SignedIntent,
+    payload::PayloadKind,
+    statement::{SignedStatement, Statement},
+};
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{Requests, summaries};

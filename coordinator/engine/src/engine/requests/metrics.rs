@@ -9,9 +9,12 @@ use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape, Tally, Ti
 use super::Requests;
 use crate::{clock, engine::key_lifecycle::SCHEMES, signing::Outcome};
 
-const ENDED: MetricDescriptor =
-    MetricDescriptor::counter("requests_ended", "Requests that this process accepted, by final state");
-const LIVE: MetricDescriptor = MetricDescriptor::gauge("requests_live", "Requests that have not ended");
+const ENDED: MetricDescriptor = MetricDescriptor::counter(
+    "requests_ended",
+    "Requests that this process accepted, by final state",
+);
+const LIVE: MetricDescriptor =
+    MetricDescriptor::gauge("requests_live", "Requests that have not ended");
 const LIVE_LIMIT: MetricDescriptor = MetricDescriptor::gauge(
     "requests_live_limit",
     "Maximum number of live requests; further ones are refused",

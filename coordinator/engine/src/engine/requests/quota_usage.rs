@@ -6,7 +6,10 @@ use std::{
 };
 
 use quorate_coordinator_store::{log, store::bookings::Told};
-use quorate_policy::{limit_counter::{LimitCounter, standing}, quota_share::QuotaShare};
+use quorate_policy::{
+    limit_counter::{LimitCounter, standing},
+    quota_share::QuotaShare,
+};
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::Requests;

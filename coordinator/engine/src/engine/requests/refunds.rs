@@ -13,7 +13,13 @@ use quorate_coordinator_store::{
     transfer_machine::closing_run::NonSigningOutcome,
 };
 use quorate_policy::intent::SignedIntent;
-use quorate_proto::{convert::reshare::{sharing_of, sharing_to_wire}, cause::Cause, non_signing::NonSigningSubject, link::NonSigningCommitment, v1::{self, FailureCode, coordinator_frame, node_frame}};
+use quorate_proto::{
+    cause::Cause,
+    convert::reshare::{sharing_of, sharing_to_wire},
+    link::NonSigningCommitment,
+    non_signing::NonSigningSubject,
+    v1::{self, FailureCode, coordinator_frame, node_frame},
+};
 
 use super::Requests;
 use crate::{
@@ -153,7 +159,7 @@ impl Requests {
         commitment.intent == *id.as_bytes()
             && commitment.node_id == *link.node().as_bytes()
             && commitment.key_id == *key.id().as_bytes()
-            && commitment.sharing == key.place()
+            && commitment.sharing == key.epoch_and_attempt()
             && is_signed
     }
 

@@ -17,9 +17,18 @@ use quorate_coordinator_store::{
     state::State,
     store::{NewApproval, Record, RequestId, StoreError},
 };
-use quorate_policy::{document::Gate, evaluate::Code, gate::{Answer, SignedGateAnswer, question}, reading::summary::decode_intent, statement::MACHINE_CREDENTIAL};
+use quorate_policy::{
+    document::Gate,
+    evaluate::Code,
+    gate::{Answer, SignedGateAnswer, question},
+    reading::summary::decode_intent,
+    statement::MACHINE_CREDENTIAL,
+};
 use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
-use quorate_service::{metrics::{MetricDescriptor, Scrape, Tally}, outbound::Caller};
+use quorate_service::{
+    metrics::{MetricDescriptor, Scrape, Tally},
+    outbound::Caller,
+};
 use tokio::sync::Semaphore;
 
 use super::Requests;
@@ -29,7 +38,8 @@ use crate::{clock, config::Config, engine::deadlines::Wake, error::RunError};
 const MAX_CONCURRENT: usize = 64;
 /// Delay before retrying to store an answer.
 const STORE_RETRY: Duration = Duration::from_millis(200);
-const ANSWERS: MetricDescriptor = MetricDescriptor::counter("gate_answers", "Queries to the risk gate, by its answer");
+const ANSWERS: MetricDescriptor =
+    MetricDescriptor::counter("gate_answers", "Queries to the risk gate, by its answer");
 
 /// The risk gate's client, and the requests already sent to it.
 #[derive(Debug)]

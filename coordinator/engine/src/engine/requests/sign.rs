@@ -16,8 +16,8 @@ use quorate_coordinator_store::{
     store::{Decision, Move, Record, RequestId, bookings::Plan},
     transfer_machine::is_being_closed,
 };
-use quorate_policy::wallet_selector::wallet_id;
 use quorate_policy::limit_counter::LimitCounter;
+use quorate_policy::wallet_selector::wallet_id;
 use quorate_proto::non_signing::max_evidence;
 use quorate_proto::v1::{self, Failure, FailureCode};
 

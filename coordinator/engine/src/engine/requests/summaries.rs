@@ -14,7 +14,15 @@ use quorate_coordinator_store::{
     state::State,
     store::{RequestId, StoreError},
 };
-use quorate_policy::{approval::{Approval, Decision}, document::PolicyHash, governance::Installed, statement::{header::outlast_delay, Statement}, evaluate::approval_times::has_approval_delay, reading::{TransactionSummary, SignedNodeSummary}, tally::SummaryComparison};
+use quorate_policy::{
+    approval::{Approval, Decision},
+    document::PolicyHash,
+    evaluate::approval_times::has_approval_delay,
+    governance::Installed,
+    reading::{SignedNodeSummary, TransactionSummary},
+    statement::{Statement, header::outlast_delay},
+    tally::SummaryComparison,
+};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 
@@ -194,7 +202,6 @@ impl Requests {
             summaries.lines.clone(),
             &signed,
             |node| self.signing.is_drained(node),
-            true,
         ))
     }
 
@@ -238,7 +245,11 @@ impl Requests {
 
     /// Records the node's signed summary in the event table, where anyone with the cluster file can
     /// verify it later.
-    async fn alert_summary_mismatch(&self, summaries: &RequestSummaries, signed: &SignedNodeSummary) {
+    async fn alert_summary_mismatch(
+        &self,
+        summaries: &RequestSummaries,
+        signed: &SignedNodeSummary,
+    ) {
         let (node, id) = (signed.reading().node(), summaries.id);
         log::error!(node, request = %id, "alert: a node signed a different transaction summary");
         let detail = json!({

@@ -22,7 +22,15 @@ use quorate_coordinator_store::{
     transfer_machine::{TransferRecord, TransferState, is_ready},
 };
 use quorate_core::id::PartyIndex;
-use quorate_policy::{chain::{Asset, Chain, token_at}, evaluate::Code, governance::Installed, intent::SignedIntent, document::units::format::format_amount, payload::{PayloadKind, TransferIntent}, transfers::initiator::embedded_intents};
+use quorate_policy::{
+    chain::{Asset, Chain, token_at},
+    document::units::format::format_amount,
+    evaluate::Code,
+    governance::Installed,
+    intent::SignedIntent,
+    payload::{PayloadKind, TransferIntent},
+    transfers::initiator::embedded_intents,
+};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use tokio::sync::Semaphore;
 

@@ -7,7 +7,11 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::{document::{Document, Effect, Wallet, relayer::relayer_of}, id::WalletId, transfers::rounds::acknowledgement_quorum};
+use quorate_policy::{
+    document::{Document, Effect, Wallet, relayer::relayer_of},
+    id::WalletId,
+    transfers::rounds::acknowledgement_quorum,
+};
 use quorate_proto::v1::SigningCapacity;
 
 use super::Supervisor;

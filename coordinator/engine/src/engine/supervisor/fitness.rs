@@ -4,8 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_policy::document::relayer::relayers;
-use quorate_proto::{v1::{FailedCheck, FitnessEvidence, NodeStatement, BackupQuery, BackupStatement, node_query, node_reply}, verdict::name_nodes};
 use quorate_proto::v1::NodeStatus;
+use quorate_proto::{
+    v1::{
+        BackupQuery, BackupStatement, FailedCheck, FitnessEvidence, NodeStatement, node_query,
+        node_reply,
+    },
+    verdict::name_nodes,
+};
 use tokio::{sync::Mutex, time::Instant};
 
 use super::Supervisor;

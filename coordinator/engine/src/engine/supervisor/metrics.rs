@@ -29,7 +29,8 @@ const SPARE: MetricDescriptor = MetricDescriptor::gauge(
     "How many more nodes may fail before some key cannot sign or some wallet cannot pay; negative once one cannot",
 );
 
-const READY: MetricDescriptor = MetricDescriptor::gauge("payments_ready", "1 if a payment could be signed now");
+const READY: MetricDescriptor =
+    MetricDescriptor::gauge("payments_ready", "1 if a payment could be signed now");
 const BLOCKED: MetricDescriptor =
     MetricDescriptor::gauge("payments_blocked", "1 while this reason blocks all payments");
 const STOPPED: MetricDescriptor = MetricDescriptor::gauge(

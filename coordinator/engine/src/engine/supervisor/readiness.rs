@@ -233,7 +233,7 @@ impl Supervisor {
         let has_just_activated = |node: u16| {
             self.links.get(node).is_some_and(|link| {
                 key.package.index_of(&link.node()).is_some()
-                    && link.is_ahead_of_status(&key.id(), key.place())
+                    && link.is_ahead_of_status(&key.id(), key.epoch_and_attempt())
             })
         };
         let nodes = available.iter().copied();

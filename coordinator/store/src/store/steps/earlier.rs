@@ -1,6 +1,8 @@
 //! Finds the request that a new one replaces, and the approvals that it may inherit.
 
-use quorate_policy::{conflict::ConflictKey, intent::SignedIntent, ledger::EarlierRequest, statement::SignedStatement};
+use quorate_policy::{
+    conflict::ConflictKey, intent::SignedIntent, ledger::EarlierRequest, statement::SignedStatement,
+};
 
 use super::{RequestId, StoreError, ledger::View, requests};
 use crate::store::Record;

@@ -1,6 +1,9 @@
 //! Indexes raw requests and transfers by the hashes of their signed transactions.
 
-use quorate_policy::{chain::Chain, intent::Intent, payload::transaction_of, message::is_message, transaction_hash::transaction_hash};
+use quorate_policy::{
+    chain::Chain, intent::Intent, message::is_message, payload::transaction_of,
+    transaction_hash::transaction_hash,
+};
 
 use super::{Database, RequestId, StoreError, params};
 

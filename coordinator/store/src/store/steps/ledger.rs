@@ -3,7 +3,11 @@
 use core::cell::RefCell;
 use std::collections::BTreeMap;
 
-use quorate_policy::{amount::Amount, conflict::{ConflictKey, is_held}, ledger::{Debit, EarlierRequest, LedgerView, ScopeKey}};
+use quorate_policy::{
+    amount::Amount,
+    conflict::{ConflictKey, is_held},
+    ledger::{Debit, EarlierRequest, LedgerView, ScopeKey},
+};
 
 use super::{
     Database, Deferred, RequestId, Row, StoreError, duplicates, legacy, params,

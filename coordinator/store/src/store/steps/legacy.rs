@@ -1,6 +1,12 @@
 //! Reads rows that only earlier releases wrote, where no migration converts them at open.
 
-use quorate_policy::{amount::Amount, document::Document, intent::Intent, reading::summary::Summary, transaction::{Transaction, WalletKeys}};
+use quorate_policy::{
+    amount::Amount,
+    document::Document,
+    intent::Intent,
+    reading::summary::Summary,
+    transaction::{Transaction, WalletKeys},
+};
 
 use super::{Database, RequestId, StoreError, exists, ledger::recorded, params};
 

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{evaluate::{Approved, Code}, intent::SignedIntent, payload::Payload};
+use quorate_policy::{
+    evaluate::{Approved, Code},
+    intent::SignedIntent,
+    payload::Payload,
+};
 use quorate_proto::v1;
 use serde_json::{Value, json};
 

@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{amount::Amount, limit_counter::{CountedQuantity, LimitCounter}, quota_share::QuotaShare};
+use quorate_policy::{
+    amount::Amount,
+    limit_counter::{CountedQuantity, LimitCounter},
+    quota_share::QuotaShare,
+};
 
 use super::{
     Database, Deferred, RequestId, Row, StoreError, debit_versions, ledger::View, params,
@@ -73,7 +77,11 @@ struct TotalKey {
 }
 
 impl TotalKey {
-    fn ask_sum(self, db: &dyn Database, at_ms: u64) -> Result<Deferred<'_, QuotaShare>, StoreError> {
+    fn ask_sum(
+        self,
+        db: &dyn Database,
+        at_ms: u64,
+    ) -> Result<Deferred<'_, QuotaShare>, StoreError> {
         let sum = db.ask_row(
             "SELECT part FROM booked_sum WHERE meter = ? AND node = ? AND at_ms = ?",
             params![self.meter, self.node, to_sql(at_ms)?],
@@ -327,7 +335,8 @@ pub(super) fn learn(
 
         let mut totals = BTreeMap::new();
         for entry in entries {
-            let total = totals.entry(entry.at_ms).or_insert(Entry { part: QuotaShare::ZERO, ..entry });
+            let total =
+                totals.entry(entry.at_ms).or_insert(Entry { part: QuotaShare::ZERO, ..entry });
             total.part = total.part.saturating_add(entry.part);
         }
         for total in totals.into_values() {
@@ -449,7 +458,12 @@ impl Books for View<'_> {
         self.or_full(spent.map(|spent| metered(meter, spent)), QuotaShare::ENDLESS)
     }
 
-    fn spent_by_payments(&self, meter: &LimitCounter, version: Option<[u8; 32]>, since_ms: u64) -> QuotaShare {
+    fn spent_by_payments(
+        &self,
+        meter: &LimitCounter,
+        version: Option<[u8; 32]>,
+        since_ms: u64,
+    ) -> QuotaShare {
         let spent = self.payments_in_window(meter.scope(), version, since_ms);
         self.or_full(spent.map(|spent| metered(meter, spent)), QuotaShare::ENDLESS)
     }

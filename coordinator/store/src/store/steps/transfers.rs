@@ -10,7 +10,10 @@
 use std::collections::BTreeMap;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{intent::SignedIntent, payload::{Attempt, Payload, TransferIntent}};
+use quorate_policy::{
+    intent::SignedIntent,
+    payload::{Attempt, Payload, TransferIntent},
+};
 use quorate_proto::v1;
 
 use super::{

@@ -4,7 +4,12 @@ use std::collections::BTreeMap;
 
 use ed25519_dalek::SigningKey;
 use prost::bytes::Bytes;
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, intent::{Intent, SignedIntent}, payload::{Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    intent::{Intent, SignedIntent},
+    payload::{Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent},
+};
 use quorate_proto::v1;
 
 use crate::{
@@ -264,7 +269,7 @@ impl Driver {
     }
 
     fn report(&mut self, outcome: &str, issued_ms: u64, conflict_key: Option<u8>) {
-        let unpaid = conflict_key.map(|key| quorate_proto::v1::UnpaidRound {
+        let unpaid = conflict_key.map(|key| v1::UnpaidRound {
             conflict_key: vec![key; 32].into(),
             ..Default::default()
         });

@@ -4,7 +4,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_engine::collection::Subject;
-use quorate_policy::{chain::Chain, document::address_list::{AddressList, ListId}, records::addresses::{EntryId, EntryQuery, EntryState, ListedEntry}};
+use quorate_policy::{
+    chain::Chain,
+    document::address_list::{AddressList, ListId},
+    records::addresses::{EntryId, EntryQuery, EntryState, ListedEntry},
+};
 
 use super::inbox::Item;
 use crate::{

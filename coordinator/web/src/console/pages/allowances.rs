@@ -4,7 +4,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_store::store::allowances::{WalletAllowances, allowance_id};
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain, token_at}, document::{Document, units::format::format_amount}, time::MAX_INSTANT_MS};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain, token_at},
+    document::{Document, units::format::format_amount},
+    time::MAX_INSTANT_MS,
+};
 use quorate_proto::v1;
 use serde::Deserialize;
 use serde_json::json;

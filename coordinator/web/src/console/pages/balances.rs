@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use quorate_coordinator_engine::{api::books::WalletTotal, clock};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, children::children_of, relayer}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{Document, children::children_of, relayer},
+};
 use quorate_proto::{books::SignedAmount, v1};
 
 use crate::{

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use quorate_policy::{amount::Amount, document::prices::BUDGET_DECIMALS, digits::group_digits, time::Period};
+use quorate_policy::{
+    amount::Amount, digits::group_digits, document::prices::BUDGET_DECIMALS, time::Period,
+};
 use quorate_proto::v1::{BudgetList, BudgetStatus};
 
 use crate::console::{

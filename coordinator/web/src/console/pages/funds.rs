@@ -3,8 +3,16 @@
 use std::collections::BTreeMap;
 
 use quorate_coordinator_store::store::search::Payment;
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::Wallet, wallet_selector::WalletSelector};
-use quorate_proto::{books::SignedAmount, v1::{AddressBalancesQuery, self}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Wallet,
+    wallet_selector::WalletSelector,
+};
+use quorate_proto::{
+    books::SignedAmount,
+    v1::{self, AddressBalancesQuery},
+};
 
 use crate::console::{
     books,

@@ -9,7 +9,9 @@ use quorate_coordinator_store::store::{
     Record,
     search::{MAX_LIMIT, Payment, Search},
 };
-use quorate_policy::{intent::SignedIntent, statement::batch::MAX_BATCH, payload::Payload, labels::Labels};
+use quorate_policy::{
+    intent::SignedIntent, labels::Labels, payload::Payload, statement::batch::MAX_BATCH,
+};
 use quorate_proto::v1;
 
 use super::{proposal, review::transfer_in, unresolved};

@@ -4,7 +4,13 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use askama::Template;
 use quorate_coordinator_engine::api::Spending;
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, Limit, Rule, Scope, Wallet, units::format::format_amount}, id::{RuleId, WalletId}, limit_counter::{CountedQuantity, LimitCounter, standing}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{Document, Limit, Rule, Scope, Wallet, units::format::format_amount},
+    id::{RuleId, WalletId},
+    limit_counter::{CountedQuantity, LimitCounter, standing},
+};
 
 use super::chart::Chart;
 use crate::{
@@ -79,7 +85,9 @@ impl<'d> Counter<'d> {
         let maxima =
             rule.limits.iter().filter(counts).filter_map(|limit| match self.meter.counted() {
                 CountedQuantity::Amounts => limit.max,
-                CountedQuantity::Requests => limit.count.map(|count| Amount::from_u64(count.into())),
+                CountedQuantity::Requests => {
+                    limit.count.map(|count| Amount::from_u64(count.into()))
+                }
             });
         let is_counted = |id: &WalletId| match self.wallet {
             Some(wallet) => wallet.id == *id,
@@ -92,7 +100,9 @@ impl<'d> Counter<'d> {
 
     fn format(&self, t: Text, document: &Document, amount: Amount) -> String {
         match (self.meter.counted(), self.asset) {
-            (CountedQuantity::Amounts, Some(asset)) => format_amount(document, self.chain, asset, amount),
+            (CountedQuantity::Amounts, Some(asset)) => {
+                format_amount(document, self.chain, asset, amount)
+            }
             (_, Some(asset)) => {
                 let name = display::asset(document, self.chain, asset);
                 t.fill("value.of", &[&t.count("value.payments", amount), &name])

@@ -7,7 +7,11 @@ use std::{
 
 use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
-use quorate_policy::{chain::Asset, document::{Document, Wallet, units::format::network_unit, relayer::relayer_of}, records::addresses::{EntryQuery, EntryState}};
+use quorate_policy::{
+    chain::Asset,
+    document::{Document, Wallet, relayer::relayer_of, units::format::network_unit},
+    records::addresses::{EntryQuery, EntryState},
+};
 use quorate_proto::v1::{self, FailureCode};
 
 use crate::{

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use askama::Template;
-use quorate_policy::{document::{self, Document, Effect}, compare::describe};
+use quorate_policy::{
+    compare::describe,
+    document::{self, Document, Effect},
+};
 
 use super::{
     freeze::{Veto, vetoes},

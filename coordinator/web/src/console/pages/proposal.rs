@@ -6,7 +6,13 @@ use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
 use quorate_coordinator_engine::{clock, collection::Subject};
 use quorate_coordinator_store::store::proposals::Proposal;
-use quorate_policy::{document::{Document, address_book::entry::AddressListEntry}, records::{addresses::{AddressRecord, WarningKind}, Moment, RecordId}};
+use quorate_policy::{
+    document::{Document, address_book::entry::AddressListEntry},
+    records::{
+        Moment, RecordId,
+        addresses::{AddressRecord, WarningKind},
+    },
+};
 
 use super::inbox::addition_title;
 use crate::{

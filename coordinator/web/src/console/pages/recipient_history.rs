@@ -11,7 +11,10 @@ use quorate_coordinator_store::{
     },
 };
 use quorate_policy::document::units::format::format_amount;
-use quorate_proto::{states::{Stateful as _, TransferState}, v1};
+use quorate_proto::{
+    states::{Stateful as _, TransferState},
+    v1,
+};
 
 use crate::console::{
     display::{self, Time},

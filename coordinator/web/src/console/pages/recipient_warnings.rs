@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::log;
-use quorate_policy::{chain::Address, recipients::{KnownAddresses, Payee, RecipientWarning}, text::appearance::MarkedAddress};
+use quorate_policy::{
+    chain::Address,
+    recipients::{KnownAddresses, Payee, RecipientWarning},
+    text::appearance::MarkedAddress,
+};
 
 use super::review::Review;
 use crate::console::{text::Text, visit::Visit};

@@ -12,8 +12,19 @@ use quorate_coordinator_store::{
     state::State,
     store::{Record, RequestId, search::Payment},
 };
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, Scope, units::format::format_amount}, evaluate::Code, payload::{Payload, RoundKey}, ledger::ScopeKey, limit_counter::{CountedQuantity, LimitDemand}};
-use quorate_proto::{v1::{BudgetStatus, TransferClosing, self}, states::{Stateful as _, TransferState}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{Document, Scope, units::format::format_amount},
+    evaluate::Code,
+    ledger::ScopeKey,
+    limit_counter::{CountedQuantity, LimitDemand},
+    payload::{Payload, RoundKey},
+};
+use quorate_proto::{
+    states::{Stateful as _, TransferState},
+    v1::{self, BudgetStatus, TransferClosing},
+};
 
 use super::{
     budgets::BudgetRow,
@@ -234,7 +245,9 @@ fn limits(
         let LimitDemand { meter, asked, limit, .. } = metered;
         let (scope, asset) = scopes.get(meter.scope())?;
         let said = |amount| match (meter.counted(), asset) {
-            (CountedQuantity::Amounts, Some(asset)) => format_amount(document, chain, *asset, amount),
+            (CountedQuantity::Amounts, Some(asset)) => {
+                format_amount(document, chain, *asset, amount)
+            }
             _ => t.count("value.payments", amount),
         };
 

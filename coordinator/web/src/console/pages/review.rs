@@ -4,7 +4,17 @@ use std::collections::BTreeSet;
 
 use quorate_coordinator_engine::clock;
 use quorate_coordinator_store::store::{Record, RequestId, search::Payment};
-use quorate_policy::{chain::{Asset, Chain}, evaluate::Code, intent::{Intent, SignedIntent}, document::units::format::format_amount, recipients::Payee, payload::{Payload, RetryIntent, TransferIntent}, message::is_message, labels::Labels, transaction::Transaction};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::units::format::format_amount,
+    evaluate::Code,
+    intent::{Intent, SignedIntent},
+    labels::Labels,
+    message::is_message,
+    payload::{Payload, RetryIntent, TransferIntent},
+    recipients::Payee,
+    transaction::Transaction,
+};
 use quorate_proto::v1;
 
 use super::{headline::Headline, recipient_warnings::RecipientNote, signed_summary::SignedSummary};

@@ -1,6 +1,9 @@
 //! A request's transaction summary, and which nodes agree with it.
 
-use quorate_policy::{document::address_book::labels::EntryLabel, tally::{SummaryComparison, Verdict}};
+use quorate_policy::{
+    document::address_book::labels::EntryLabel,
+    tally::{SummaryComparison, Verdict},
+};
 
 use crate::console::{
     display::{Mark, Tone},

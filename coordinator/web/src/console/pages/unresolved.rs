@@ -1,7 +1,10 @@
 //! The inbox's list of transfers whose outcome is unknown.
 
 use quorate_coordinator_engine::clock;
-use quorate_policy::{chain::{Address, Asset, Chain}, labels::Labels};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    labels::Labels,
+};
 use quorate_proto::{states::TransferState, v1};
 
 use super::inbox::Item;

@@ -1,7 +1,10 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use quorate_coordinator_store::state::State;
-use quorate_policy::{chain::Kind, compare::{KEYS, PARTS}};
+use quorate_policy::{
+    chain::Kind,
+    compare::{KEYS, PARTS},
+};
 
 use super::*;
 

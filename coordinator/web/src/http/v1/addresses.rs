@@ -6,7 +6,21 @@ use quorate_coordinator_engine::{
     api::addresses::{MAX_WARNINGS, random_nonce, show_entry},
     clock,
 };
-use quorate_policy::{chain::Chain, document::{address_book::{entry::AddressListEntry, record::{Header, RecordKind, Removal}, MAX_RECORD_ENTRIES}, address_list::ListId}, records::{addresses::{AddressRecord, EntryId, EntryQuery, EntryState, EntryWarning}, RecordId}};
+use quorate_policy::{
+    chain::Chain,
+    document::{
+        address_book::{
+            MAX_RECORD_ENTRIES,
+            entry::AddressListEntry,
+            record::{Header, RecordKind, Removal},
+        },
+        address_list::ListId,
+    },
+    records::{
+        RecordId,
+        addresses::{AddressRecord, EntryId, EntryQuery, EntryState, EntryWarning},
+    },
+};
 use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,8 +1,8 @@
 //! The nodes' signed transaction summaries (`readings` in the API).
 
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::tally::CheckedNodeSummary;
 use quorate_policy::reading;
+use quorate_policy::tally::CheckedNodeSummary;
 use serde::Serialize;
 use utoipa::ToSchema;
 

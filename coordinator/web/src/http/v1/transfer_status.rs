@@ -2,7 +2,10 @@
 
 use prost::Message as _;
 use quorate_coordinator_engine::api::ShownTransfer;
-use quorate_proto::{states::{self, Stateful as _}, v1 as wire};
+use quorate_proto::{
+    states::{self, Stateful as _},
+    v1 as wire,
+};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use utoipa::{

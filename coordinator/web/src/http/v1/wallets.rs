@@ -4,12 +4,14 @@ use quorate_core::{
     hd::{ChildKey, DerivationPath},
     keys::PublicKeyPackage,
 };
-use quorate_policy::{child_range::ChildRange, document::children::children_of, chain::implementation};
 use quorate_policy::{
     address,
     chain::Chain,
     document::{AddressEntry, Document},
     id::WalletId,
+};
+use quorate_policy::{
+    chain::implementation, child_range::ChildRange, document::children::children_of,
 };
 use quorate_proto::v1::{self as wire, Failure, FailureCode};
 use serde::Serialize;

@@ -30,8 +30,6 @@ pub use self::record::AddressRecord;
 pub use self::signatures::SignatureCount;
 pub(super) use self::signatures::count as count_under;
 #[cfg(not(quorate_node_only))]
-pub use self::signing::count_signatures;
-#[cfg(not(quorate_node_only))]
 pub use self::warnings::{EntryWarning, WarningKind, warnings};
 
 /// The maximum number of entries that are in force or waiting, in all lists together.

@@ -198,7 +198,6 @@ impl RecordSet {
     }
 
     /// The cluster file.
-    #[doc(hidden)]
     #[must_use]
     pub const fn cluster(&self) -> &ClusterFile {
         &self.cluster
@@ -344,7 +343,6 @@ impl RecordSet {
     }
 
     /// The policy version, the unfreezes and the additions that are accepted and not applied yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn waiting(&self, now: &Moment) -> BTreeSet<RecordId> {
         let pending = self.pending(now).map(|pending| id_of(pending.hash()));
@@ -353,7 +351,6 @@ impl RecordSet {
     }
 
     /// The freezes that no unfreeze covers, not even a pending one.
-    #[doc(hidden)]
     pub fn unlifted_freezes(&self) -> impl Iterator<Item = RecordId> {
         self.freezes.unlifted().map(|freeze| freeze.record)
     }
@@ -416,7 +413,6 @@ impl RecordSet {
     }
 
     /// The nodes that the active policy has retired.
-    #[doc(hidden)]
     #[must_use]
     pub fn retired_nodes(&self, now: &Moment) -> BTreeSet<u16> {
         let policy = self.in_force(now);

@@ -138,7 +138,6 @@ impl GovernanceAttestation {
     }
 
     /// Returns whether this is a page, not a node's main attestation.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_page(&self) -> bool {
         self.page().is_some()
@@ -354,7 +353,6 @@ impl RecordSet {
     }
 
     /// Returns the entries of this party's main attestation, then those of all its pages.
-    #[doc(hidden)]
     #[must_use]
     pub fn attestations(&self, now: &Moment) -> Vec<BTreeMap<RecordId, u64>> {
         let pages = RecordKind::ALL.into_iter().flat_map(|kind| self.attestation_pages(kind, now));
@@ -363,7 +361,6 @@ impl RecordSet {
     }
 
     /// Returns the entries of this party's attestation pages for one kind of record.
-    #[doc(hidden)]
     #[must_use]
     pub fn attestation_pages(
         &self,
@@ -389,7 +386,6 @@ impl RecordSet {
 
     /// Returns the ids of all accepted records in the order of replication: other records by time,
     /// because later ones depend on earlier ones, then removals, then additions.
-    #[doc(hidden)]
     #[must_use]
     pub fn replication_order(&self) -> Vec<RecordId> {
         let addresses = RecordKind::ALL.into_iter().flat_map(|kind| self.address_index().ids(kind));
@@ -398,7 +394,6 @@ impl RecordSet {
 
     /// Returns the ids of a query to a node. They change as long as replication makes progress.
     /// The arguments are those of [`Self::address_query`].
-    #[doc(hidden)]
     #[must_use]
     pub fn query(
         &self,
@@ -417,7 +412,6 @@ impl RecordSet {
     ///
     /// An addition with too few attestations cannot be accepted. It is requested only until it
     /// `is_disputed`: its text is needed to raise a [`Disagreement`](super::Disagreement).
-    #[doc(hidden)]
     #[must_use]
     pub fn address_query(
         &self,
@@ -453,7 +447,6 @@ impl RecordSet {
     /// Returns what the node with this index owes the sender of a query, for one kind of record:
     /// the entries of the pages that the sender does not hold, and the records that it wants,
     /// waiting ones last.
-    #[doc(hidden)]
     #[must_use]
     pub fn address_answer(
         &self,

@@ -61,7 +61,6 @@ pub(crate) struct ListTerms {
 
 impl Document {
     /// The address lists by name.
-    #[doc(hidden)]
     #[must_use]
     pub const fn address_lists(&self) -> &BTreeMap<ListId, AddressList> {
         &self.address_lists
@@ -74,7 +73,6 @@ impl Document {
     }
 
     /// Returns the quorum for additions to a list.
-    #[doc(hidden)]
     #[must_use]
     pub fn adders(&self, list: &AddressList) -> Signers {
         let Requirement { group, min } = list.add.clone();
@@ -82,7 +80,6 @@ impl Document {
     }
 
     /// Returns the people who may each remove entries from a list.
-    #[doc(hidden)]
     #[must_use]
     pub fn removers(&self, list: &AddressList) -> BTreeSet<PersonId> {
         let groups = list.remove.as_ref().unwrap_or(&self.authority.freeze);

@@ -114,7 +114,6 @@ impl Budget {
 
 impl Document {
     /// The budgets in document order. Their order does not affect evaluation.
-    #[doc(hidden)]
     #[must_use]
     pub fn budgets(&self) -> &[Budget] {
         &self.budgets

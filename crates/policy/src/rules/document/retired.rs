@@ -38,7 +38,6 @@ pub(super) fn read(
 
 impl Document {
     /// The indices of the retired nodes.
-    #[doc(hidden)]
     #[must_use]
     pub const fn retired_nodes(&self) -> &BTreeSet<u16> {
         &self.retired_nodes
@@ -46,7 +45,6 @@ impl Document {
 
     /// Returns a cluster file without the retired nodes, for counting nodes and their signatures.
     /// Its indices may have gaps, so it must not be rendered.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_retired_nodes(&self, cluster: &ClusterFile) -> ClusterFile {
         let mut cluster = cluster.clone();
@@ -58,7 +56,6 @@ impl Document {
     ///
     /// # Errors
     /// The first node that is missing.
-    #[doc(hidden)]
     pub fn check_retirements_kept(&self, before: &Self) -> Result<(), DocumentError> {
         before.retired_nodes.difference(&self.retired_nodes).next().map_or(Ok(()), |node| {
             Err(error(format!(

@@ -32,13 +32,10 @@ pub enum Value {
     /// A name, address, key or timestamp. It is never translated.
     Text(String),
     /// A wait that starts with the approvals.
-    #[doc(hidden)]
     AfterApprovals(Period),
     /// The approvals of either of two groups.
-    #[doc(hidden)]
     Either(Requirement, Requirement),
     /// No approval lets a payment exceed the budget.
-    #[doc(hidden)]
     HardCap,
 }
 

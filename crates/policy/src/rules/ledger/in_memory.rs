@@ -80,7 +80,6 @@ impl Ledger {
 
     /// Records the demands of a recorded request, even if it has none. No payment fits a budget's
     /// counter while its window holds a request whose demands are unknown.
-    #[doc(hidden)]
     pub fn charge(&mut self, digest: [u8; 32], demands: &[LimitDemand]) {
         self.charges.entry(digest).or_insert_with(|| demands.to_vec());
     }

@@ -37,7 +37,6 @@ impl BudgetCharge<'_> {
 impl LimitCounter {
     /// Returns whether it belongs to a budget. No debit implies a share of such a counter, so a
     /// ledger must store each share itself.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_budget(&self) -> bool {
         self.scope.starts_with(SCOPE_PREFIX)

@@ -58,7 +58,6 @@ impl NodeSummary {
 
     /// Adds the address book entries in force that cover the transaction's destinations, as many as
     /// fit beside the lines.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_labels(
         mut self,

@@ -23,7 +23,6 @@ pub struct Cautions {
     pub several_keepers_change: bool,
     /// The budgets with a new counter. Earlier payments do not count against it, so its whole
     /// allowance is available at once.
-    #[doc(hidden)]
     pub fresh_budgets: Vec<RuleId>,
 }
 

@@ -26,7 +26,6 @@ pub struct Advice {
 
 impl Advice {
     /// Creates a finding that is about no rule.
-    #[doc(hidden)]
     #[must_use]
     pub fn new(level: Level, message: String, details: &[&str]) -> Self {
         let details = details.iter().copied().map(str::to_owned).collect();

@@ -3,7 +3,6 @@
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset, Kind};
 use quorate_policy::message::MessageRefusal;
-use quorate_policy::transaction;
 use serde_json::{Value, json};
 
 use quorate_policy::ethereum;

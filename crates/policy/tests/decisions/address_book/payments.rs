@@ -173,7 +173,7 @@ fn a_label_is_shown_if_a_threshold_signs_it_and_a_node_without_it_is_behind() {
                 .unwrap()
         };
         let signed: Vec<SignedNodeSummary> = (1..).zip(books).map(sign).collect();
-        SummaryComparison::compare(&nodes, hash, lines(&open, &payment), &signed, |_| false, true)
+        SummaryComparison::compare(&nodes, hash, lines(&open, &payment), &signed, |_| false)
     };
     let verdicts =
         |all: &SummaryComparison| Vec::from_iter(all.nodes().iter().map(|it| it.verdict));

@@ -1,7 +1,7 @@
 //! A transfer has one sending address under all policy versions.
 
 use quorate_policy::document::PolicyHash;
-use quorate_policy::governance::{Policies, SignedDocument};
+use quorate_policy::governance::SignedDocument;
 use quorate_policy::installed::senders::check_senders_kept;
 use quorate_policy::records::{
     GovernanceAttestation, GovernanceRecord, Moment, Origin, RecordSet, Role,
@@ -105,7 +105,7 @@ fn pays(book: &RecordSet, now: Moment, created_ms: u64) -> bool {
 #[test]
 fn a_released_change_of_path_loads_and_pays_no_transfer_from_both_addresses() {
     let history = history(&[relayed(""), relayed("path = 'm/7'"), relayed("path = 'm/7'")]);
-    Policies::replay(&cluster(), &history).unwrap();
+    assert_eq!(stored(&history).left_out().count(), 0);
     let (book, changed_ms) = (stored(&history[..2]), NOW + 2 * DELAY);
     let later = at(changed_ms + HOUR);
     let lagging = Moment { witnessed_ms: at(changed_ms - HOUR).witnessed_ms, ..later };

@@ -19,7 +19,16 @@ use futures_util::{
     stream,
 };
 use quorate_client::admin::Wallet;
-use quorate_policy::{amount::Amount, chain::{Address as ChainAddress, Asset, Chain}, document::Document, id::WalletId, wallet_selector::wallet_id, ethereum::calls::token::PERMIT2, time::MAX_INSTANT_MS, transaction_hash::transaction_hash};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address as ChainAddress, Asset, Chain},
+    document::Document,
+    ethereum::calls::token::PERMIT2,
+    id::WalletId,
+    time::MAX_INSTANT_MS,
+    transaction_hash::transaction_hash,
+    wallet_selector::wallet_id,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;

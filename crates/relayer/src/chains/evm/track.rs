@@ -11,7 +11,10 @@ use std::{
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent as _;
 use futures_util::future::join_all;
-use quorate_policy::{chain::{Address as ChainAddress, Asset}, payload::TransferIntent};
+use quorate_policy::{
+    chain::{Address as ChainAddress, Asset},
+    payload::TransferIntent,
+};
 
 use super::{
     chain::{AccountHead, ChainReader, MinedTransaction, Receipt},

@@ -5,7 +5,12 @@ use alloy_consensus::{
 };
 use alloy_primitives::{Address, Bytes, TxKind, U256};
 use alloy_sol_types::{SolCall as _, sol};
-use quorate_policy::{amount::Amount, chain::{Address as ChainAddress, Asset, Chain}, conflict::ConflictKey, payload::TransferIntent};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address as ChainAddress, Asset, Chain},
+    conflict::ConflictKey,
+    payload::TransferIntent,
+};
 
 use super::fees::Fees;
 use crate::chains::driver::{Digest, Job};

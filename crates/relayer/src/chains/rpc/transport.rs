@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_service::outbound::{large::{caller_with_limit, post_below}, CallError, Caller};
+use quorate_service::outbound::{
+    CallError, Caller,
+    large::{caller_with_limit, post_below},
+};
 
 use super::reply::{MAX_BODY, Reply};
 use crate::chains::settings::{Credentials, EndpointSettings};

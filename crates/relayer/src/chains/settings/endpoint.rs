@@ -7,7 +7,13 @@ use std::{
 
 use quorate_policy::chain::Chain;
 use quorate_proto::settings::Reader;
-use quorate_service::{outbound::{proxy::{Proxy, with_proxy}, Target}, secrets::{read_basic_auth, read_secret_line}};
+use quorate_service::{
+    outbound::{
+        Target,
+        proxy::{Proxy, with_proxy},
+    },
+    secrets::{read_basic_auth, read_secret_line},
+};
 use zeroize::Zeroizing;
 
 use super::defaults::{ChainDefaults, MAX_CALLS_PER_SECOND};

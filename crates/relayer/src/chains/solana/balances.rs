@@ -7,7 +7,10 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use quorate_policy::{chain::{Address, Asset, token_address}, solana::{TokenProgram, associated_token_account}};
+use quorate_policy::{
+    chain::{Address, Asset, token_address},
+    solana::{TokenProgram, associated_token_account},
+};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::json;
 

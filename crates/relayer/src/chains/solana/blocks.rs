@@ -7,7 +7,11 @@ mod tests;
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, solana::{signed::split as split_solana_transaction, OPEN, with_blockhash}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    solana::{OPEN, signed::split as split_solana_transaction, with_blockhash},
+};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json, value::RawValue};
 

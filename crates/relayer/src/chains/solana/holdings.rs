@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset, token_address}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, token_address},
+};
 
 use super::{
     balances::{BalanceQuery, read_amounts},

@@ -4,7 +4,16 @@ mod amounts;
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, solana::{marker::MARKER_LAMPORTS, attempt::{MIN_COMPUTE_UNITS, SolanaOptions, SolanaToken, solana_attempt}, LAMPORTS_PER_SIGNATURE, TokenProgram, associated_token_account}, payload::round_id};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    payload::round_id,
+    solana::{
+        LAMPORTS_PER_SIGNATURE, TokenProgram, associated_token_account,
+        attempt::{MIN_COMPUTE_UNITS, SolanaOptions, SolanaToken, solana_attempt},
+        marker::MARKER_LAMPORTS,
+    },
+};
 
 use super::{
     MIN_BALANCE, SolanaDriver,

@@ -1,6 +1,13 @@
 //! Takes back the lamports of markers whose transfers expired more than a week ago.
 
-use quorate_policy::{chain::Address, solana::{marker::{MARKER_LAMPORTS, Marker}, attempt::{MIN_COMPUTE_UNITS, SolanaOptions, solana_reclaim}, LAMPORTS_PER_SIGNATURE}};
+use quorate_policy::{
+    chain::Address,
+    solana::{
+        LAMPORTS_PER_SIGNATURE,
+        attempt::{MIN_COMPUTE_UNITS, SolanaOptions, solana_reclaim},
+        marker::{MARKER_LAMPORTS, Marker},
+    },
+};
 
 use super::{MIN_BALANCE, SolanaDriver, message::AttemptTerms};
 use crate::chains::{

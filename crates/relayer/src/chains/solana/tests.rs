@@ -7,7 +7,10 @@ use std::sync::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_policy::solana::{marker::MARKER_LAMPORTS, attempt::{SolanaOptions, solana_attempt}};
+use quorate_policy::solana::{
+    attempt::{SolanaOptions, solana_attempt},
+    marker::MARKER_LAMPORTS,
+};
 use serde_json::{Value, json};
 
 use super::*;

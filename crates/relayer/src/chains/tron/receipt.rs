@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::B256;
 use alloy_sol_types::SolEvent as _;
-use quorate_policy::{amount::Amount, chain::{Address, Asset, token_address}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, token_address},
+};
 use serde::Deserialize;
 
 use super::transaction::{Transfer, TronAddress};

@@ -3,7 +3,11 @@
 use alloy_primitives::U256;
 use alloy_sol_types::{SolCall as _, sol};
 use prost::Message;
-use quorate_policy::{amount::Amount, chain::{Address, Asset, token_address}, payload::TransferIntent};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, token_address},
+    payload::TransferIntent,
+};
 use sha2::{Digest as _, Sha256};
 
 use crate::chains::driver::{Digest, Job};

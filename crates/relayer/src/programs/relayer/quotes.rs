@@ -5,7 +5,11 @@
 use std::{convert::Infallible, time::Duration};
 
 use quorate_client::{Error, Fix, internal};
-use quorate_policy::{chain::Asset, wallet_selector::WalletSelector, document::{children::children_of, relayer::relayer_of}};
+use quorate_policy::{
+    chain::Asset,
+    document::{children::children_of, relayer::relayer_of},
+    wallet_selector::WalletSelector,
+};
 use quorate_proto::v1::{QuoteQuery, WantedQuotesQuery};
 use tokio::{sync::mpsc, time::sleep};
 

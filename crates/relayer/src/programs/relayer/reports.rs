@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_client::Error;
-use quorate_proto::v1::{Quote, RelayerReportAdditions, self};
+use quorate_proto::v1::{self, Quote, RelayerReportAdditions};
 use tokio::sync::Notify;
 
 use super::worker::{take_received, take_unpaid};

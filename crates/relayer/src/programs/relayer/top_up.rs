@@ -9,7 +9,13 @@ use quorate_client::{
     Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
     internal::{Delays, Quote, awaits_repetition, default_fee_cap, policy_wallet, recent_quote},
 };
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, relayer::relayer_of}, initiator::InitiatorKey, wallet_selector::WalletSelector};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{Document, relayer::relayer_of},
+    initiator::InitiatorKey,
+    wallet_selector::WalletSelector,
+};
 
 use crate::{
     chains::{

@@ -39,7 +39,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{wallet_selector::wallet_id, document::relayer::relayer_of};
+use quorate_policy::{document::relayer::relayer_of, wallet_selector::wallet_id};
 use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 use self::{

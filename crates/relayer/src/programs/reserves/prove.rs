@@ -7,7 +7,11 @@ use std::{
 
 use futures_util::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use quorate_client::{Ask, Client, Error, Fix, Released, RequestId, Retry, State, admin::Wallet};
-use quorate_policy::{chain::{Address, Chain}, document::{Document, children::children_of}, id::WalletId};
+use quorate_policy::{
+    chain::{Address, Chain},
+    document::{Document, children::children_of},
+    id::WalletId,
+};
 
 use super::{
     format::{

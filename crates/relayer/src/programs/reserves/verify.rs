@@ -4,7 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ::bitcoin::OutPoint;
 use futures_util::future::BoxFuture;
-use quorate_policy::{address, amount::Amount, chain::{Address, Asset, Chain, token_address}, message, transaction::{self, RootKey, Scheme}};
+use quorate_policy::{
+    address,
+    amount::Amount,
+    chain::{Address, Asset, Chain, token_address},
+    message,
+    transaction::{self, RootKey, Scheme},
+};
 
 use super::{
     ProvableFamily,

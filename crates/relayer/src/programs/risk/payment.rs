@@ -3,7 +3,18 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Client, Error, RequestId, Status, admin::Wallet};
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain, Kind, implementation, kind_class}, document::{self, Document, Effect, units::format::format_amount}, intent::SignedIntent, context::SummaryVersion, decode::request::decode_request, wallet_selector::wallet_id, evaluate::explanation::outflow_of, payload::PayloadKind, transaction::Transfer};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain, Kind, implementation, kind_class},
+    context::SummaryVersion,
+    decode::request::decode_request,
+    document::{self, Document, Effect, units::format::format_amount},
+    evaluate::explanation::outflow_of,
+    intent::SignedIntent,
+    payload::PayloadKind,
+    transaction::Transfer,
+    wallet_selector::wallet_id,
+};
 
 use super::finding::{AnomalyRule, Finding};
 use crate::{chains::tokens::covers, programs::cluster::parse_policy, text::printable};

@@ -4,7 +4,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use quorate_client::{Client, Error, Fix, RequestId, State, Status, TransferState};
-use quorate_policy::{intent::SignedIntent, document::units::format::format_amount, payload::PayloadKind};
+use quorate_policy::{
+    document::units::format::format_amount, intent::SignedIntent, payload::PayloadKind,
+};
 
 use super::{
     finding::AnomalyRule,

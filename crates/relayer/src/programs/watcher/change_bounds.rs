@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{Client, Error, Fix, admin::Wallet};
-use quorate_policy::{document::{Document, change_bound::max_change_index_of}};
+use quorate_policy::document::{Document, change_bound::max_change_index_of};
 
 use crate::chains::driver::Digest;
 

@@ -9,7 +9,11 @@ use std::{
 };
 
 use quorate_client::{PublicKey, admin::Wallet};
-use quorate_policy::{chain::{Address, Chain}, document::{Document, children::children_of}, id::WalletId};
+use quorate_policy::{
+    chain::{Address, Chain},
+    document::{Document, children::children_of},
+    id::WalletId,
+};
 use quorate_proto::keys::DerivationPath;
 
 use super::{

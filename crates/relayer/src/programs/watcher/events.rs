@@ -1,7 +1,11 @@
 //! The watcher's events: entries of its audit log, which sinks deliver.
 
 use quorate_audit::{AuditEntry, Kind};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain, Family}, document::units::format::format_amount};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain, Family},
+    document::units::format::format_amount,
+};
 use quorate_proto::books::Row;
 
 use super::{

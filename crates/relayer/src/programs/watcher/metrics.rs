@@ -7,8 +7,11 @@ use std::{
 };
 
 use quorate_policy::chain::Chain;
-use quorate_proto::books::{ChainProgress, BooksPage};
-use quorate_service::{metrics::{MetricDescriptor, Milliseconds, Scrape}, record::Recorder};
+use quorate_proto::books::{BooksPage, ChainProgress};
+use quorate_service::{
+    metrics::{MetricDescriptor, Milliseconds, Scrape},
+    record::Recorder,
+};
 
 use super::{
     StepError, Task, Wait, Watcher, requests,
@@ -47,13 +50,18 @@ const UNREADABLE: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_unreadable_time_seconds",
     "Time at which an endpoint of a chain last gave an unreadable transaction",
 );
-const ADDRESSES: MetricDescriptor = MetricDescriptor::gauge("watcher_addresses", "Watched addresses");
-const UNWATCHED: MetricDescriptor =
-    MetricDescriptor::gauge("watcher_unwatched_wallets", "Wallets whose chain or key is not watched");
+const ADDRESSES: MetricDescriptor =
+    MetricDescriptor::gauge("watcher_addresses", "Watched addresses");
+const UNWATCHED: MetricDescriptor = MetricDescriptor::gauge(
+    "watcher_unwatched_wallets",
+    "Wallets whose chain or key is not watched",
+);
 const DELEGATED: MetricDescriptor =
     MetricDescriptor::gauge("watcher_delegated_wallets", "Wallets whose main address has code");
-const BOOKED: MetricDescriptor =
-    MetricDescriptor::gauge("watcher_booked_time_seconds", "Time of the last final block in the books");
+const BOOKED: MetricDescriptor = MetricDescriptor::gauge(
+    "watcher_booked_time_seconds",
+    "Time of the last final block in the books",
+);
 const RECONCILED: MetricDescriptor = MetricDescriptor::gauge(
     "watcher_reconciled_time_seconds",
     "Time of the block through which the books are reconciled",

@@ -7,7 +7,15 @@ use futures_util::{StreamExt as _, stream};
 use quorate_client::{
     Client, Error, RequestId, State, Status, admin::Wallet, list::Query, transfer::TransferQuery,
 };
-use quorate_policy::{chain::{Address, Chain, Family, Kind}, intent::{Intent, SignedIntent}, wallet_selector::{WalletSelector, wallet_id}, payload::{PayloadKind, transaction_of}, message::{is_message, is_text}, transaction, transaction_hash::transaction_hash};
+use quorate_policy::{
+    chain::{Address, Chain, Family, Kind},
+    intent::{Intent, SignedIntent},
+    message::{is_message, is_text},
+    payload::{PayloadKind, transaction_of},
+    transaction,
+    transaction_hash::transaction_hash,
+    wallet_selector::{WalletSelector, wallet_id},
+};
 
 use super::{
     StepError, Task, Wait, Watcher,

@@ -7,7 +7,11 @@ use quorate_client::{
     Error, Fix, Retry,
     internal::{deliver_freeze, unfrozen_nodes},
 };
-use quorate_policy::{chain::Chain, statement::{StatementHeader, Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement}, time::format_utc};
+use quorate_policy::{
+    chain::Chain,
+    statement::{Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement, StatementHeader},
+    time::format_utc,
+};
 use quorate_proto::v1::ClusterInfo;
 
 use super::{

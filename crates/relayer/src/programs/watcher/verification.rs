@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, stream};
-use quorate_audit::{Kind, Party, Proof, IndexedEntry};
+use quorate_audit::{IndexedEntry, Kind, Party, Proof};
 use quorate_client::{Error, Fix, RequestId};
 use quorate_policy::{cluster::ClusterFile, evaluate::MAX_SKEW_MS};
 use quorate_proto::{convert::OLDEST_ENTRY, v1};
@@ -66,8 +66,9 @@ fn weigh(
     answer: &v1::RequestProof,
     younger: &BTreeSet<u32>,
 ) -> Evidence {
-    let is_share =
-        |it: &IndexedEntry| it.entry.kind == Kind::SHARE && it.entry.request.as_ref() == Some(request);
+    let is_share = |it: &IndexedEntry| {
+        it.entry.kind == Kind::SHARE && it.entry.request.as_ref() == Some(request)
+    };
     let signers = entry_times(cluster, answer, is_share);
     let threshold = usize::from(cluster.threshold);
     if signers.len() >= threshold {

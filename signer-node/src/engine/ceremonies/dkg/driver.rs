@@ -3,7 +3,7 @@
 //! A share becomes active only with its *certificate*, which has one signed *part* from each
 //! member. Until then, it is stored as pending.
 
-use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
+use quorate_core::dkg::{DkgCertificate, DkgOutput, KeyGeneration};
 use quorate_core::lineage::Lineage;
 use quorate_core::pair::PairRecord;
 use quorate_core::session::{Effects, Write, WriteKind};
@@ -27,7 +27,7 @@ use crate::store::{Change, StoreError, Table};
 
 impl Ceremony for DkgRequest {
     type Owner = KeyGenerator;
-    type Session = DkgSession;
+    type Session = KeyGeneration;
     type Output = DkgOutput;
     const NAME: &'static str = "key generation";
 
@@ -37,13 +37,13 @@ impl Ceremony for DkgRequest {
 
     fn is_in_round_1(session: &Self::Session) -> bool {
         // A session has its id, or `name`, only once round 1 is complete.
-        session.name().is_none()
+        session.session_id().is_none()
     }
 
     async fn write(
         &self,
         generator: &KeyGenerator,
-        _: &mut DkgSession,
+        _: &mut KeyGeneration,
         write: &Write,
     ) -> Result<(), NodeRefusal> {
         match write.kind() {
@@ -64,7 +64,7 @@ impl Ceremony for DkgRequest {
     async fn take(
         &self,
         generator: &KeyGenerator,
-        _: &mut DkgSession,
+        _: &mut KeyGeneration,
         effects: Effects<DkgOutput>,
     ) -> bool {
         if !effects.send.is_empty() {

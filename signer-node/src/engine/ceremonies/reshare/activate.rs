@@ -223,7 +223,8 @@ impl Resharer {
             Err(refusal) => {
                 let answer = refused(&refusal).with_sharing(active);
                 self.alert_refused(key, &certificate.sharing(), &refusal);
-                let quorate_core::lineage::Refusal::Conflict { one: existing, .. } = refusal else {
+                let quorate_core::lineage::LineageRefusal::Conflict { one: existing, .. } = refusal
+                else {
                     return Err(answer);
                 };
                 let existing = lineage.certificate_of(&existing).map(Certificate::encode);
@@ -271,11 +272,11 @@ impl Resharer {
         &self,
         key: &KeyId,
         shown: &Sharing,
-        refusal: &quorate_core::lineage::Refusal,
+        refusal: &quorate_core::lineage::LineageRefusal,
     ) {
         let reason = match refusal {
-            quorate_core::lineage::Refusal::Fork { .. } => CertificateRefusal::Fork,
-            quorate_core::lineage::Refusal::Unproven { .. } => CertificateRefusal::Unproven,
+            quorate_core::lineage::LineageRefusal::Fork { .. } => CertificateRefusal::Fork,
+            quorate_core::lineage::LineageRefusal::Unproven { .. } => CertificateRefusal::Unproven,
             _ => return,
         };
         tracing::error!(%key, sharing = %shown, %refusal, "alert: reshare certificate refused; follow docs/runbooks/key-fork.md");
@@ -512,8 +513,8 @@ impl Resharer {
 }
 
 /// Converts the lineage's refusal of a certificate into one with a hint for the caller.
-fn refused(refusal: &quorate_core::lineage::Refusal) -> NodeRefusal {
-    use quorate_core::lineage::Refusal as LineageRefusal;
+fn refused(refusal: &quorate_core::lineage::LineageRefusal) -> NodeRefusal {
+    use quorate_core::lineage::LineageRefusal;
     let message = refusal.to_string();
     match refusal {
         LineageRefusal::Gap { .. } => NodeRefusal::new(

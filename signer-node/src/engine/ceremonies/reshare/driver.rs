@@ -9,7 +9,7 @@
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::known::Known;
 use quorate_core::lineage::{Lineage, Sharing};
-use quorate_core::reshare::{Output, Prepared, Session};
+use quorate_core::reshare::{Output, Prepared, Resharing};
 use quorate_core::session::{Effects, Write, WriteKind};
 use quorate_node_state::id::CeremonyId;
 use quorate_node_state::keyring::known_key::PreparedSharing;
@@ -27,7 +27,7 @@ use crate::store::{Change, StoreError};
 
 impl Ceremony for ApprovedReshare {
     type Owner = Resharer;
-    type Session = Session;
+    type Session = Resharing;
     type Output = Output;
     const NAME: &'static str = "reshare";
 
@@ -37,13 +37,13 @@ impl Ceremony for ApprovedReshare {
 
     fn is_in_round_1(session: &Self::Session) -> bool {
         // A session has its id, or `name`, only once round 1 is complete.
-        session.name().is_none()
+        session.session_id().is_none()
     }
 
     async fn write(
         &self,
         resharer: &Resharer,
-        session: &mut Session,
+        session: &mut Resharing,
         write: &Write,
     ) -> Result<(), NodeRefusal> {
         match write.kind() {
@@ -66,7 +66,7 @@ impl Ceremony for ApprovedReshare {
     async fn take(
         &self,
         resharer: &Resharer,
-        session: &mut Session,
+        session: &mut Resharing,
         effects: Effects<Output>,
     ) -> bool {
         let ended = effects.output.is_some();
@@ -213,8 +213,9 @@ impl Resharer {
         sharing: Sharing,
         holds: bool,
     ) -> Result<Lineage, NodeRefusal> {
-        let denied =
-            |refusal: quorate_core::lineage::Refusal| NodeRefusal::denied(refusal.to_string());
+        let denied = |refusal: quorate_core::lineage::LineageRefusal| {
+            NodeRefusal::denied(refusal.to_string())
+        };
         let state = self.state.lock();
         let known = state.keyring.get(&approved.key);
         let known_key = known.or(approved.newcomer.as_ref());

@@ -10,8 +10,8 @@ use quorate_core::id::{KeyId, NodeId};
 use quorate_core::reshare::{Certificate, Request};
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::time::WallTime;
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::Plan;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_proto::v1::FailureCode;
 
 use super::Resharer;

@@ -203,7 +203,7 @@ impl Preprocessor {
                 _ = ticks.tick() => {
                     let boot_ms = self.time.boot_ms()?;
                     for session in task.sessions.values_mut() {
-                        let session_seed = *session.first_name().as_bytes();
+                        let session_seed = *session.session_seed().as_bytes();
                         let idle = session.tick(boot_ms);
                         drop(idle.map_err(|error| PreprocessingError::Protocol(error.into(), session_seed))?);
                     }
@@ -283,7 +283,7 @@ impl Preprocessor {
         // An authentic message of another session, or for another node, must not replace the one
         // being checked.
         let header = *envelope.header();
-        let session_seed = session.first_name();
+        let session_seed = session.session_seed();
         let to = match header.kind {
             Message::EcdsaExtend => Some(To::One(self.local.node)),
             Message::EcdsaCommit => Some(To::Everyone),
@@ -384,7 +384,7 @@ impl Preprocessor {
             Err(error) => {
                 return Err(PreprocessingError::Protocol(
                     error.into(),
-                    *session.first_name().as_bytes(),
+                    *session.session_seed().as_bytes(),
                 ));
             }
         };

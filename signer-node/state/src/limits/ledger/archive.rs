@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorate_policy::reservations::{Steps, Totals};
 use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::reservations::{Steps, Totals};
 
 use super::totals::{decode_count, decode_totals, encode_count, encode_totals};
 use super::{FinishedRequests, MAX_WINDOW};

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::conflict::{self, ConflictKey, is_held};
 use quorate_policy::division::{most_believed, own_part};
-use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
 use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start};
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::format_utc;

@@ -15,10 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::chain::{Address, Asset, Chain};
 use quorate_policy::id::WalletId;
-use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
-use quorate_policy::reservations::QuotaReservation;
-use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::ledger::Debit;
+use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
+use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::reservations::QuotaReservation;
 use quorate_policy::time::Period;
 
 use crate::codec::{Malformed, Reader, Writer};

@@ -6,9 +6,9 @@
 //!
 //! Each value has one encoding: times and counters ascend, and sums have no leading zeros.
 
-use quorate_policy::reservations::{Steps, Totals};
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::reservations::{Steps, Totals};
 use quorate_policy::time::Period;
 
 use crate::codec::{Malformed, Reader, Writer};

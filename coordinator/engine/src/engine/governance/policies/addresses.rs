@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::log;
-use quorate_policy::{governance::SignedDocument, records::{addresses::AddressBookError, RecordSet, Moment, Origin, RecordId}};
+use quorate_policy::{
+    governance::SignedDocument,
+    records::{Moment, Origin, RecordId, RecordSet, addresses::AddressBookError},
+};
 use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{off_runtime, refused, signed_document};

@@ -8,7 +8,12 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{OrderRow, PolicyRow};
-use quorate_policy::{cluster::ClusterFile, governance::{GovernanceError, Installed}, quota_holders::QuotaHolderHistory, records::{self, Acceptance, Moment, GovernanceRecord, RecordError}};
+use quorate_policy::{
+    cluster::ClusterFile,
+    governance::{GovernanceError, Installed},
+    quota_holders::QuotaHolderHistory,
+    records::{self, Acceptance, GovernanceRecord, Moment, RecordError},
+};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{is_address_record, no_policy, refused, signed_document};

@@ -5,7 +5,15 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_coordinator_store::log;
-use quorate_policy::{document::restriction::{self, Restriction}, governance::{Installed, SignedDocument}, optional_families::OptionalFamilies, records::{book::stops::StopError, Moment, GovernanceRecord, RecordId, RestrictionError, RestrictionStorage}};
+use quorate_policy::{
+    document::restriction::{self, Restriction},
+    governance::{Installed, SignedDocument},
+    optional_families::OptionalFamilies,
+    records::{
+        GovernanceRecord, Moment, RecordId, RestrictionError, RestrictionStorage,
+        book::stops::StopError,
+    },
+};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use quorate_service::metrics::{MetricDescriptor, Scrape};
 
@@ -22,7 +30,8 @@ const IN_FORCE: MetricDescriptor = MetricDescriptor::gauge(
     "restrictions",
     "Denies, limits, delays and block list parts in force in addition to the policy",
 );
-const LISTED: MetricDescriptor = MetricDescriptor::gauge("block_list_addresses", "Addresses on all block lists");
+const LISTED: MetricDescriptor =
+    MetricDescriptor::gauge("block_list_addresses", "Addresses on all block lists");
 
 fn restriction_failure(error: &RestrictionError) -> Failure {
     let (code, hint) = match error {

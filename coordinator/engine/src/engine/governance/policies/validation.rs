@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use quorate_core::id::KeyId;
-use quorate_policy::{document::{Document, PolicyHash}, governance::{Change, Installed, check_keepers, classify::{self, check_tightening}}, optional_families::OptionalFamilies, installed::networks::{NetworkConflict, check_networks}, records::{self, Moment, GovernanceRecord}, time::format_utc, transaction::WalletKeys as _};
+use quorate_policy::{document::{Document, PolicyHash}, governance::{Change, Installed, check_keepers, classify, check_tightening}, installed::networks::{NetworkConflict, check_networks}, optional_families::OptionalFamilies, records::{self, GovernanceRecord, Moment}, time::format_utc, transaction::WalletKeys as _};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},

@@ -12,7 +12,12 @@ use quorate_coordinator_store::{
         proposals::{Consent, Proposal},
     },
 };
-use quorate_policy::{cluster::ClusterFile, document::{Clause, address_book::record::RecordKind}, governance::{Change, Installed}, records::{addresses::AddressRecord, RecordSet, Moment, GovernanceRecord, RecordId}};
+use quorate_policy::{
+    cluster::ClusterFile,
+    document::{Clause, address_book::record::RecordKind},
+    governance::{Change, Installed},
+    records::{GovernanceRecord, Moment, RecordId, RecordSet, addresses::AddressRecord},
+};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use sha2::{Digest as _, Sha256};
 

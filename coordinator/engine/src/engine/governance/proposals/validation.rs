@@ -4,7 +4,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use quorate_coordinator_store::store::proposals::Proposal;
-use quorate_policy::{document::{Document, PolicyHash, restriction::Restriction, address_book::record::RecordKind}, governance::{Change, GovernanceError, Installed, SignedDocument, check_keepers, classify::{self, check_tightening}, install}, records::{addresses::AddressRecord, RecordSet, Moment, RecordId}, installed::senders::check_sender_history, statement::{SignedStatement, Statement}, time::format_utc};
+use quorate_policy::{document::{Document, PolicyHash, address_book::record::RecordKind, restriction::Restriction}, governance::{Change, GovernanceError, Installed, SignedDocument, check_keepers, classify, check_tightening, install}, installed::senders::check_sender_history, records::{Moment, RecordId, RecordSet, addresses::AddressRecord}, statement::{SignedStatement, Statement}, time::format_utc};
 use quorate_proto::v1::{Failure, FailureCode};
 use tokio::sync::Semaphore;
 

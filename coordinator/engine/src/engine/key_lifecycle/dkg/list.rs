@@ -8,7 +8,11 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::store::{KeyRow, KeyStage};
 use quorate_core::id::{NodeId, PartyIndex, RequestId};
-use quorate_proto::{convert::reshare::{sharing_of, sharing_to_wire}, states::{KeyStatus, ShareState, Stateful as _}, v1};
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    states::{KeyStatus, ShareState, Stateful as _},
+    v1,
+};
 
 use super::request_id_of;
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};

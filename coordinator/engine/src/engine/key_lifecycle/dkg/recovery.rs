@@ -13,7 +13,11 @@ use quorate_coordinator_store::{
     store::{KeyRow, KeyStage, KeyStep},
 };
 use quorate_core::id::{KeyId, RequestId};
-use quorate_proto::{convert::protocol, states::{CeremonyStage, ShareState, Stateful as _}, v1::{self, FailureCode}};
+use quorate_proto::{
+    convert::protocol,
+    states::{CeremonyStage, ShareState, Stateful as _},
+    v1::{self, FailureCode},
+};
 use tokio::sync::mpsc;
 
 use super::{ceremony::Ceremony, refuse, request_id_of, stage};

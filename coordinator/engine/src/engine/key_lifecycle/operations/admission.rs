@@ -4,8 +4,14 @@
 use core::slice;
 
 use prost::bytes::Bytes;
-use quorate_policy::{governance::{KeyOperation, KeyOperationError}, statement::SignedStatement};
-use quorate_proto::{states::{OperationState, Stateful as _}, v1::{Failure, FailureCode, OrderStatus}};
+use quorate_policy::{
+    governance::{KeyOperation, KeyOperationError},
+    statement::SignedStatement,
+};
+use quorate_proto::{
+    states::{OperationState, Stateful as _},
+    v1::{Failure, FailureCode, OrderStatus},
+};
 
 use super::{
     Operations, refuse,

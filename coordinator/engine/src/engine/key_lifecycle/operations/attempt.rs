@@ -13,7 +13,11 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId},
     reshare::Request,
 };
-use quorate_proto::{convert::protocol, states::{CeremonyStage, OperationStage, Stateful as _}, v1::{self, Failure, FailureCode, coordinator_frame, node_frame}};
+use quorate_proto::{
+    convert::protocol,
+    states::{CeremonyStage, OperationStage, Stateful as _},
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
@@ -370,7 +374,7 @@ impl KeyLifecycle {
             let over = self
                 .keys
                 .get(&running.key_id)
-                .is_some_and(|key| key.sharing().place() >= running.place);
+                .is_some_and(|key| key.sharing().epoch_and_attempt() >= running.place);
             if over {
                 return Ok(Ok(()));
             }

@@ -6,7 +6,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::KeyId;
-use quorate_proto::{convert::protocol, states::{OperationState, ShareState, Stateful as _}, v1::{self, coordinator_frame, node_frame}};
+use quorate_proto::{
+    convert::protocol,
+    states::{OperationState, ShareState, Stateful as _},
+    v1::{self, coordinator_frame, node_frame},
+};
 
 use super::sharings::reported_sharing;
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};
@@ -83,7 +87,7 @@ impl KeyLifecycle {
             let Some(place) = reported_sharing(link, &key_id) else {
                 continue;
             };
-            if place > key.sharing().place() {
+            if place > key.sharing().epoch_and_attempt() {
                 if let Err(failure) = self.catch_up_from(link, &key_id).await {
                     log::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
                 }

@@ -13,7 +13,11 @@ use quorate_policy::{
     governance::STANDING_ATTEMPTS,
     statement::{Plan, reshare::ReshareKey},
 };
-use quorate_proto::{convert::reshare, states::{OperationStage, OperationState, Stateful as _}, v1::{self, Failure, FailureCode}};
+use quorate_proto::{
+    convert::reshare,
+    states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, Failure, FailureCode},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{OperationId, has_ended, key_id_of, refuse};
@@ -310,7 +314,7 @@ impl KeyLifecycle {
         let begun = std::time::Instant::now();
         loop {
             let more = self.operations.acked(&key_id).notified();
-            let acked = self.acked(&key_id, sharing.place());
+            let acked = self.acked(&key_id, sharing.epoch_and_attempt());
             self.update_key_status(id, &key_id, |one| {
                 for node in &mut one.nodes {
                     node.acked = acked.contains(&node.node);

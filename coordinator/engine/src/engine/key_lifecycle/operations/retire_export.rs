@@ -6,7 +6,10 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, PartyIndex};
 use quorate_policy::statement::{KeyExport, Retirement};
-use quorate_proto::{states::{OperationStage, OperationState, Stateful as _}, v1::{self, FailureCode, coordinator_frame, node_frame}};
+use quorate_proto::{
+    states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, FailureCode, coordinator_frame, node_frame},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{OperationId, key_id_of, refuse};

@@ -11,7 +11,10 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
-use quorate_proto::{states::{OperationStage, OperationState, Stateful as _}, v1::{self, FailureCode}};
+use quorate_proto::{
+    states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, FailureCode},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};

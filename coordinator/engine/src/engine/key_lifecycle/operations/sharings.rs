@@ -22,7 +22,7 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId},
     keys::PublicKeyPackage,
     known::Known,
-    lineage::{Learned, Refusal},
+    lineage::{Learned, LineageRefusal},
     reshare::Certificate,
     roster::{Member, Roster},
 };
@@ -93,18 +93,18 @@ impl KeyLifecycle {
         let _one_at_a_time = turn.lock().await;
         let key = self.keys.get(&key_id).ok_or_else(unknown)?;
 
-        let since_ms = self.held_since(&key_id, Some(sharing.place()));
+        let since_ms = self.held_since(&key_id, Some(sharing.epoch_and_attempt()));
         let (key, learned) = match key.learn(certificate, since_ms) {
             Ok(learned) => learned,
             Err(refusal) => {
                 self.report_refusal(&key, &refusal).await;
-                if matches!(refusal, Refusal::Conflict { .. })
+                if matches!(refusal, LineageRefusal::Conflict { .. })
                     && self.is_new_conflict(&key_id, None)
                 {
                     self.broadcast_conflict(&key_id, bytes);
                 }
                 let hint = match refusal {
-                    Refusal::Gap { .. } => "send the intermediate certificates first",
+                    LineageRefusal::Gap { .. } => "send the intermediate certificates first",
                     _ => "follow docs/runbooks/key-fork.md",
                 };
                 return Err(refuse(FailureCode::Stale, refusal.to_string(), hint));
@@ -155,7 +155,11 @@ impl KeyLifecycle {
         self.keys.insert(Arc::clone(&key));
         for link in self.links.all() {
             let (lifecycle, key) = (Arc::clone(self), Arc::clone(&key));
-            let makes_it = self.is_in_batch_attempt(&key.id(), key.sharing().place(), link.index());
+            let makes_it = self.is_in_batch_attempt(
+                &key.id(),
+                key.sharing().epoch_and_attempt(),
+                link.index(),
+            );
             self.tasks.spawn(async move {
                 if makes_it {
                     let acked = lifecycle.await_ack(&key, link.index());
@@ -172,7 +176,7 @@ impl KeyLifecycle {
         let key_id = key.id();
         loop {
             let more = self.operations.acked(&key_id).notified();
-            if self.sharing_at(&key_id, number) >= Some(key.sharing().place()) {
+            if self.sharing_at(&key_id, number) >= Some(key.sharing().epoch_and_attempt()) {
                 return;
             }
             more.await;
@@ -221,10 +225,10 @@ impl KeyLifecycle {
         }
     }
 
-    async fn report_refusal(&self, key: &Key, refusal: &Refusal) {
+    async fn report_refusal(&self, key: &Key, refusal: &LineageRefusal) {
         let is_due = match refusal {
-            Refusal::Conflict { .. } => true,
-            Refusal::Fork { .. } | Refusal::Unproven { .. } => {
+            LineageRefusal::Conflict { .. } => true,
+            LineageRefusal::Fork { .. } | LineageRefusal::Unproven { .. } => {
                 let alerts = self.operations.refusal_alerts.lock();
                 let mut alerts = alerts.unwrap_or_else(PoisonError::into_inner);
                 alerts.insert(key.id(), key.sharing()) != Some(key.sharing())

@@ -8,8 +8,15 @@ use quorate_coordinator_store::{
     log,
     store::KeyOrderRow,
 };
-use quorate_policy::{governance::{KeyOperation, KeyOperationError, authorise}, statement::{Plan, SignedStatement}};
-use quorate_proto::{convert::reshare, states::{OperationStage, OperationState, Stateful as _}, v1::{self, Failure, FailureCode}};
+use quorate_policy::{
+    governance::{KeyOperation, KeyOperationError, authorise},
+    statement::{Plan, SignedStatement},
+};
+use quorate_proto::{
+    convert::reshare,
+    states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, Failure, FailureCode},
+};
 
 use super::{OperationId, Submitter, admission, key_id_of, refuse, subject_of};
 use crate::{

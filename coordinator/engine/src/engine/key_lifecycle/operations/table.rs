@@ -12,7 +12,11 @@ use quorate_core::{
     lineage::Sharing,
 };
 use quorate_policy::governance::KeyOperation;
-use quorate_proto::{convert::protocol, states::{OperationState, Stateful as _}, v1};
+use quorate_proto::{
+    convert::protocol,
+    states::{OperationState, Stateful as _},
+    v1,
+};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -137,7 +141,10 @@ impl Operations {
     }
 
     /// Marks an operation as run by this coordinator. Returns its subject and cancellation token.
-    pub(super) fn claim(&self, id: &OperationId) -> Option<(Option<KeyOperation>, CancellationToken)> {
+    pub(super) fn claim(
+        &self,
+        id: &OperationId,
+    ) -> Option<(Option<KeyOperation>, CancellationToken)> {
         let mut table = self.table();
         let entry = table.get_mut(id)?;
         entry.runs_here = true;

@@ -28,7 +28,10 @@ use quorate_coordinator_store::{
     },
 };
 use quorate_policy::transfers::closing::ClosingCommitment;
-use quorate_proto::{cause::Cause, v1::{Close, RoundEvidence, self, Failure, RequestState}};
+use quorate_proto::{
+    cause::Cause,
+    v1::{self, Close, Failure, RequestState, RoundEvidence},
+};
 
 use super::{BACKGROUND_CALLS, recall::RecallOutcome, rounds::RequiredNodes};
 use crate::{

@@ -29,7 +29,8 @@ mod stalls;
 /// Interval for updating the metrics, and for finding changes of which no notification came.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-const OPEN: MetricDescriptor = MetricDescriptor::gauge("transfers_open", "Transfers that have not ended, by state");
+const OPEN: MetricDescriptor =
+    MetricDescriptor::gauge("transfers_open", "Transfers that have not ended, by state");
 const OLDEST: MetricDescriptor = MetricDescriptor::gauge(
     "transfer_oldest_seconds",
     "Longest time for which an open transfer has been in a state",

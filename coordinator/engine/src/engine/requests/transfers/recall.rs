@@ -35,8 +35,11 @@ use quorate_coordinator_store::{
     store::{Record, RequestId, StoreError},
     transfer_machine::{TransferRecord, node_refusals::majority_of},
 };
-use quorate_policy::{governance::Installed, payload::{RoundEnd, SignedObservation}};
-use quorate_proto::v1::{HistoryQuery, Failure, FailureCode};
+use quorate_policy::{
+    governance::Installed,
+    payload::{RoundEnd, SignedObservation},
+};
+use quorate_proto::v1::{Failure, FailureCode, HistoryQuery};
 use tokio::sync::watch;
 
 use self::{

@@ -9,8 +9,23 @@ use quorate_coordinator_store::{
     failure::from_store,
     transfer_machine::{NewReport, ReportOutcome, TransferRecord, is_transaction_hash},
 };
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, units::format::{format_amount, network_unit}, relayer::{Relayer, relayer_key, relayers}}, evaluate::MAX_SKEW_MS, wallet_selector::WalletSelector, payload::MAX_ROUNDS, report::is_report_signed_by};
-use quorate_proto::{convert::{at_most, protocol}, v1::{Quote, ReceivedAmount, RelayerReportAdditions, self, Failure, FailureCode}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{
+        Document,
+        relayer::{Relayer, relayer_key, relayers},
+        units::format::{format_amount, network_unit},
+    },
+    evaluate::MAX_SKEW_MS,
+    payload::MAX_ROUNDS,
+    report::is_report_signed_by,
+    wallet_selector::WalletSelector,
+};
+use quorate_proto::{
+    convert::{at_most, protocol},
+    v1::{self, Failure, FailureCode, Quote, ReceivedAmount, RelayerReportAdditions},
+};
 
 use crate::{clock, engine::requests::Requests, intake};
 

@@ -18,8 +18,20 @@ use quorate_coordinator_store::{
     transfer_machine::{RoundSigning, TransferRecord, closing_run::NonSigningOutcome},
 };
 use quorate_core::id::NodeId;
-use quorate_policy::{governance::Installed, intent::SignedIntent, payload::SignedObservation, evaluate::strict::may_be_strict, transfers::rounds::observations_end_round, document::relayer::{observer_key, relayer_of}};
-use quorate_proto::{convert::reshare::{sharing_of, sharing_to_wire}, non_signing::NonSigningSubject, link::NonSigningCommitment, v1::{self, Failure, FailureCode}};
+use quorate_policy::{
+    document::relayer::{observer_key, relayer_of},
+    evaluate::strict::may_be_strict,
+    governance::Installed,
+    intent::SignedIntent,
+    payload::SignedObservation,
+    transfers::rounds::observations_end_round,
+};
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    link::NonSigningCommitment,
+    non_signing::NonSigningSubject,
+    v1::{self, Failure, FailureCode},
+};
 
 use super::recall::histories::has_complete_history;
 use crate::{
@@ -270,7 +282,8 @@ impl Requests {
         // The collection itself insists only on the key's members.
         let outcome = self.collect_non_signing_commitments(&key, subject).await;
         if let NonSigningOutcome::Committed(commitments) = &outcome {
-            let commitments = commitments.iter().filter_map(|bytes| NonSigningCommitment::decode(bytes));
+            let commitments =
+                commitments.iter().filter_map(|bytes| NonSigningCommitment::decode(bytes));
             let signers: Vec<NodeId> =
                 commitments.map(|commitment| NodeId::from_bytes(commitment.node_id)).collect();
             if !links.iter().all(|link| signers.contains(&link.node())) {

@@ -1,7 +1,10 @@
 //! The table of pages.
 
 use prost::bytes::Bytes;
-use quorate_proto::{books::{MAX_BATCH_BYTES, BooksPage, PageHash}, v1::{SignedPage, SignedPages}};
+use quorate_proto::{
+    books::{BooksPage, MAX_BATCH_BYTES, PageHash},
+    v1::{SignedPage, SignedPages},
+};
 
 use super::UNREADABLE;
 use crate::store::{

@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::bytes::Bytes;
-use quorate_policy::{amount::Amount, intent::SignedIntent, payload::{Payload, PayloadKind}};
+use quorate_policy::{
+    amount::Amount,
+    intent::SignedIntent,
+    payload::{Payload, PayloadKind},
+};
 use quorate_proto::books::{Row, RowKind};
 
 use super::{batch, index::id_bytes};

@@ -3,7 +3,15 @@
 use std::collections::BTreeMap;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{chain::Chain, conflict::exclusive_keys, document::Document, intent::{Intent, SignedIntent}, deposit::resolve_sender, reading::summary::decode_intent, transaction::{Transaction, Transfer}};
+use quorate_policy::{
+    chain::Chain,
+    conflict::exclusive_keys,
+    deposit::resolve_sender,
+    document::Document,
+    intent::{Intent, SignedIntent},
+    reading::summary::decode_intent,
+    transaction::{Transaction, Transfer},
+};
 use quorate_proto::v1;
 
 use crate::store::{

@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Kind, implementation}, transaction_hash::transaction_hash};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Kind, implementation},
+    transaction_hash::transaction_hash,
+};
 use quorate_proto::v1;
 
 use super::shown::for_each_row;

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{amount::Amount, chain::Address, text::appearance::{appearance, lookalike_starts}};
+use quorate_policy::{
+    amount::Amount,
+    chain::Address,
+    text::appearance::{appearance, lookalike_starts},
+};
 
 use super::insist_on_indexes;
 use crate::store::{

@@ -3,7 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset, SpellingError, family_of_address, token_accounts, token_address}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, SpellingError, family_of_address, token_accounts, token_address},
+};
 
 use super::condition::{Condition, Rows, Sql};
 use crate::{

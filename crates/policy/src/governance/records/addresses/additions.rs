@@ -12,14 +12,12 @@ use crate::rules::document::address_book::index::{AcceptedAddition, FoundEntry};
 
 impl RecordSet {
     /// Returns an accepted addition, whatever its state.
-    #[doc(hidden)]
     #[must_use]
     pub fn accepted_addition(&self, id: &RecordId) -> Option<Arc<AcceptedAddition>> {
         self.address_index().addition(id).cloned()
     }
 
     /// Returns the waiting additions that still have an entry, oldest first.
-    #[doc(hidden)]
     #[must_use]
     pub fn waiting_additions(&self, now: &Moment) -> Vec<Arc<AcceptedAddition>> {
         self.with_entries(self.address_index().waiting(*now))

@@ -142,7 +142,6 @@ fn contains(entry: &AddressListEntry, search: &str) -> bool {
 
 impl RecordSet {
     /// Lists entries of the lists that the policy in force defines. Takes linear time.
-    #[doc(hidden)]
     #[must_use]
     pub fn address_entries(&self, query: &EntryQuery, now: &Moment) -> EntryPage {
         let mut page = EntryPage::default();
@@ -218,7 +217,6 @@ impl RecordSet {
 
     /// Returns those of the [waiting additions](Self::waiting_additions) that accepting this policy
     /// version would veto.
-    #[doc(hidden)]
     #[must_use]
     pub fn additions_vetoed_by(
         &self,
@@ -233,7 +231,6 @@ impl RecordSet {
     ///
     /// # Errors
     /// [`AddressBookError`] if there is no such list, or an entry does not fit it.
-    #[doc(hidden)]
     pub fn draft_additions(
         &self,
         list: &ListId,
@@ -250,7 +247,6 @@ impl RecordSet {
 
     /// Compares new entries with the policy's allow-list and with all entries that are in force or
     /// waiting. Takes linear time.
-    #[doc(hidden)]
     #[must_use]
     pub fn address_warnings(&self, new: &[AddressListEntry], now: &Moment) -> Vec<EntryWarning> {
         let allow_list =

@@ -37,7 +37,6 @@ impl RecordSet {
     ///
     /// Nodes learn records at other times than this party. A destination that no list had in force
     /// therefore gets the entries that came closest.
-    #[doc(hidden)]
     #[must_use]
     pub fn past_entries(
         &self,

@@ -2,13 +2,11 @@
 
 use super::AddressBookError;
 use super::record::{AddressRecord, check_entries, check_policy, named_list};
-use super::signatures::{SignatureCount, count};
 use crate::base::record_id::{PolicyHash, RecordId};
-use crate::governance::quorum::SignatureCheck;
 use crate::rules::document::address_book::entry::{AddressListEntry, Recipient};
 use crate::rules::document::address_book::record::Addition;
 use crate::rules::document::{Document, restriction};
-use crate::rules::statement::{PolicyConsent, SignedStatement, StatementHeader};
+use crate::rules::statement::{PolicyConsent, StatementHeader};
 
 impl AddressRecord {
     /// The hash of its text.
@@ -61,15 +59,3 @@ impl AddressRecord {
     }
 }
 
-/// Counts the signatures that are valid now under a policy.
-///
-/// # Errors
-/// [`AddressBookError`] if the policy does not have the record's list.
-pub fn count_signatures(
-    document: &Document,
-    record: &AddressRecord,
-    signatures: &[SignedStatement],
-    now_ms: u64,
-) -> Result<SignatureCount, AddressBookError> {
-    count(document, record.id(), record, signatures, SignatureCheck::Fresh(now_ms))
-}

@@ -94,7 +94,6 @@ impl RecordSet {
     /// # Errors
     /// [`AddressBookError`]. Resubmitting an accepted record succeeds and changes nothing, unless
     /// it was vetoed. [`Self::check_stop`] tells whether a removal is in force.
-    #[doc(hidden)]
     pub fn with_address_record(
         &self,
         signed: &SignedDocument,

@@ -124,7 +124,6 @@ impl RecordSet {
     }
 
     /// Like [`Self::replicate`], with unverified certificates of policy versions.
-    #[doc(hidden)]
     #[must_use]
     pub fn replicate_certified<'a>(
         &self,

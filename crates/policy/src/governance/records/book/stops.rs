@@ -79,7 +79,6 @@ impl RecordSet {
     ///
     /// # Errors
     /// [`StopError`].
-    #[doc(hidden)]
     pub fn check_stop(&self, record: &GovernanceRecord, now: &Moment) -> Result<(), StopError> {
         if !record.is_stop() {
             return Ok(());
@@ -156,7 +155,6 @@ impl RecordSet {
     }
 
     /// Returns a suspension in force of the key that the statement's credential has now.
-    #[doc(hidden)]
     #[must_use]
     pub fn lasting_suspension_of(&self, suspend: &Suspend, now: &Moment) -> Option<RecordId> {
         let key = self.key_of(suspend, now)?;

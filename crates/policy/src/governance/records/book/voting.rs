@@ -51,7 +51,6 @@ pub struct HeldVersion {
 
 impl RecordSet {
     /// Applies the rule of certificates to the versions that this set accepts from now on.
-    #[doc(hidden)]
     #[must_use]
     pub const fn requiring_certificates(mut self) -> Self {
         self.needs_certificates = true;
@@ -63,7 +62,6 @@ impl RecordSet {
     }
 
     /// The version that waits for its certificate, if any.
-    #[doc(hidden)]
     #[must_use]
     pub fn held(&self, now: &Moment) -> Option<HeldVersion> {
         let id = id_of(self.pending(now)?.hash());
@@ -83,7 +81,6 @@ impl RecordSet {
     }
 
     /// The nodes that vote on the successor of the policy in force.
-    #[doc(hidden)]
     #[must_use]
     pub fn voters(&self, now: &Moment) -> Voters {
         let named = self.in_force(now).and_then(|policy| policy.document().keepers());
@@ -98,7 +95,6 @@ impl RecordSet {
 
     /// Returns a copy of this set with this node's vote; `None` unless it holds that version and
     /// its wait has ended.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_vote(&self, version: RecordId, now: &Moment) -> Option<Self> {
         let held = self.held(now)?;
@@ -118,7 +114,6 @@ impl RecordSet {
 
     /// Returns the certificates that the receiver of these documents may lack, oldest first. These
     /// are the certificates of the documents, of their predecessors and of the version in force.
-    #[doc(hidden)]
     pub fn certificates<'a>(
         &self,
         documents: impl Iterator<Item = &'a [u8]>,

@@ -212,7 +212,6 @@ impl RecordSet {
     }
 
     /// Returns what the node with this index owes the sender of a query from its history.
-    #[doc(hidden)]
     #[must_use]
     pub fn history_answer(
         &self,

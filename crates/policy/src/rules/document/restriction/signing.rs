@@ -23,7 +23,6 @@ impl Restriction {
 
 impl Measure {
     /// Describes the measure like `Display`, with amounts in the units of a policy.
-    #[doc(hidden)]
     #[must_use]
     pub fn describe(&self, policy: &Document) -> String {
         let (Self::Bound(rule) | Self::Deny(rule)) = self else {

@@ -47,17 +47,11 @@ pub(crate) fn network_unit_among(
     Some((if keeps_name { name } else { symbol }, decimals))
 }
 
-/// Like [`amount_in_words`], but a native coin has its own network's symbol; see [`network_unit`].
+/// Formats an amount in digits with its [unit](network_unit), never rounded: `25,000 USDC`, or
+/// `7 base units of erc20:0x…` for a token without a name.
 #[must_use]
 pub fn format_amount(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
     in_unit(network_unit(document, chain, asset), asset, amount)
-}
-
-/// Formats an amount in digits with its unit, never rounded: `25,000 USDC`, or
-/// `7 base units of erc20:0x…` for a token without a name.
-#[must_use]
-pub fn amount_in_words(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
-    in_unit(unit(document, chain, asset), asset, amount)
 }
 
 pub(crate) fn in_unit(unit: Option<(&str, u8)>, asset: Asset, amount: Amount) -> String {

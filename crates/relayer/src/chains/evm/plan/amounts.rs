@@ -2,7 +2,11 @@
 
 use alloy_primitives::{Address, Bytes, U256};
 use futures_util::future::BoxFuture;
-use quorate_policy::{amount::Amount, chain::{Address as ChainAddress, Asset}, ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address as ChainAddress, Asset},
+    ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS},
+};
 
 use super::gas::gas_limit;
 use crate::chains::{

@@ -5,7 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{chain::{Address, Asset}, solana::{marker::Marker, associated_token_account, build::NONCE_ACCOUNT_LAMPORTS}};
+use quorate_policy::{
+    chain::{Address, Asset},
+    solana::{associated_token_account, build::NONCE_ACCOUNT_LAMPORTS, marker::Marker},
+};
 use quorate_proto::books::SignedAmount;
 
 use super::{Differences, Entry, TokenBalance, address, amount};

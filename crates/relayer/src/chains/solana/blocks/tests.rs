@@ -1,4 +1,12 @@
-use quorate_policy::{chain::Chain, solana::{marker::{MARKER_LAMPORTS, Marker}, attempt::{SolanaOptions, solana_reclaim}, TokenProgram, assemble, associated_token_account, build::NONCE_ACCOUNT_LAMPORTS}};
+use quorate_policy::{
+    chain::Chain,
+    solana::{
+        TokenProgram, assemble, associated_token_account,
+        attempt::{SolanaOptions, solana_reclaim},
+        build::NONCE_ACCOUNT_LAMPORTS,
+        marker::{MARKER_LAMPORTS, Marker},
+    },
+};
 use serde_json::Value;
 
 use super::*;

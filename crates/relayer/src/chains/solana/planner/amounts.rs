@@ -1,7 +1,11 @@
 //! Quotes, and the amount that a token delivers.
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, solana::{marker::MARKER_LAMPORTS, attempt::MIN_COMPUTE_UNITS, TokenProgram}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    solana::{TokenProgram, attempt::MIN_COMPUTE_UNITS, marker::MARKER_LAMPORTS},
+};
 use serde_json::{Value, json};
 
 use crate::chains::{

@@ -1,7 +1,11 @@
 //! Quotes, and the amount that a token delivers.
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, payload::TransferIntent};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    payload::TransferIntent,
+};
 
 use super::LIFETIME_MS;
 use crate::{

@@ -4,7 +4,7 @@
 //! it.
 
 use quorate_policy::chain::Asset;
-use quorate_proto::v1::{Quote, self};
+use quorate_proto::v1::{self, Quote};
 
 use super::{LOG_TARGET, Worker};
 use crate::chains::{driver::Quote, rpc::RpcError};

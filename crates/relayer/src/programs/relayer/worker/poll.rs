@@ -14,7 +14,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{amount::Amount, document::Document, id::WalletId, wallet_selector::wallet_id};
+use quorate_policy::{
+    amount::Amount, document::Document, id::WalletId, wallet_selector::wallet_id,
+};
 
 use super::{
     BALANCE_INTERVALS, Worker, admission::Admission, funding::funded_account, is_included,

@@ -10,7 +10,10 @@
 //! amount received, and the conflict key of an unpaid round.
 
 use quorate_policy::amount::Amount;
-use quorate_proto::{v1::{ReceivedAmount, UnpaidRound, self}, states::{ReportOutcome, Stateful as _, TransferState}};
+use quorate_proto::{
+    states::{ReportOutcome, Stateful as _, TransferState},
+    v1::{self, ReceivedAmount, UnpaidRound},
+};
 
 use super::{
     is_included,

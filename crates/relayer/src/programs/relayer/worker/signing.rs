@@ -13,7 +13,11 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use quorate_policy::{intent::{Intent, SignedIntent}, payload::Attempt, transaction_hash::transaction_hash};
+use quorate_policy::{
+    intent::{Intent, SignedIntent},
+    payload::Attempt,
+    transaction_hash::transaction_hash,
+};
 
 use super::{
     Worker,

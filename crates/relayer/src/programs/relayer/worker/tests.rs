@@ -5,7 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{amount::Amount, chain::Asset, payload::{MAX_ROUNDS, RoundEnd}};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    payload::{MAX_ROUNDS, RoundEnd},
+};
 use quorate_proto::{states::TransferState, v1};
 
 use super::{

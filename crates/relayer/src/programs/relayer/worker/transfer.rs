@@ -11,8 +11,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_policy::{amount::Amount, intent::SignedIntent, payload::{Claim, MAX_ROUNDS, RoundEnd, TransferIntent}};
-use quorate_proto::{states::{ReportOutcome, Stateful as _, TransferState}, v1};
+use quorate_policy::{
+    amount::Amount,
+    intent::SignedIntent,
+    payload::{Claim, MAX_ROUNDS, RoundEnd, TransferIntent},
+};
+use quorate_proto::{
+    states::{ReportOutcome, Stateful as _, TransferState},
+    v1,
+};
 
 use super::round::{CommitmentRequest, Delivery, MAX_ATTEMPTS, Round};
 use crate::{

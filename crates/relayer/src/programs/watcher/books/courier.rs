@@ -6,7 +6,10 @@
 use std::time::Duration;
 
 use quorate_client::{Ask, Error, Fix, internal};
-use quorate_proto::{books::PageHash, v1::{NewestPage, PagesQuery, SignedPage, SignedPages}};
+use quorate_proto::{
+    books::PageHash,
+    v1::{NewestPage, PagesQuery, SignedPage, SignedPages},
+};
 
 use crate::{
     programs::{

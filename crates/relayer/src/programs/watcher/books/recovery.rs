@@ -4,7 +4,10 @@
 //! rows, and names the hash of the page before it.
 
 use quorate_client::Error;
-use quorate_proto::{books::{BooksPage, PageHash}, v1::SignedPage};
+use quorate_proto::{
+    books::{BooksPage, PageHash},
+    v1::SignedPage,
+};
 
 use super::courier::pages_after;
 use crate::programs::{

@@ -8,7 +8,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_policy::{chain::{Asset, Family}, wallet_selector::wallet_id};
+use quorate_policy::{
+    chain::{Asset, Family},
+    wallet_selector::wallet_id,
+};
 use tokio::time::Instant;
 
 use super::batch::BatchReconciler;

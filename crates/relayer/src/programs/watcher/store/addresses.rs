@@ -10,7 +10,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use quorate_policy::{chain::{Address, Asset, Chain}, wallet_selector::wallet_id};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    wallet_selector::wallet_id,
+};
 
 use super::{
     NO_VALUES, Stored, Tx, coverage, execute, execute_changes, exists, named, query_all, query_one,

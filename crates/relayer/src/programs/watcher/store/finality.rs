@@ -9,7 +9,10 @@
 
 use std::collections::HashMap;
 
-use quorate_policy::{chain::{Asset, Chain, Family}, wallet_selector::WalletSelector};
+use quorate_policy::{
+    chain::{Asset, Chain, Family},
+    wallet_selector::WalletSelector,
+};
 use quorate_proto::books::{Row, RowKind};
 
 use super::{

@@ -7,7 +7,9 @@
 //! journal recovers all this from the pages.
 
 use quorate_policy::chain::Chain;
-use quorate_proto::books::{ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, BooksPage, PageHash};
+use quorate_proto::books::{
+    BooksPage, ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, PageHash,
+};
 
 use super::{
     NO_VALUES, Stored, Tx, addresses, entries, execute, exists,

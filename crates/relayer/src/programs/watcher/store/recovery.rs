@@ -5,7 +5,7 @@
 //! The *ledger*, the branch whose blocks are booked, resumes after that block.
 
 use quorate_policy::chain::Chain;
-use quorate_proto::books::{ChainProgress, KeyPin, BooksPage, Row, RowKind};
+use quorate_proto::books::{BooksPage, ChainProgress, KeyPin, Row, RowKind};
 
 use super::{
     NO_VALUES, Stored, Tx, coverage,

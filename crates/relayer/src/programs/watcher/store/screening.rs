@@ -5,7 +5,11 @@
 //! and last characters, as a known recipient. Somebody may later copy it from the history by
 //! mistake.
 
-use quorate_policy::{chain::{Address, Chain}, document::Document, text::appearance::appearance};
+use quorate_policy::{
+    chain::{Address, Chain},
+    document::Document,
+    text::appearance::appearance,
+};
 use quorate_proto::books::Row;
 
 use super::{Stored, Tx, execute, named, query_values};

@@ -22,7 +22,10 @@ use quorate_policy::{
     document::Document,
     intent::{Intent, SignedIntent},
 };
-use quorate_proto::{limits::COPY_PAGE_ENTRIES, v1::{CopyCursor, CopyPage, node_query, node_reply, Failure}};
+use quorate_proto::{
+    limits::COPY_PAGE_ENTRIES,
+    v1::{CopyCursor, CopyPage, Failure, node_query, node_reply},
+};
 
 use super::{AnswerCount, RecallOutcome, still_relearning};
 use crate::{clock, engine::requests::Requests, links::Link, tasks::join_all};

@@ -20,7 +20,12 @@ use quorate_coordinator_store::{
     store::NewRequest,
     transfer_machine::{RecalledAttempt, TransferRecord, payload_of},
 };
-use quorate_policy::{evaluate::MAX_SKEW_MS, intent::SignedIntent, payload::{Claim, Payload}, records::book::closing_terms::was_authentic};
+use quorate_policy::{
+    evaluate::MAX_SKEW_MS,
+    intent::SignedIntent,
+    payload::{Claim, Payload},
+    records::book::closing_terms::was_authentic,
+};
 use quorate_proto::v1::Failure;
 
 use super::histories::Histories;

@@ -79,7 +79,6 @@ pub fn is_reversible_stop(record: &GovernanceRecord) -> bool {
 impl RecordSet {
     /// Reports this node's policy, and at most `most` records with ids above `after`. `base` is set
     /// while the node is catching up. A book does not know whether it was restored.
-    #[doc(hidden)]
     #[must_use]
     pub fn report(
         &self,

@@ -76,8 +76,9 @@ impl<'a> Books<'a> {
     fn events(&self) -> Vec<(String, String)> {
         let events = outbox::queued(&self.tx).unwrap();
         outbox::dequeue(&self.tx, i64::MAX).unwrap();
-        let text =
-            |entry: &quorate_audit::AuditEntry, name| entry.text(name).unwrap_or_default().to_owned();
+        let text = |entry: &quorate_audit::AuditEntry, name| {
+            entry.text(name).unwrap_or_default().to_owned()
+        };
         let all = events
             .iter()
             .map(|queued| (text(&queued.entry, "event"), text(&queued.entry, "movement")));
