@@ -2,6 +2,7 @@
 //! from a45eb382 on restore. Each archive has a README that lists its contents.
 
 mod journals;
+mod postgres;
 mod recorded;
 mod releases;
 
@@ -16,8 +17,8 @@ use cli::transactions::{TRANSFER_GAS, ethereum};
 use serde_json::{Value, json};
 
 use self::releases::{
-    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_A45EB382, RELEASE_C51F889C, RELEASE_F1AC19C2,
-    Release,
+    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_A2C778E9, RELEASE_A45EB382, RELEASE_C51F889C,
+    RELEASE_F1AC19C2, Release,
 };
 use super::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
@@ -62,7 +63,7 @@ struct ArchivedCluster {
 impl ArchivedCluster {
     fn unpack(release: Release) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let root = unpack_cluster(release.commit, dir.path());
+        let root = unpack_cluster(release.archive, dir.path());
         let policy_version = release.policy_version + u64::from(release.has_pending_policy);
 
         Self {
@@ -145,6 +146,33 @@ impl ArchivedCluster {
         self.until("cluster status", |status| status["ready"] == true);
     }
 
+    /// Starts every service, and asserts that the stored votes bring the pending version into force.
+    fn start_and_certify_pending_policy(&mut self) {
+        let policies = self.read_json("policies.json");
+        let in_force = self.release.policy_version;
+
+        // The pending version is due, but the votes for it are in the stores of nodes 1 and 2.
+        self.start(&["coordinator", "node-3"]);
+        self.until("node status", |status| status["nodes"][2]["policy_version"] == in_force);
+        assert_eq!(self.run("policy show")["hash"], policies["in_force"]);
+
+        self.start(&["node-1", "node-2"]);
+        self.await_ready();
+        self.until("policy show", |policy| policy["hash"] == policies["pending"]);
+    }
+
+    /// Starts every service for the first time, after node 3 was restored from the archived backups.
+    /// No host of the release runs, so only upgraded peers can vouch for that node.
+    fn start_with_restored_node(&mut self) {
+        self.lose("node-3");
+        self.restore("node-3", &format!("{RECOVERY_KEY} --offline"));
+        self.start(&SERVICES);
+        self.await_ready();
+
+        let policies = self.read_json("policies.json");
+        self.until("policy show", |policy| policy["hash"] == policies["pending"]);
+    }
+
     /// Stops a service and deletes all that it wrote. Its configuration and key files remain.
     fn lose(&mut self, service: &str) {
         self.services.remove(service);
@@ -162,7 +190,7 @@ impl ArchivedCluster {
     fn restore(&self, node: &str, options: &str) {
         let restored =
             self.run(&format!("backup restore ../backups --config {node}/node.toml {options}"));
-        assert_eq!(restored["backups"].as_array().map(Vec::len), Some(self.release.key_count()));
+        assert_eq!(restored["backups"].as_array().map(Vec::len), Some(self.release.key_count));
     }
 
     /// Completes a restore as the runbook does: backups hold no pair setups, and a restored node
@@ -293,6 +321,7 @@ fn the_cluster_of_5a494c80_opens_whole_and_signs() {
 
     cluster.services.clear();
     recorded::assert_audit_logs(&cluster, [2077, 431, 231, 229]);
+    recorded::assert_watcher_log(&cluster);
 }
 
 #[test]
@@ -301,23 +330,20 @@ fn the_cluster_of_c51f889c_opens_whole_certifies_its_pending_policy_and_signs() 
 }
 
 #[test]
+#[ignore = "slow: the archive of a2c778e9 has the same contents"]
 fn the_cluster_of_f1ac19c2_opens_whole_certifies_its_pending_policy_and_signs() {
     open_whole_with_pending_policy(RELEASE_F1AC19C2, &["o1", "g1"], [113, 49, 49, 45]);
+}
+
+#[test]
+fn the_cluster_of_a2c778e9_opens_whole_certifies_its_pending_policy_and_signs() {
+    open_whole_with_pending_policy(RELEASE_A2C778E9, &["o1", "g1"], [113, 49, 49, 45]);
 }
 
 /// `receipts` has the idempotency keys of the archive's further receipts.
 fn open_whole_with_pending_policy(release: Release, receipts: &[&str], log_sizes: [u64; 4]) {
     let mut cluster = ArchivedCluster::unpack(release);
-    let policies = cluster.read_json("policies.json");
-
-    // The pending version is due, but the votes for it are in the stores of nodes 1 and 2.
-    cluster.start(&["coordinator", "node-3"]);
-    cluster.until("node status", |status| status["nodes"][2]["policy_version"] == 3);
-    assert_eq!(cluster.run("policy show")["hash"], policies["in_force"]);
-
-    cluster.start(&["node-1", "node-2"]);
-    cluster.await_ready();
-    cluster.until("policy show", |policy| policy["hash"] == policies["pending"]);
+    cluster.start_and_certify_pending_policy();
     cluster.await_archived_decisions();
 
     recorded::assert_address_book(&cluster);
@@ -335,6 +361,7 @@ fn open_whole_with_pending_policy(release: Release, receipts: &[&str], log_sizes
 
     cluster.services.clear();
     recorded::assert_audit_logs(&cluster, log_sizes);
+    recorded::assert_watcher_log(&cluster);
 }
 
 #[test]
@@ -362,6 +389,24 @@ fn backups_of_f1ac19c2_restore_a_node_among_its_peers() {
 }
 
 #[test]
+#[ignore = "slow: restores a node and refreshes a key"]
+fn backups_of_a2c778e9_restore_a_node_among_its_peers() {
+    restore_a_node_among_its_peers(RELEASE_A2C778E9);
+}
+
+#[test]
+#[ignore = "slow: restores a node and refreshes a key"]
+fn the_cluster_of_c51f889c_upgrades_with_all_hosts_stopped_and_a_restored_node() {
+    let mut cluster = ArchivedCluster::unpack(RELEASE_C51F889C);
+    cluster.start_with_restored_node();
+    cluster.await_archived_decisions();
+    recorded::assert_transfers(&cluster);
+
+    assert_restored_node_signs(&mut cluster);
+    cluster.assert_removal_holds();
+}
+
+#[test]
 #[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_a45eb382_and_a_policy_export_recover_from_total_loss() {
     recover_from_total_loss(RELEASE_A45EB382, RECOVERY_KEY);
@@ -380,8 +425,14 @@ fn backups_of_c51f889c_and_a_policy_export_recover_from_total_loss() {
 }
 
 #[test]
+#[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_f1ac19c2_and_a_policy_export_recover_from_total_loss() {
     recover_from_total_loss(RELEASE_F1AC19C2, RECOVERY_PARTS);
+}
+
+#[test]
+fn backups_of_a2c778e9_and_a_policy_export_recover_from_total_loss() {
+    recover_from_total_loss(RELEASE_A2C778E9, RECOVERY_PARTS);
 }
 
 fn restore_a_node_among_its_peers(release: Release) {
@@ -390,12 +441,16 @@ fn restore_a_node_among_its_peers(release: Release) {
     cluster.restore("node-3", RECOVERY_KEY);
     cluster.start(&["node-3"]);
     cluster.await_ready();
+    assert_restored_node_signs(&mut cluster);
+}
+
+fn assert_restored_node_signs(cluster: &mut ArchivedCluster) {
     cluster.refresh_and_pass_limit_windows();
 
     // Without node 1, every signature needs the restored node.
     cluster.services.remove("node-1");
     cluster.until("node status", |status| status["nodes"][0]["connected"] == false);
-    assert_eq!(cluster.sign_with_every_key(31337), vec![json!([2, 3]); release.key_count()]);
+    assert_eq!(cluster.sign_with_every_key(31337), vec![json!([2, 3]); cluster.release.key_count]);
 }
 
 fn recover_from_total_loss(release: Release, key_options: &str) {

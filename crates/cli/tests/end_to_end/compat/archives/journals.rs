@@ -17,7 +17,10 @@ use serde_json::{Value, json};
 
 use super::{
     ArchivedCluster, EXCHANGE, INITIATOR, Service,
-    releases::{RELEASE_5A494C80, RELEASE_A45EB382, RELEASE_C51F889C, RELEASE_F1AC19C2, Release},
+    releases::{
+        RELEASE_5A494C80, RELEASE_A2C778E9, RELEASE_A45EB382, RELEASE_C51F889C, RELEASE_F1AC19C2,
+        Release,
+    },
 };
 use crate::end_to_end::{
     books::expected::{BookSource, COIN, ExpectedBooks, ExpectedRow},
@@ -25,7 +28,7 @@ use crate::end_to_end::{
     verbs::ok,
 };
 
-const ETHER: i128 = 1_000_000_000_000_000_000;
+pub(super) const ETHER: i128 = 1_000_000_000_000_000_000;
 /// The fee of the archived transfer of 1 ETH, which left a balance of 10 ETH.
 const ARCHIVED_FEE: i128 = 37_084_556_901_000;
 
@@ -40,7 +43,7 @@ struct ArchivedJournals {
     customer: &'static str,
 }
 
-async fn start_chain(anvil: &Path, archive: &Path) -> Anvil {
+pub(super) async fn start_chain(anvil: &Path, archive: &Path) -> Anvil {
     let (script, state) = (archive.join("anvil.sh"), archive.join("anvil-state.json"));
     let command = format!("exec '{}' --load-state '{}' \"$@\"", anvil.display(), state.display());
     fs::write(&script, format!("#!/bin/sh\n{command}\n")).expect("written");
@@ -48,23 +51,21 @@ async fn start_chain(anvil: &Path, archive: &Path) -> Anvil {
     Anvil::start(&script, &archive.join("anvil.log")).await.expect("anvil")
 }
 
-/// Gives the relayer and the watcher the chain's new URL and a reissued certificate.
-fn reconfigure(archive: &Path, old_url: &str, chain: &Anvil) {
-    for role in ["relayer", "watcher"] {
-        let path = archive.join(format!("{role}.toml"));
-        let text = fs::read_to_string(&path).expect("a configuration");
-        assert!(text.contains(old_url), "{text}");
+/// Starts the relayer or the watcher, with the chain's new URL and a reissued certificate.
+pub(super) fn start(
+    cluster: &mut ArchivedCluster,
+    role: &'static str,
+    old_url: &str,
+    chain: &Anvil,
+) {
+    let config = cluster.root.join(format!("../{role}.toml"));
+    let text = fs::read_to_string(&config).expect("a configuration");
+    assert!(text.contains(old_url), "{text}");
+    let text = text.replace(old_url, chain.url());
+    fs::write(config, text.replace(&format!("clients/{role}/"), "")).expect("written");
 
-        let text = text.replace(old_url, chain.url());
-        fs::write(&path, text.replace(&format!("clients/{role}/"), "")).expect("written");
-    }
-}
-
-/// Starts the relayer or the watcher.
-fn start(cluster: &mut ArchivedCluster, role: &'static str, subcommand: &str) {
     let log = File::create(cluster.root.join(format!("../{role}.log"))).expect("a log");
-    let mut command =
-        cluster.command(&format!("relayer {subcommand} --config ../{role}.toml --stop-on-eof"));
+    let mut command = cluster.command(&format!("{role} run --config ../{role}.toml --stop-on-eof"));
     let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn();
     cluster.services.insert(role, Service(child.expect("the service starts")));
 }
@@ -142,6 +143,18 @@ async fn the_journals_of_f1ac19c2_continue_the_books_and_repeat_no_deposit_or_pa
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a cluster and waits for finality"]
+async fn the_journals_of_a2c778e9_continue_the_books_and_repeat_no_deposit_or_payment() {
+    let journals = ArchivedJournals {
+        release: RELEASE_A2C778E9,
+        url: "http://127.0.0.1:25754",
+        main: "0xe308Baf9e1B31Ea249d2961b61c410099fa8d278",
+        customer: "0x20E10b3d50840dB9C04269880e9BAC017d7AAF90",
+    };
+    continue_journals(&journals, archived_books(&journals)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_of_f1ac19c2_is_fit_for_funds_once_its_relayer_runs() {
     let Some(anvil) = find_anvil() else {
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
@@ -151,8 +164,7 @@ async fn the_cluster_of_f1ac19c2_is_fit_for_funds_once_its_relayer_runs() {
 
     let archive = cluster.root.join("..");
     let chain = start_chain(&anvil, &archive).await;
-    reconfigure(&archive, "http://127.0.0.1:25754", &chain);
-    start(&mut cluster, "relayer", "run");
+    start(&mut cluster, "relayer", "http://127.0.0.1:25754", &chain);
     cluster.until("status", |status| status["fit_for_funds"] == true);
 }
 
@@ -179,9 +191,8 @@ async fn continue_journals(journals: &ArchivedJournals, mut expected: ExpectedBo
     let mut expected_events = events(&archive);
     cluster.await_archived_decisions();
 
-    reconfigure(&archive, journals.url, &chain);
-    start(&mut cluster, "relayer", "run");
-    start(&mut cluster, "watcher", "watch");
+    start(&mut cluster, "relayer", journals.url, &chain);
+    start(&mut cluster, "watcher", journals.url, &chain);
 
     // An upgraded watcher reads only the balances of addresses that transactions touch.
     let payer = &chain.call("eth_accounts", json!([])).await.expect("anvil")[0];

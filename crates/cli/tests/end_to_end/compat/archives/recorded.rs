@@ -6,13 +6,13 @@ use super::{ArchivedCluster, SERVICES, SOLANA_PAYMENT};
 
 /// Asserts that every recorded field has its recorded value. A later build may add fields.
 #[track_caller]
-fn assert_has_fields(actual: &Value, recorded: &Value) {
+pub(super) fn assert_has_fields(actual: &Value, recorded: &Value) {
     for (field, value) in recorded.as_object().expect("an object") {
         assert_eq!(actual.get(field), Some(value), "{field} of {actual}");
     }
 }
 
-fn list(value: &Value) -> &[Value] {
+pub(super) fn list(value: &Value) -> &[Value] {
     value.as_array().expect("a list")
 }
 
@@ -68,7 +68,7 @@ pub(super) fn assert_books(cluster: &ArchivedCluster) {
 
 pub(super) fn assert_backups(cluster: &ArchivedCluster) {
     let report = cluster.run("backup verify ../backups");
-    assert_eq!(list(&report["backups"]).len(), 3 * cluster.release.key_count());
+    assert_eq!(list(&report["backups"]).len(), 3 * cluster.release.key_count);
 
     cluster.run("backup join ../parts/part-2.txt ../parts/part-3.txt --out ../joined.key");
     assert_eq!(cluster.read("joined.key"), cluster.read("recovery.key"));
@@ -89,7 +89,9 @@ pub(super) fn assert_audit_logs(cluster: &ArchivedCluster, archived_sizes: [u64;
         assert!(list(&report["unchecked"]).is_empty(), "{report}");
         assert!(report["size"].as_u64() > Some(archived_size), "{report}");
     }
+}
 
+pub(super) fn assert_watcher_log(cluster: &ArchivedCluster) {
     // `audit verify` does not apply to the watcher's log, but its file sink recorded every entry.
     let output = cluster.command("audit export --log ../watcher.db.audit").output();
     let exported = output.expect("the CLI runs").stdout;
