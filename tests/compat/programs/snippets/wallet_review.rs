@@ -1,0 +1,24 @@
+//! From docs/reference/wallet-review.md.
+
+use quorate_core::party::channel::Charge;
+use quorate_wallet_server::SigningBatch;
+use quorate_wallet_server::review::Reviewer;
+
+use crate::Outcome;
+
+struct MyBackend {
+    reviewer: Reviewer,
+}
+
+fn configure(settings: &str) -> Outcome {
+    let reviewer = Reviewer::new(&toml::from_str(settings)?)?;
+    Ok(())
+}
+
+impl MyBackend {
+    // In your `Backend`:
+    async fn review(&self, batch: SigningBatch<'_>) -> Result<Vec<Charge>, String> {
+        let review = self.reviewer.review(batch).map_err(|refusal| refusal.to_string())?;
+        Ok(review.charges)
+    }
+}
