@@ -3,11 +3,11 @@
 #
 #   tests/deploy/build_released.sh FOLDER [COMMIT]    writes FOLDER/quorate
 #
-# COMMIT defaults to the latest release. The oldest that the rolling upgrade supports is a45eb382.
+# COMMIT defaults to the latest release, the only one that runs beside this build.
 #
 # Takes minutes; honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
-released=${2:-f1ac19c2}
+released=${2:-a2c778e9}
 mkdir -p "${1:?name a folder for the program}"
 folder=$(realpath "$1")
 cd "$(dirname "$0")/../.."

@@ -1,16 +1,24 @@
 #!/usr/bin/env bash
 # Upgrades a cluster from one build to another under load, one process after the other, and checks that no payment is lost or made twice.
 #
-#   tests/deploy/rolling_upgrade.sh OLD NEW [SERVICE…]    two binaries, and optionally an upgrade order other than that in
-#                                                         docs/guides/upgrades.md
+#   tests/deploy/rolling_upgrade.sh [--offline-node] OLD NEW [SERVICE…]
 #
-# OLD is the latest release, f1ac19c2, or an earlier one: c51f889c, 5a494c80 or a45eb382. tests/deploy/build_released.sh builds each.
+# OLD is the latest release, which tests/deploy/build_released.sh builds. The services replace the order of docs/guides/upgrades.md.
 #
-# Four payers submit continuously: each binary with a Solana and an Ethereum wallet. A request that does not reach the coordinator
-# or takes too long is resent, as a backend would. At the end, each idempotency key has one released transaction, and nothing has failed.
+# Six payers submit continuously. Each binary pays from a Solana and an Ethereum wallet, and makes payments that both binaries approve.
+# A request that does not reach the coordinator or takes too long is resent, as a backend would. At the end, each idempotency key has
+# one released transaction, and nothing has failed.
 #
 # The old build also records an address book and two ended freezes. Every upgrade must leave them and the policy as they were.
+#
+# With --offline-node, the old and the new coordinator each start while node 3 is offline, and so do not know its version. The node
+# returns once the others have signed for every payer.
 set -euo pipefail
+has_offline_node=false
+if [ "${1:-}" = --offline-node ]; then
+  has_offline_node=true
+  shift
+fi
 old=$(realpath "${1:?name the old program}")
 new=$(realpath "${2:?name the new program}")
 services=("${@:3}")
@@ -18,8 +26,12 @@ if [ ${#services[@]} = 0 ]; then services=(coordinator node-1 node-2 node-3); fi
 work=$(mktemp -d)
 cd "$work"
 export QUORATE_CLUSTER=$work/custody/cluster.toml
-declare -A pids
+export QUORATE_PROFILE=none
+declare -A pids programs
 payers=()
+payee=H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF
+blockhash=LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY
+approval_above=1000000
 
 finish() {
   local code=$?
@@ -42,6 +54,12 @@ start() {
   local role=${2%%-*}
   "$1" "$role" run --config "custody/$2/$role.toml" >/dev/null 2>>"custody/$2/log" </dev/null &
   pids[$2]=$!
+  programs[$2]=$1
+}
+
+stop() {
+  kill "${pids[$1]}"
+  wait "${pids[$1]}" || true
 }
 
 # Waits until a command succeeds: patiently SECONDS COMMAND…
@@ -54,41 +72,57 @@ patiently() {
   done
 }
 
-all_connected() { [ "$("$new" cluster status 2>/dev/null | grep -c '^node .*connected')" = 3 ]; }
+# connected COUNT
+connected() { [ "$("$new" node status --json 2>/dev/null | grep -o '"connected":true' | wc -l)" = "$1" ]; }
 
 # An unsigned transfer of one gwei on chain 31337 (EIP-1559), in hexadecimal: ethereum NONCE, from 256 to 65535.
 ethereum() {
   printf '02f0827a6982%04x843b9aca008504a817c80082520894%s843b9aca0080c0\n' "$1" "$(printf 'ee%.0s' {1..20})"
 }
 
-# Submits one payment, retrying until it gets a response: pay PROGRAM WALLET NAME NUMBER
+# Approves a request as alice with the old CLI and as bob with the new one, unless they have: approve NAME
+approve() {
+  local id
+  id=$(grep -oP '"request_id":"\K[0-9a-f]+' "asked/$1.json" | head -1) || return 0
+  grep -q '"person":"alice"' "asked/$1.json" || as "$old" alice approve "$id" --yes || true
+  grep -q '"person":"bob"' "asked/$1.json" || as "$new" bob approve "$id" --yes || true
+}
+
+# Submits one payment, retrying until it is released: pay PROGRAM KIND NAME NUMBER
 pay() {
-  local code try what=(--wallet "$2" --idempotency-key "$3" --initiator backend --initiator-key custody/client/initiator.key)
-  if [ "$2" = sol ]; then
-    what+=(--to H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF --lamports "$4" --blockhash LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY)
-  else
-    ethereum "$4" >"asked/$3.tx"
-    what+=(--tx "asked/$3.tx")
-  fi
+  local code try wait=(--wait 30) what=(--idempotency-key "$3" --initiator backend --initiator-key custody/client/initiator.key)
+  case $2 in
+    sol) what+=(--wallet sol --to "$payee" --lamports "$4" --blockhash "$blockhash") ;;
+    large)
+      what+=(--wallet sol --to "$payee" --lamports $((approval_above + $4)) --blockhash "$blockhash")
+      # Only a command that does not wait prints a request that lacks approvals.
+      wait=()
+      ;;
+    eth)
+      ethereum "$4" >"asked/$3.tx"
+      what+=(--wallet eth --tx "asked/$3.tx")
+      ;;
+  esac
   what+=(--save "asked/$3.intent")
+
   for try in {1..200}; do
     # Resending the same bytes cannot pay twice.
     if [ -e "asked/$3.intent" ]; then what=(--intent "asked/$3.intent"); fi
     code=0
-    "$1" request submit "${what[@]}" --wait 30 --json >"asked/$3.json" 2>"asked/$3.err" || code=$?
+    "$1" request submit "${what[@]}" "${wait[@]}" --json >"asked/$3.json" 2>"asked/$3.err" || code=$?
     case $code in
       0) return 0 ;;
-      5 | 6) sleep 0.2 ;;
-      # The released binary reports an interrupted handshake as a refusal.
-      7) if grep -q 'Io(' "asked/$3.err"; then sleep 0.2; else break; fi ;;
+      5) if [ "$2" = large ]; then approve "$3"; fi ;;
+      6) ;;
       *) break ;;
     esac
+    sleep 0.2
   done
-  echo "$3: exit code $code after $try tries: $(cat "asked/$3.err")" >>lost
+  echo "$3: exit code $code after $try tries: $(cat "asked/$3.json" "asked/$3.err")" >>lost
   return 1
 }
 
-# Makes payments until told to stop: payer PROGRAM WALLET PREFIX FIRST
+# Makes payments until told to stop: payer PROGRAM KIND PREFIX FIRST
 payer() {
   local number=$4
   while [ ! -e enough ]; do
@@ -97,34 +131,61 @@ payer() {
   done
 }
 
-# Whether a node has signed for both wallets since a file was touched: signs NODE FILE
+# Whether a node has signed a payment of each prefix that was prepared after a file was touched: signs NODE FILE PREFIX…
 signs() {
-  local wallet
+  local prefix answers
   if [ -s lost ]; then fail "$(cat lost)"; fi
-  for wallet in sol eth; do
-    if [ -z "$(find asked -name "$wallet*.json" -newer "$2" -exec grep -lE "\"signers\":\[([0-9],)*$1[],]" {} +)" ]; then return 1; fi
+  for prefix in "${@:3}"; do
+    mapfile -t answers < <(find asked -name "$prefix-*.intent" -newer "$2" | sed 's/intent$/json/')
+    grep -qsE "\"signers\":\[([0-9],)*$1[],]" /dev/null "${answers[@]}" || return 1
   done
 }
 
+# Waits until each of the nodes has signed a new payment of each kind: await_signatures NODE…
+await_signatures() {
+  local node
+  touch since
+  for node; do patiently 180 signs "$node" since sol eth large; done
+}
+
+# restart_coordinator PROGRAM
+restart_coordinator() {
+  stop coordinator
+  if ! $has_offline_node; then
+    start "$1" coordinator
+    return
+  fi
+
+  stop node-3
+  start "$1" coordinator
+  patiently 60 connected 2
+  touch since
+  patiently 180 signs 1 since {sol,eth,large}-{old,new}
+  say "two nodes sign with a coordinator that has not seen the third, $(wc -l <paid) payments so far"
+  start "${programs[node-3]}" node-3
+}
+
 upgrade() {
+  local signers=(1 2 3)
   patiently 120 quietly "$new" cluster upgrade-check
-  kill "${pids[$1]}"
-  wait "${pids[$1]}" || true
-  start "$new" "$1"
-  touch "upgraded-$1"
-  patiently 60 all_connected
-  case $1 in
-    node-*) patiently 120 signs "${1#node-}" "upgraded-$1" ;;
-    *) for node in 1 2 3; do patiently 120 signs $node "upgraded-$1"; done ;;
-  esac
+  if [ "$1" = coordinator ]; then
+    restart_coordinator "$new"
+  else
+    stop "$1"
+    start "$new" "$1"
+    signers=("${1#node-}")
+  fi
+
+  patiently 60 connected 3
+  await_signatures "${signers[@]}"
   patiently 60 has_same_decisions
   say "$1 runs the new build, $(wc -l <paid) payments so far"
 }
 
 quietly() { "$@" >/dev/null 2>&1; }
 
-# Runs a command of the old build with a person's key: as PERSON ARGUMENT…
-as() { "$old" "${@:2}" --person "$1" --credential key --signing-key "custody/people/$1.key" >>people.log 2>&1; }
+# Runs a command with a person's key: as PROGRAM PERSON ARGUMENT…
+as() { "$1" "${@:3}" --person "$2" --credential key --signing-key "custody/people/$2.key" >>people.log 2>&1; }
 
 # Prints the policy, the address book, the number of governance records and each node's state. Always the old CLI, for one format.
 decisions() {
@@ -141,7 +202,7 @@ has_same_decisions() { decisions | diff decided - >decisions.diff; }
 try_payment() {
   local code=0
   "$new" request submit --wallet sol --idempotency-key "probe-$2" --initiator backend --initiator-key custody/client/initiator.key \
-    --to "$1" --lamports "$2" --blockhash LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY --wait 60 >"probe-$2.log" 2>&1 || code=$?
+    --to "$1" --lamports "$2" --blockhash "$blockhash" --wait 60 >"probe-$2.log" 2>&1 || code=$?
   echo "$code"
 }
 
@@ -149,7 +210,7 @@ mkdir asked
 touch paid lost
 "$old" cluster init --dir custody --nodes 3 --threshold 2 --listen "127.0.0.1:$((20000 + RANDOM % 20000))" >/dev/null
 for service in "${services[@]}"; do start "$old" "$service"; done
-patiently 60 all_connected
+patiently 60 connected 3
 "$old" key create sol >/dev/null
 "$old" key create eth --scheme ecdsa >/dev/null
 
@@ -178,8 +239,14 @@ limits = [{ scope = "wallet", window = "24h", asset = "native", max = "100000000
 END
 }
 cat >>custody/policy.toml <<END
-$(wallet sol solana:localnet H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF)
+$(wallet sol solana:localnet "$payee")
 $(wallet eth ethereum:31337 0xEeeeeEeeeEeEeeEeEeEeeEEEeeeeEeeeeeeeEEeE)
+
+[[rule]]
+id = "large"
+effect = "allow"
+match = { wallet = "sol", kind = ["transfer"], to = "allowlist", initiator = ["backend"], asset = "native", amount_over = "$approval_above" }
+require = [{ group = "treasury", min = 2 }]
 
 [[address_list]]
 id = "exchanges"
@@ -194,21 +261,19 @@ effect = "allow"
 match = { wallet = "sol", kind = ["transfer"], to = { list = "exchanges" }, initiator = ["backend"] }
 END
 sed -i '/^unfreeze = /s/delay = "[^"]*"/delay = "0s"/' custody/policy.toml
-for person in alice bob; do
-  "$old" policy sign custody/policy.toml --person $person --credential key --key custody/people/$person.key --out $person.statement >>people.log 2>&1
-done
+for person in alice bob; do as "$old" $person policy sign custody/policy.toml --yes --out $person.statement; done
 "$old" policy activate custody/policy.toml --statement alice.statement --statement bob.statement >/dev/null
 
 listed=7tj9biW3KRJ7EEWmVUGigHiouCTXhV2dzcyvwma7Cyu7 removed=Vote111111111111111111111111111111111111111
 printf 'address,label\n%s,Current\n%s,Former\n' $listed $removed >exchanges.csv
 "$old" address import exchanges.csv --list exchanges --out addition.txt --quiet >/dev/null
-for person in alice bob; do as $person policy sign addition.txt --out $person.addition; done
+for person in alice bob; do as "$old" $person policy sign addition.txt --out $person.addition; done
 "$old" address submit addition.txt --statement alice.addition --statement bob.addition >/dev/null
-as alice address remove $removed --yes
+as "$old" alice address remove $removed --yes
 for freeze in first second; do
-  as alice freeze --out $freeze.freeze
+  as "$old" alice freeze --out $freeze.freeze
   "$old" freeze --statement $freeze.freeze >/dev/null
-  for person in alice bob; do as $person unfreeze --out $person.$freeze.unfreeze; done
+  for person in alice bob; do as "$old" $person unfreeze --out $person.$freeze.unfreeze; done
   "$old" unfreeze --statement alice.$freeze.unfreeze --statement bob.$freeze.unfreeze >/dev/null
 done
 
@@ -216,9 +281,15 @@ payer "$old" sol sol-old 1000 & payers+=($!)
 payer "$new" sol sol-new 40000 & payers+=($!)
 payer "$old" eth eth-old 1000 & payers+=($!)
 payer "$new" eth eth-new 40000 & payers+=($!)
-touch begun
-for node in 1 2 3; do patiently 120 signs $node begun; done
+payer "$old" large large-old 1000 & payers+=($!)
+payer "$new" large large-new 40000 & payers+=($!)
+await_signatures 1 2 3
 decisions >decided
+if $has_offline_node; then
+  restart_coordinator "$old"
+  patiently 60 connected 3
+  await_signatures 3
+fi
 say "the old build signs, $(wc -l <paid) payments so far"
 for service in "${services[@]}"; do upgrade "$service"; done
 touch enough
@@ -233,6 +304,9 @@ transaction() { grep -o '"signed_tx":"[0-9a-f]*"' "$1"; }
 while read -r name; do
   "$new" request submit --intent "asked/$name.intent" --wait 10 --json >again || fail "$name is no longer known"
   [ "$(transaction again)" = "$(transaction "asked/$name.json")" ] || fail "$name has two transactions"
+  if [[ $name == large-* ]]; then
+    [ "$(grep -o '"decision":"approve"' again | wc -l)" = 2 ] || fail "$name was signed without both approvals"
+  fi
 done <paid
 say "$(wc -l <paid) payments, each with one transaction"
 

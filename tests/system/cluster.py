@@ -158,7 +158,7 @@ confirmations = 1
         return str(self.operator.run(*derive)["addresses"][0]["address"])
 
     def publish_key(self, party: Party, key: str) -> None:
-        self.public_keys[party.name] = party.run("person", "code", key)["public_key"]
+        self.public_keys[party.name] = party.run("approver", "code", key)["public_key"]
 
     def log_in(self, person: Party) -> None:
         person.run("login", "--cluster", f"{OWN}/cluster.toml", "--signing-key", f"{OWN}/{person.name}.key")

@@ -79,8 +79,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
         lines += [
             f'match = {{ wallet = "{SCRIPTED.name}", kind = "spl_transfer", initiator = "{BACKEND}", to = {to} }}'
         ]
-    if policy.has_budgets:
-        lines += _budgets()
+    lines += _budgets()
     return "\n".join(lines) + "\n"
 
 

@@ -37,9 +37,7 @@ def founded(
     ):
         cluster.found()
         anvil.wait_until_ready()
-        draft = Policy(
-            FOUNDERS, (), limit_coins=30, quota_holders=tuple(cluster.nodes), has_budgets=programs.successor is None
-        )
+        draft = Policy(FOUNDERS, (), limit_coins=30, quota_holders=tuple(cluster.nodes))
         checker = Checker(history, Decisions(draft))
         world = World(cluster, anvil, checker, history, random.Random(seed), transfer_seconds)
         world.unlisted = {chain: world.new_recipient(chain) for chain in Chain}

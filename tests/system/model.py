@@ -77,7 +77,6 @@ class Policy:
     scripted_path: str | None = SCRIPTED.path
     #: Whether the rules of that wallet need strict acknowledgements.
     is_strict: bool = True
-    has_budgets: bool = False
     version: int = 0
     hash: str = ""
 

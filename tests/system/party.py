@@ -113,10 +113,6 @@ class Party:
         """Runs a documented step that may fail until the services have connected."""
         return self._require(arguments, self._repeat(arguments, lambda code: code in (0, USAGE)), ())
 
-    def has_option(self, subcommand: str, option: str) -> bool:
-        """Returns whether the binary knows an option, so that a template also runs on an earlier release."""
-        return option in self._execute(*subcommand.split(), "--help").stdout.split()
-
     def send(self, receiver: "Party", *names: str) -> None:
         """Copies public files into the receiver's folder."""
         for name in names:

@@ -19,7 +19,7 @@ class Programs:
 
     quorate: Path
     node: Path | None
-    #: The binaries that an upgrade installs, if these are an earlier release.
+    #: The binaries that an upgrade installs, if these are the latest release.
     successor: "Programs | None" = None
 
     def command(self, words: Sequence[str]) -> list[str]:

@@ -60,7 +60,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quorate", type=Path, help="the binary to test")
     parser.add_argument("--node", type=Path, metavar="FILE", help="a `quorate-node` binary for the nodes' hosts")
-    parser.add_argument("--old", type=Path, metavar="FILE", help="the earlier `quorate` that the upgrades start from")
+    parser.add_argument("--old", type=Path, metavar="FILE", help="the latest release's `quorate`, to upgrade from")
     parser.add_argument(
         "--template",
         action="append",
@@ -88,7 +88,7 @@ def parse_arguments() -> argparse.Namespace:
         if not (binary.is_file() and os.access(binary, os.X_OK)):
             parser.error(f"{binary} is not an executable; build it with `cargo build`")
     if not arguments.old and UPGRADES.keys() & set(arguments.template or ()):
-        parser.error("an upgrade needs the earlier release; name its binary with --old")
+        parser.error("an upgrade needs the latest release; name its binary with --old")
     if not (arguments.anvil and shutil.which(arguments.anvil)):
         parser.error("anvil was not found; put it on PATH or set QUORATE_ANVIL")
     if not shutil.which("curl"):

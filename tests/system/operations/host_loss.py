@@ -199,7 +199,7 @@ def _enroll_relayers(world: World) -> None:
 def _replace_keys(world: World, *machines: Party) -> None:
     for machine in machines:
         machine.erase(f"{INITIATOR_KEY}*")
-        machine.run("person", "keygen", machine.name, "--machine", "--out", INITIATOR_KEY)
+        machine.run("approver", "keygen", machine.name, "--machine", "--out", INITIATOR_KEY)
         world.cluster.publish_key(machine, INITIATOR_KEY)
     policies.install(world, world.decisions.policy)
     # A total loss would otherwise bring back a policy that names the lost keys.

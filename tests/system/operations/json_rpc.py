@@ -49,7 +49,7 @@ def _endpoint(world: World, upstream: str) -> Iterator[str]:
     backend, address = world.cluster.backend, f"127.0.0.1:{free_port()}"
     token = backend.home / "rpc.token"
     options = ["--wallet", JSON_RPC.name, "--upstream", upstream, "--token-file", token.name, "--listen", address]
-    backend.start("rpc", "serve", *options)
+    backend.start("wallet", "rpc", "serve", *options)
 
     def url() -> str:
         return f"http://{address}/{token.read_text().strip()}"

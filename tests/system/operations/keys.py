@@ -52,8 +52,7 @@ def enroll(world: World) -> int:
     """Adds a node to every party's cluster file and returns its index. Stops all services, which read that file."""
     cluster = world.cluster
     host = cluster.new_party(f"host-{len(cluster.nodes) + len(cluster.lost_nodes) + 1}")
-    policy = ["--policy", world.decisions.policy.hash] if host.has_option("setup node", "--policy") else []
-    code = cluster.request_certificate(host, "node", "--join", *policy)
+    code = cluster.request_certificate(host, "node", "--join", "--policy", world.decisions.policy.hash)
     request = ["--from", f"{host.name}.request", "--code", code]
     index: int = cluster.authority.run("node", "enroll", *request, "--minority-threshold", "--dir", OWN)["index"]
     fingerprint = cluster.fingerprint()
@@ -72,9 +71,10 @@ def _order(world: World, *subcommand: object) -> None:
     first, second = world.quorum()
     order = first.run(*subcommand, "--yes", allow=(WAITING,))
     if order["state"] == "waiting":
-        if order["order"] not in [listed["order"] for listed in second.run("order", "list")["orders"]]:
-            raise Fault("liveness", f"{second.name}'s `quorate order list` omits the key operation that waits")
-        second.run("order", "sign", order["order"], "--yes")
+        waiting = second.run("proposal", "list", "--key-operations")["orders"]
+        if order["order"] not in [listed["order"] for listed in waiting]:
+            raise Fault("liveness", f"{second.name}'s `quorate proposal list` omits the key operation that waits")
+        second.run("proposal", "sign", order["order"], "--key-operation", "--yes")
 
     def has_one_epoch() -> bool:
         nodes = world.cluster.node_status().values()

@@ -3,11 +3,10 @@
 import contextlib
 from collections.abc import Callable, Iterator
 
-from cluster import INITIATOR_KEY
 from history import Fault
 from model import CLOSED_STATES, LARGE_COINS, RELAYED, RELAYED_ON_ANVIL, Payment
 from operations import payments, recovery
-from party import WAITING, Answer, Json, Party
+from party import WAITING, Json, Party
 from waiting import poll, until
 from world import World
 
@@ -112,12 +111,12 @@ def reverted(world: World) -> Iterator[Payment]:
 
 
 def cancel(world: World, payment: Payment) -> None:
-    world.checker.observe_transfer(payment, _ask_as_initiator(world, "transfer", "cancel", payment.request_id))
+    world.checker.observe_transfer(payment, world.cluster.backend.ask("transfer", "cancel", payment.request_id))
 
 
 def request_retry(world: World, payment: Payment) -> str:
     wait_for(world, payment, "is reported as unpaid", lambda status: status["state"] == "unknown")
-    _ask_as_initiator(world, "transfer", "retry", payment.request_id, "--note", "unpaid on the chain")
+    world.cluster.backend.ask("transfer", "retry", payment.request_id, "--note", "unpaid on the chain")
     return str(wait_for(world, payment, "has a retry", lambda status: status["retry_id"])["retry_id"])
 
 
@@ -177,13 +176,3 @@ def wait_for(world: World, payment: Payment, expected: str, condition: Callable[
         found = {key: status[key] for key in ("error", "state", "vouched_by", "detail") if key in status}
         raise Fault("liveness", f"timed out waiting until {payment} {expected}: {found}")
     return status
-
-
-def _ask_as_initiator(world: World, *command: object) -> Answer:
-    backend = world.cluster.backend
-    if backend.has_option("node recover", "--policy"):
-        return backend.ask(*command)
-    # Releases without that subcommand can read a signed transfer only with an operator's certificate.
-    return world.cluster.operator.ask(
-        *command, "--initiator", backend.name, "--initiator-key", backend.home / INITIATOR_KEY
-    )

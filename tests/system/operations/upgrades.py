@@ -1,4 +1,4 @@
-"""The upgrade of a cluster that an earlier release has founded."""
+"""The upgrade of a cluster that the latest release has founded."""
 
 from dataclasses import replace
 
@@ -10,8 +10,10 @@ from world import World
 
 
 def upgrade(world: World) -> None:
-    """Follows docs/guides/upgrades.md under load, and then adds budgets. No accepted transfer needs a repetition."""
+    """Follows docs/guides/upgrades.md under load. No accepted transfer needs a repetition."""
     cluster = world.cluster
+    # The new build must count what the release has charged.
+    budgets.spend(world)
     half_approved, (first, second) = world.new_payment(RELAYED, LARGE_COINS), world.quorum()
     payments.submit(world, half_approved)
     transfers.approve(half_approved, str(half_approved.request_id), first)
@@ -34,7 +36,7 @@ def upgrade(world: World) -> None:
 
         transfers.approve(half_approved, str(half_approved.request_id), second)
         load.wait_until_final(world, half_approved)
-        policies.install(world, replace(world.decisions.policy, has_budgets=True))
+        policies.install(world, replace(world.decisions.policy, limit_coins=world.decisions.policy.limit_coins + 1))
         load.wait_for_payments(world, sent)
 
     for payment in sent:
@@ -42,7 +44,7 @@ def upgrade(world: World) -> None:
     payments.check_receipt(world, sent[0], cluster.backend)
     for _ in range(3):
         budgets.spend(world)
-    # The only backups are those of the earlier release.
+    # The only backups are those of the release.
     recovery.restore_nodes(world, 1)
 
 
