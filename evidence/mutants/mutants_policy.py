@@ -68,7 +68,7 @@ def build(files: dict[str, str], *, workspace: bool) -> str:
     copy = target / "policy-mutants"
     write_copy(copy, [CRATE], files)
     command = ["cargo", "test", f"--manifest-path={copy}/Cargo.toml", f"--target-dir={target}", "--test=mutants"]
-    command += ["--workspace"] if workspace else ["--package=quorate-policy", "--features=opaque,tron"]
+    command += ["--workspace"] if workspace else ["--package=quorate-policy"]
     command += ["--no-run", "--message-format=json-render-diagnostics"]
     cargo = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
     if cargo.returncode != 0:

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_cluster_testkit::cluster::now_ms;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::governance::KeyOperation;
 use quorate_proto::v1;
 use quorate_testkit::wait::Deadline;
@@ -70,7 +71,7 @@ async fn a18_a_poisoned_pair_works_again_after_an_approved_renewal() {
     world.until_connected(3).await;
 
     let mut plan = world.plan(&[world.key("eth").await], &[], 0, &[]);
-    plan.fresh_pairs = true;
+    plan.pair_setups = PairSetups::Fresh;
     let one = World::signed(&KeyOperation::Reshare(plan.clone()), &["erin"]);
     let waiting = world.submit(one).await.expect("is taken");
     assert_eq!(waiting.state, "waiting", "{waiting:?}");

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::governance::KeyOperation;
 use quorate_proto::v1::{self, FailureCode};
 
@@ -104,7 +105,7 @@ async fn a_key_operation_waits_only_for_its_quorum() {
     assert_eq!(failure(&unknown_party).code(), FailureCode::NotAuthorised);
     // Different content under the same id is a different operation.
     let mut twin = plan.clone();
-    twin.fresh_pairs = true;
+    twin.pair_setups = PairSetups::Fresh;
     let twin = world
         .submit(World::signed(&KeyOperation::Reshare(twin), &["frank"]))
         .await
@@ -286,7 +287,7 @@ async fn many_keys_of_one_committee_renew_their_pair_setups_once() {
     world.until("k0", "all hold it", |key| held_by(key) == [1, 2, 3]).await;
     let before = generations(&world.nodes().await);
     let mut plan = world.plan(&keys, &[], 0, &[]);
-    plan.fresh_pairs = true;
+    plan.pair_setups = PairSetups::Fresh;
     let end = world.done(plan).await;
     assert_eq!((end.total, end.finished, end.failed), (4, 4, 0));
     for (number, made) in keys.iter().enumerate() {

@@ -8,6 +8,7 @@ use quorate_cluster_testkit::cluster::{
     CLUSTER, SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, reserve_port,
 };
 use quorate_cluster_testkit::people::{common, sign_statement, signed_policy};
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
 use quorate_policy::{
@@ -330,7 +331,7 @@ impl World {
             members: members.iter().copied().collect(),
             threshold,
             dealers: dealers.iter().copied().collect(),
-            fresh_pairs: false,
+            pair_setups: PairSetups::Kept,
         };
         draft.plan(&self.roster()).expect("a plan")
     }

@@ -4,7 +4,7 @@
 //! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.
 //!
 //! A *family* is a group of chains with one transaction format. A *kind* is the name by which rules
-//! match an effect, such as `erc20_transfer`; the *released* kinds are those that every build has.
+//! match an effect, such as `erc20_transfer`; the *basic* kinds are those that every build has.
 //! An *opaque* message is signed without being decoded.
 
 pub mod address;
@@ -143,13 +143,13 @@ pub fn token_at(address: Address) -> Option<Asset> {
     }
 }
 
-/// Returns the released kind that a kind acts like, which for a released kind is itself.
+/// Returns the basic kind that a kind acts like, which for a basic kind is itself.
 #[must_use]
 pub const fn kind_class(kind: Kind) -> Kind {
     kind.class()
 }
 
-/// Returns every transfer kind of this build, the released ones first.
+/// Returns every transfer kind of this build, the basic ones first.
 pub fn all_kinds() -> impl Iterator<Item = Kind> {
     Kind::all()
 }

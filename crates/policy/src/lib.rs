@@ -13,13 +13,11 @@
 //! | [`amount`] | integer amounts in base units |
 //! | [`approval`] | an approver's vote on one intent |
 //! | [`bitcoin`] | the Bitcoin decoder |
-//! | [`bookings`] | a node's quota reservations for shared limits |
 //! | [`chain`] | chains, addresses, assets, transfer kinds |
 //! | [`cluster`] | the cluster file: nodes, coordinator and first governors |
 //! | [`codec`] | strict, bounded binary encoding |
 //! | [`conflict`] | conflict keys: the nonces and outputs that a transaction consumes |
 //! | [`credential`] | the public keys of people and machines |
-//! | [`descriptor`] | output descriptors of Bitcoin wallets |
 //! | [`digest`] | tagged hashes |
 //! | [`division`] | the split of a request among quota holders |
 //! | [`document`] | the strict parser of policy documents |
@@ -29,12 +27,10 @@
 //! | [`governance`] | policy changes, freeze and unfreeze |
 //! | [`id`] | identifiers of people, machines, wallets, rules and groups |
 //! | [`intent`] | an initiator's signing request |
-//! | [`keepers`] | the history of quota holders |
 //! | [`ledger`] | spending by scope and window |
+//! | [`limit_counter`], [`quota_share`], [`quota_holders`], [`reservations`] | rolling limits and their division among nodes |
 //! | [`lint`] | warnings about a valid document |
 //! | [`message`] | signed messages and typed data |
-//! | [`meter`] | limit counters |
-//! | [`part`] | quota shares: exact fractions of amounts |
 //! | [`passkey`] | WebAuthn credentials and assertions |
 //! | [`reading`] | transaction summaries that nodes sign (clear signing) |
 //! | [`records`] | the replicated set of governance records |
@@ -49,7 +45,7 @@
 //!
 //! # Layers
 //!
-//! The modules above are re-exports. The source has five layers, and each imports only those
+//! The table omits modules that only this workspace needs. The source has five layers, and each imports only those
 //! before it in this table. `tests/decisions/layers.rs` checks that.
 //!
 //! | folder in `src/` | contents |
@@ -61,11 +57,11 @@
 //! | `tools/` | lint, comparison, drafts, HTTP tokens and other code that no node runs |
 //!
 //! The modules of a layer form no cycle, except in `chains/`: a chain or an address is parsed
-//! through the registry of the families that use it. `api/` and `internal.rs` only re-export.
+//! through the registry of the families that use it. `chain.rs` and `transaction.rs` only re-export.
 //!
 //! The packaged node is built with `--cfg quorate_node_only`. That leaves out `tools/`, and the
 //! modules of other layers that only other programs run. Those stay beside the types whose private
-//! fields or released paths they need.
+//! fields they need.
 //!
 //! # Where to find a rule
 //!
@@ -96,7 +92,7 @@
 //! | block lists; addresses in unknown data | `evaluate/blocked.rs`; `evaluate/mentions.rs` |
 //! | risk gate answers | `gate.rs`, `evaluate/gate.rs` |
 //! | passkey transfers and stake merges | `transfers/initiation.rs`, `evaluate/explicit.rs` |
-//! | what older builds allowed | `document/semantics.rs` |
+//! | the meanings and summaries of earlier releases | `document/legacy.rs`; `reading/legacy.rs` |
 //! | wrapped coins; a transaction's own expiration | `evaluate/wrapped.rs`; `evaluate/validity.rs` |
 //! | counting approvals; batch approvals | `statement.rs`, `evaluate/votes.rs`; `statement/batch.rs` |
 //! | address lists; their entries and index | `document/address_list.rs`; `document/address_book/` |

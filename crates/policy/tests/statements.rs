@@ -5,6 +5,7 @@
 
 use ed25519_dalek::SigningKey;
 use proptest::prelude::*;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::approval::{Approval, Decision, Mismatch, display_digest, summary_lines};
 use quorate_policy::chain::Address;
 use quorate_policy::codec::CodecError;
@@ -96,7 +97,7 @@ fn plan() -> Plan {
         dealers: vec![1, 3],
         members: vec![seat(1, 1), seat(2, 3), seat(3, 4)],
         new_threshold: 3,
-        fresh_pairs: true,
+        pair_setups: PairSetups::Fresh,
     }
 }
 

@@ -31,7 +31,7 @@ pub fn cli_files() -> Seeds {
     let mut export = v1::Records::default();
     let records = [
         GovernanceRecord::Policy(signed),
-        GovernanceRecord::Order(vec![freeze.expect("a freeze")]),
+        GovernanceRecord::Action(vec![freeze.expect("a freeze")]),
     ];
     export.records.extend(records.iter().map(v1::Record::from));
     let mut state = ClusterState::default();

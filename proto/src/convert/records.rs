@@ -32,7 +32,7 @@ impl From<&GovernanceRecord> for v1::Record {
     fn from(record: &GovernanceRecord) -> Self {
         let (document, statements) = match record {
             GovernanceRecord::Policy(signed) => (signed.document.clone(), &signed.signatures),
-            GovernanceRecord::Order(statements) => (Vec::new(), statements),
+            GovernanceRecord::Action(statements) => (Vec::new(), statements),
         };
         let statements = statements.iter().map(|statement| statement.encode().into());
         Self { document: document.into(), statements: statements.collect() }

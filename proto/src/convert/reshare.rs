@@ -13,6 +13,7 @@
 mod draft;
 
 use prost::bytes::Bytes;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::{
     Misuse,
     id::{Attempt, Epoch, NodeId, PartyIndex, RequestId, SharingId},
@@ -233,7 +234,7 @@ pub fn ordered(
         threshold: plan.new_threshold,
         attempt: Attempt(attempt),
         // Only the plan's first key renews the pair setups.
-        fresh_pairs: plan.fresh_pairs && position == 0,
+        fresh_pairs: plan.pair_setups != PairSetups::Kept && position == 0,
         request_id: RequestId::from_bytes(plan.request),
     })?)
 }

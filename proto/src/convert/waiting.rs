@@ -59,7 +59,7 @@ impl WaitingChange {
             })
         };
         let statements = records.into_iter().flat_map(|record| match record {
-            GovernanceRecord::Order(statements) => statements.as_slice(),
+            GovernanceRecord::Action(statements) => statements.as_slice(),
             GovernanceRecord::Policy(_) => &[],
         });
 

@@ -129,7 +129,7 @@ impl GovernanceService {
             .iter()
             .map(|bytes| SignedStatement::decode(bytes).map_err(NodeRefusal::malformed));
         let statements: Vec<_> = statements.collect::<Result<_, _>>()?;
-        let record = GovernanceRecord::order(statements).ok_or_else(|| {
+        let record = GovernanceRecord::action(statements).ok_or_else(|| {
             NodeRefusal::malformed(
                 "an order is one freeze, one suspension, or the unfreezes of a quorum",
             )

@@ -131,8 +131,7 @@ impl Governance {
             // This version supersedes earlier ones that were still pending.
             holders.retain(|(from, _)| *from <= accepted.witnessed_time());
             let from = accepted.to_witnessed(WallTime::from_ms(version.effective_ms));
-            // `keepers` is the released name of the quota holders.
-            holders.push((from, version.keepers.clone()));
+            holders.push((from, version.quota_holders.clone()));
         }
         holders
     }
@@ -312,7 +311,7 @@ fn record_refused(error: &RecordError) -> NodeRefusal {
             FailureCode::NotYet,
             "retry once this node has been running for the policy's full delay",
         ),
-        RecordError::Freeze(_) | RecordError::Order(_) | RecordError::UnknownCredential { .. } => (
+        RecordError::Freeze(_) | RecordError::KeyOperation(_) | RecordError::UnknownCredential { .. } => (
             FailureCode::NotAuthorised,
             "one person of a freeze group stops or suspends, a quorum of the unfreeze clause resumes",
         ),

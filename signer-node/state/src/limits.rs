@@ -5,8 +5,8 @@
 //! share* of a payment from its own part, so no node needs another's ledger. A node has no quota in
 //! a window whose spending it does not fully know.
 //!
-//! The wire types keep their released names: `Meter` is a limit counter, `Part` a quota share, and
-//! `RoomQuery` asks for the usage that `Booked` reports.
+//! On the wire, `Meter` is a limit counter, `Part` a quota share, and
+//! `QuotaQuery` asks for the usage that `Reservations` reports.
 
 pub(crate) mod holders;
 pub mod ledger;

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::reshare::Request;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::{Reshare, Retire, Retirement, SignedStatement, Statement};
 use quorate_proto::convert::reshare::{Draft, key_ref, ordered};
 use quorate_proto::v1::{
@@ -79,7 +80,10 @@ impl Cluster {
             dealers: numbers(&wish.dealers),
             fresh_pairs: wish.fresh,
         };
-        let plan = draft.plan(&self.roster).unwrap();
+        let mut plan = draft.plan(&self.roster).unwrap();
+        if wish.fresh && request == PairSetups::renewed_request(request) {
+            plan.pair_setups = PairSetups::Renewed;
+        }
         let sign = |person: &str| {
             let statement =
                 Statement::Reshare(Reshare { common: self.common(person, 9), plan: plan.clone() });

@@ -2,7 +2,7 @@
 
 use quorate_coordinator_store::{
     state::State,
-    store::lists::{Page, Place, Query},
+    store::lists::{Page, ListCursor, Query},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 
@@ -39,7 +39,7 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
     }
 
     let after = (!query.page.is_empty()).then(|| {
-        Place::from_bytes(&query.page).ok_or_else(|| {
+        ListCursor::from_bytes(&query.page).ok_or_else(|| {
             malformed("page is not a valid page token", "send `next_page` unchanged")
         })
     });

@@ -16,7 +16,7 @@ pub struct Query {
     /// Only requests submitted before this time, Unix milliseconds.
     pub until_ms: u64,
     /// Only requests after this cursor.
-    pub after: Option<Place>,
+    pub after: Option<ListCursor>,
     /// Maximum number of requests.
     pub limit: u32,
     /// Maximum total size in bytes. The first request is included whatever its size, so that paging
@@ -41,14 +41,14 @@ impl Default for Query {
 
 /// A cursor into the list of all requests. It stays valid as requests are added and removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct ListCursor {
     /// Submission time of the request, Unix milliseconds.
     pub created_ms: u64,
     /// Its row number, which orders requests with the same time.
     pub number: u64,
 }
 
-impl Place {
+impl ListCursor {
     /// Encodes the cursor for callers, in 16 bytes.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 16] {
@@ -56,7 +56,7 @@ impl Place {
         both.to_be_bytes()
     }
 
-    /// Decodes the output of [`Place::to_bytes`]; `None` for any other length.
+    /// Decodes the output of [`ListCursor::to_bytes`]; `None` for any other length.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (created_ms, number) = bytes.split_first_chunk::<8>()?;
@@ -73,7 +73,7 @@ pub struct Page {
     /// The statuses of the requests.
     pub requests: Vec<v1::RequestStatus>,
     /// The cursor for the next page; `None` on the last page.
-    pub next: Option<Place>,
+    pub next: Option<ListCursor>,
 }
 
 #[cfg(test)]
@@ -82,11 +82,11 @@ mod tests {
 
     #[test]
     fn a_cursor_is_exactly_sixteen_bytes() {
-        let place = Place { created_ms: 1, number: 258 };
+        let place = ListCursor { created_ms: 1, number: 258 };
         let bytes = [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 2];
         assert_eq!(place.to_bytes(), bytes);
-        assert_eq!(Place::from_bytes(&bytes), Some(place));
-        assert_eq!(Place::from_bytes(&bytes[1..]), None);
-        assert_eq!(Place::from_bytes(&[0; 17]), None);
+        assert_eq!(ListCursor::from_bytes(&bytes), Some(place));
+        assert_eq!(ListCursor::from_bytes(&bytes[1..]), None);
+        assert_eq!(ListCursor::from_bytes(&[0; 17]), None);
     }
 }

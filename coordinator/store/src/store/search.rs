@@ -13,7 +13,7 @@ use quorate_policy::{
     transaction::WalletKeys,
 };
 
-use super::{Record, RequestId, lists::Place};
+use super::{Record, RequestId, lists::ListCursor};
 use crate::state::State;
 
 pub(super) mod terms;
@@ -57,7 +57,7 @@ pub struct Search {
     /// Maximum amount, in base units.
     pub max_amount: Option<Amount>,
     /// After this cursor.
-    pub after: Option<Place>,
+    pub after: Option<ListCursor>,
     /// Page size, capped at [`MAX_LIMIT`]; 0 means 100.
     pub limit: u32,
     /// Lists each payment once, under its primary version, instead of listing every request.
@@ -117,13 +117,13 @@ pub struct Found {
     /// Newest first.
     pub payments: Vec<Payment>,
     /// The cursor for the next page. Only its absence means that there are no more results.
-    pub next: Option<Place>,
+    pub next: Option<ListCursor>,
     /// Whether the page ended at its work limit or at the end of the indexed range. It may then be
     /// short or empty.
     pub partial: bool,
     /// The position of each payment in the list, for merging it with another.
     #[doc(hidden)]
-    pub places: Vec<Place>,
+    pub places: Vec<ListCursor>,
 }
 
 /// A request as listed in search results.

@@ -1,6 +1,6 @@
 //! Requests that share a nonce or an outpoint, of which the chain confirms at most one.
 
-use super::{RequestId, lists::Place};
+use super::{RequestId, lists::ListCursor};
 use crate::state::State;
 
 /// Whether a signature exists for a request, ordered from least to most certain.
@@ -51,7 +51,7 @@ pub struct ConflictingRequest {
     /// Digest of the intent.
     pub id: RequestId,
     /// Position in the order of submission.
-    pub place: Place,
+    pub place: ListCursor,
     /// Whether it is signed.
     pub signature: SignatureStatus,
 }

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use quorate_coordinator_engine::api::books::RowPosition;
-use quorate_coordinator_store::store::lists::Place;
+use quorate_coordinator_store::store::lists::ListCursor;
 
 use super::timeline;
 
@@ -23,7 +23,7 @@ impl ListPosition {
     }
 
     #[must_use]
-    pub const fn among_requests(self) -> Place {
+    pub const fn among_requests(self) -> ListCursor {
         self.0.among_requests()
     }
 
@@ -33,8 +33,8 @@ impl ListPosition {
     }
 }
 
-impl From<Place> for ListPosition {
-    fn from(place: Place) -> Self {
+impl From<ListCursor> for ListPosition {
+    fn from(place: ListCursor) -> Self {
         Self(place.into())
     }
 }

@@ -1,8 +1,5 @@
-//! Families that are added through a cargo feature.
-//!
-//! The released enums are exhaustive, so a default build cannot give them new variants. With the
-//! feature `extension-chains` they become non-exhaustive and gain one last variant, `Extension`,
-//! which all further families share.
+//! The families beyond Bitcoin, Ethereum and Solana, which share the variant `Extension` of each
+//! enum. A new family therefore needs no change outside its folder.
 //!
 //! A *family* is a group of chains with one transaction format, such as Tron's networks. The enums
 //! concerned include `Chain`, `Family` and `Address`.

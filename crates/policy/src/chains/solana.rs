@@ -150,7 +150,7 @@ pub struct Transaction {
 /// bytes are signed, so no second parser is involved (attack A100 in `docs/internals/attacks.md`).
 ///
 /// # Errors
-/// [`Refusal`], the first reason found.
+/// [`SolanaRefusal`], the first reason found.
 pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, SolanaRefusal> {
     let version = match raw.first() {
         Some(&v1::PREFIX) => return Err(SolanaRefusal::UnknownVersion { version: 1 }),
@@ -234,7 +234,7 @@ pub fn assemble(raw: &[u8], signature: &[u8; 64]) -> Vec<u8> {
 /// filled with zeros, as in Solana's own libraries.
 ///
 /// # Errors
-/// [`Refusal`] if the bytes are not a message that the wallet signs.
+/// [`SolanaRefusal`] if the bytes are not a message that the wallet signs.
 pub fn assemble_for(
     raw: &[u8],
     wallet: &[u8; 32],

@@ -5,7 +5,7 @@
 //!
 //! A family is a group of chains with one transaction format, and the rest of the crate reaches
 //! their decoder and addresses through it. Tron is an *extension* family: a cargo feature adds it,
-//! and `ID` identifies it inside the `Extension` variants of the released enums.
+//! and `ID` identifies it inside the `Extension` variants of the enums.
 
 mod address;
 mod attempt;

@@ -1,7 +1,6 @@
-//! The released types that identify chains, addresses, assets and transfer kinds.
+//! The types that identify chains, addresses, assets and transfer kinds.
 //!
-//! A *transfer* here is one effect that rules match and limits count. *Released* types are part of
-//! the published API, so their enums gain variants only through the feature `extension-chains`.
+//! A *transfer* here is one effect that rules match and limits count.
 
 mod address;
 mod base58;
@@ -236,13 +235,13 @@ impl Kind {
         }
     }
 
-    /// Returns every kind of this build, the released ones first.
+    /// Returns every kind of this build, the basic ones first.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let kinds = families().flat_map(|family| family.info().kinds).copied();
         Self::ALL.into_iter().chain(kinds.filter(|kind| !Self::ALL.contains(kind)))
     }
 
-    /// Returns the released kind that this one acts like, which for a released kind is itself.
+    /// Returns the basic kind that this one acts like, which for a basic kind is itself.
     pub(crate) const fn class(self) -> Self {
         if let Self::Extension(kind) = self {
             return kind.class();

@@ -113,9 +113,6 @@ pub enum FreezeError {
         /// The submitted signatures that do not count, each with the reason.
         ignored: Vec<String>,
     },
-    /// The same statement was already applied.
-    #[error("this freeze was already applied; sign a new one")]
-    Replayed,
     /// The signature is invalid.
     #[error(transparent)]
     Signature(#[from] SignatureError),
@@ -139,12 +136,6 @@ pub enum FreezeError {
     /// The statement is for another cluster.
     #[error("the statement is for another cluster")]
     WrongCluster,
-    /// The statement is of another kind.
-    #[error("wrong kind of statement; expected {expected}")]
-    WrongKind {
-        /// The expected kind: `freeze` or `unfreeze`.
-        expected: &'static str,
-    },
 }
 
 /// Formats the signatures that do not count as the suffix of an error message.

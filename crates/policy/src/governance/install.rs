@@ -180,9 +180,9 @@ fn verify_successor(
 ///
 /// # Errors
 /// [`GovernanceError::Document`].
-pub fn check_keepers(document: &Document, cluster: &ClusterFile) -> Result<(), GovernanceError> {
+pub fn check_quota_holders(document: &Document, cluster: &ClusterFile) -> Result<(), GovernanceError> {
     document.check_retired_exist(cluster)?;
-    let Some(holders) = document.keepers() else {
+    let Some(holders) = document.quota_holders() else {
         return Ok(());
     };
 

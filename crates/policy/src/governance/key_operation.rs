@@ -33,7 +33,7 @@ pub const MAX_STATEMENTS: usize = 64;
 
 /// A scheduled refresh may use attempts 1 to this number; higher ones need a signed authorisation.
 /// Without a limit, a proposer could exhaust all attempt numbers.
-pub const STANDING_ATTEMPTS: u32 = 64;
+pub const SCHEDULED_ATTEMPTS: u32 = 64;
 
 /// The time by which a scheduled refresh may be early, in milliseconds, capped at a tenth of the
 /// interval. Clocks differ, and nodes learn of an activation at different times.
@@ -231,7 +231,7 @@ pub fn refresh_every(document: &Document, key: &[u8; 32]) -> Option<Period> {
 pub enum ScheduledRefreshError {
     /// The attempts reserved for scheduled refreshes are exhausted.
     #[error(
-        "attempt {attempt} is above {STANDING_ATTEMPTS}; further attempts need a signed authorisation"
+        "attempt {attempt} is above {SCHEDULED_ATTEMPTS}; further attempts need a signed authorisation"
     )]
     Attempts {
         /// The requested attempt.
@@ -254,7 +254,7 @@ pub enum ScheduledRefreshError {
 ///
 /// # Errors
 /// [`NotDue`](super::NotDue).
-pub fn standing_refresh(
+pub fn scheduled_refresh(
     document: &Document,
     key: &[u8; 32],
     attempt: u32,
@@ -262,7 +262,7 @@ pub fn standing_refresh(
     now_ms: u64,
 ) -> Result<(), ScheduledRefreshError> {
     let every = refresh_every(document, key).ok_or(ScheduledRefreshError::NoInterval)?;
-    if attempt > STANDING_ATTEMPTS {
+    if attempt > SCHEDULED_ATTEMPTS {
         return Err(ScheduledRefreshError::Attempts { attempt });
     }
 

@@ -36,21 +36,21 @@ use crate::rules::document::address_book::record::RecordKind;
 use crate::rules::document::restriction::Restriction;
 use crate::rules::statement::{SignedStatement, Statement, StatementKind, signed_hash};
 
-/// A governance record. It is well-formed; a [`Book`](crate::records::RecordSet) checks its signatures.
+/// A governance record. It is well-formed; a [`RecordSet`](crate::records::RecordSet) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GovernanceRecord {
     /// A policy document, a [restriction](crate::document::restriction) of the policy, or an
     /// addition to or removal from an address list.
     Policy(SignedDocument),
-    /// The statements of one governance action; see [`Self::order`].
-    Order(Vec<SignedStatement>),
+    /// The statements of one governance action; see [`Self::action`].
+    Action(Vec<SignedStatement>),
 }
 
 impl GovernanceRecord {
     /// Creates a governance action: one freeze, one suspension, or a quorum's statements that all
     /// unfreeze or all retire the same key. Returns `None` for anything else.
     #[must_use]
-    pub fn order(statements: Vec<SignedStatement>) -> Option<Self> {
+    pub fn action(statements: Vec<SignedStatement>) -> Option<Self> {
         let first = statements.first()?.statement().clone();
         let is_alone = statements.len() == 1;
         let belongs = |signed: &SignedStatement| match (&first, signed.statement()) {
@@ -61,7 +61,7 @@ impl GovernanceRecord {
             _ => false,
         };
         let fits = statements.len() <= MAX_SIGNATURES && statements.iter().all(belongs);
-        fits.then_some(Self::Order(statements))
+        fits.then_some(Self::Action(statements))
     }
 
     /// Splits a stored row into governance actions. Earlier builds stored several freezes in one
@@ -70,9 +70,9 @@ impl GovernanceRecord {
     pub fn stored(mut statements: Vec<SignedStatement>) -> Vec<Self> {
         let kind = statements.first().map(|first| first.statement().kind());
         statements.retain(|signed| Some(signed.statement().kind()) == kind);
-        match Self::order(statements.clone()) {
+        match Self::action(statements.clone()) {
             Some(order) => vec![order],
-            None => statements.into_iter().filter_map(|signed| Self::order(vec![signed])).collect(),
+            None => statements.into_iter().filter_map(|signed| Self::action(vec![signed])).collect(),
         }
     }
 
@@ -81,7 +81,7 @@ impl GovernanceRecord {
     pub fn id(&self) -> RecordId {
         match self {
             Self::Policy(signed) => RecordId::of_text(&signed.document),
-            Self::Order(statements) => {
+            Self::Action(statements) => {
                 let bodies = statements.iter().map(|signed| signed_hash(signed.body()));
                 let mut bodies: Vec<[u8; 32]> = bodies.collect();
                 bodies.sort_unstable();
@@ -95,7 +95,7 @@ impl GovernanceRecord {
     pub fn kind(&self) -> StatementKind {
         match self {
             Self::Policy(_) => StatementKind::Policy,
-            Self::Order(statements) => {
+            Self::Action(statements) => {
                 statements.first().map_or(StatementKind::Unfreeze, |first| first.statement().kind())
             }
         }
@@ -106,7 +106,7 @@ impl GovernanceRecord {
     pub fn restriction(&self) -> Option<&SignedDocument> {
         match self {
             Self::Policy(signed) if Restriction::is_one(&signed.document) => Some(signed),
-            Self::Policy(_) | Self::Order(_) => None,
+            Self::Policy(_) | Self::Action(_) => None,
         }
     }
 
@@ -115,7 +115,7 @@ impl GovernanceRecord {
     pub fn address_kind(&self) -> Option<RecordKind> {
         match self {
             Self::Policy(signed) => RecordKind::of(&signed.document),
-            Self::Order(_) => None,
+            Self::Action(_) => None,
         }
     }
 
@@ -128,14 +128,14 @@ impl GovernanceRecord {
             {
                 Some(signed)
             }
-            Self::Policy(_) | Self::Order(_) => None,
+            Self::Policy(_) | Self::Action(_) => None,
         }
     }
 
     /// Its signed statements.
     #[must_use]
     pub fn statements(&self) -> &[SignedStatement] {
-        let (Self::Policy(SignedDocument { signatures, .. }) | Self::Order(signatures)) = self;
+        let (Self::Policy(SignedDocument { signatures, .. }) | Self::Action(signatures)) = self;
         signatures
     }
 

@@ -279,7 +279,7 @@ impl Document {
 
     /// The indices of the quota holders for windowed limits; `None` means all nodes of the cluster.
     #[must_use]
-    pub const fn keepers(&self) -> Option<&BTreeSet<u16>> {
+    pub const fn quota_holders(&self) -> Option<&BTreeSet<u16>> {
         self.ledger.quota_holders.as_ref()
     }
 

@@ -11,7 +11,7 @@
 //! *default share* for each scope, and an *explicit share* for each counter on which it differs.
 //!
 //! Requests that spend the same nonce or coins form a *conflict set*, which counts once because the
-//! chain accepts at most one of them. The released methods call the id of that set `version`.
+//! chain accepts at most one of them. The methods call the id of that set `version`.
 //!
 //! A *share* is this node's fraction of a request's amount, not a key share. Times are milliseconds
 //! on the caller's clock.

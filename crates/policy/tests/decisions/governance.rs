@@ -564,7 +564,7 @@ fn act(
     statements: &[SignedStatement],
     now_ms: u64,
 ) -> Result<RecordSet, FreezeError> {
-    let action = GovernanceRecord::order(statements.to_vec()).unwrap();
+    let action = GovernanceRecord::action(statements.to_vec()).unwrap();
     book.with(action, Moment::of_wall(now_ms)).map_err(|error| match error {
         RecordError::Freeze(error) => error,
         other => panic!("{other}"),

@@ -10,7 +10,7 @@ use quorate_testkit::sources::{SourceFile, is_within, read_crate};
 
 static FILES: LazyLock<Vec<SourceFile>> = LazyLock::new(|| read_crate(env!("CARGO_MANIFEST_DIR")));
 
-/// The layers whose modules are components of their own. `chains` is one component: the released
+/// The layers whose modules are components of their own. `chains` is one component:
 /// `Chain` and `Address` parse through the registry, whose families use them in turn.
 const DIVIDED_LAYERS: [&str; 4] = ["base", "rules", "governance", "tools"];
 
@@ -47,7 +47,7 @@ fn types_with_methods(file: &SourceFile) -> Vec<&str> {
 
 #[test]
 fn each_layer_imports_only_lower_layers() {
-    let layers = ["base", "chains", "rules", "governance", "tools", "api internal"];
+    let layers = ["base", "chains", "rules", "governance", "tools", "chain transaction"];
     ImportGraph::of_children(&FILES, "").assert_layers(&layers);
 }
 

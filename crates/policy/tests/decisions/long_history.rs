@@ -18,7 +18,7 @@ const VERSIONS: u64 = 1_027;
 const LATER: u64 = NOW + HOUR;
 
 fn action(statement: quorate_policy::statement::SignedStatement) -> GovernanceRecord {
-    GovernanceRecord::order(vec![statement]).unwrap()
+    GovernanceRecord::action(vec![statement]).unwrap()
 }
 
 /// The versions in order, and a book that also has 9,000 unfreezes. Those are copies of one accepted
@@ -37,7 +37,7 @@ static SOURCE: LazyLock<(Vec<GovernanceRecord>, RecordSet)> = LazyLock::new(|| {
         versions.push(version);
     }
     let lift =
-        GovernanceRecord::order(["erin", "frank"].map(|it| unfreeze(it, NOW + 2_000)).into())
+        GovernanceRecord::action(["erin", "frank"].map(|it| unfreeze(it, NOW + 2_000)).into())
             .unwrap();
     let lifted = book.with(action(freeze("erin", "laptop", NOW)), at(NOW)).unwrap();
     let lifted = lifted.with(lift.clone(), at(NOW + 2_000)).unwrap();

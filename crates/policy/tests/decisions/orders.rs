@@ -2,8 +2,8 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
-    KeyOperation, KeyOperationError, STANDING_ATTEMPTS, ScheduledRefreshError, authorise, classify,
-    refresh_every, standing_refresh,
+    KeyOperation, KeyOperationError, SCHEDULED_ATTEMPTS, ScheduledRefreshError, authorise, classify,
+    refresh_every, scheduled_refresh,
 };
 use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::reshare::{LAST_ATTEMPT, ReshareKey};
@@ -27,7 +27,7 @@ fn refresh() -> Plan {
         threshold: 2,
         dealers: vec![1, 2, 3],
         new_threshold: 2,
-        fresh_pairs: false,
+        pair_setups: PairSetups::Kept,
     }
 }
 
@@ -36,7 +36,7 @@ fn reshare() -> Plan {
         dealers: vec![1, 3],
         members: vec![seat(1, 1), seat(2, 3), seat(3, 4)],
         new_threshold: 3,
-        fresh_pairs: true,
+        pair_setups: PairSetups::Fresh,
         ..refresh()
     }
 }
@@ -107,7 +107,7 @@ fn a_reshare_statement_has_fields_and_a_description() {
 
 #[test]
 fn a_renewal_that_lifts_no_ban_has_one_text() {
-    let plan = Plan { request: PairSetups::renewed_request([8; 32]), ..reshare() };
+    let plan = Plan { request: PairSetups::renewed_request([8; 32]), pair_setups: PairSetups::Renewed, ..reshare() };
     let matter = KeyOperation::Reshare(plan);
     let good = text(&matter);
     assert_eq!(KeyOperation::of(&Statement::parse(good.as_bytes()).unwrap()), Some(matter));
@@ -275,18 +275,18 @@ fn a_scheduled_refresh_follows_its_interval_and_has_limited_attempts() {
     let key = *with(&wallet()).wallets().values().next().map(|wallet| &wallet.key_id).unwrap();
     assert_eq!(refresh_every(&with(&wallet()), &key), None);
     assert_eq!(
-        standing_refresh(&with(&wallet()), &key, 1, 0, NOW),
+        scheduled_refresh(&with(&wallet()), &key, 1, 0, NOW),
         Err(ScheduledRefreshError::NoInterval)
     );
     let daily = with(&every("1d"));
     let day = 86_400_000;
     assert_eq!(refresh_every(&daily, &key).map(|period| period.as_ms()), Some(day));
     assert_eq!(refresh_every(&daily, &[1; 32]), None);
-    let at = |now_ms| standing_refresh(&daily, &key, 1, NOW, now_ms);
+    let at = |now_ms| scheduled_refresh(&daily, &key, 1, NOW, now_ms);
     assert_eq!(at(NOW), Err(ScheduledRefreshError::TooEarly { due_ms: NOW + day }));
     assert!(at(NOW + day - 5 * 60_000 - 1).is_err() && at(NOW + day - 5 * 60_000).is_ok());
-    let hard = standing_refresh(&daily, &key, STANDING_ATTEMPTS + 1, NOW, NOW + day);
-    assert_eq!(hard, Err(ScheduledRefreshError::Attempts { attempt: STANDING_ATTEMPTS + 1 }));
+    let hard = scheduled_refresh(&daily, &key, SCHEDULED_ATTEMPTS + 1, NOW, NOW + day);
+    assert_eq!(hard, Err(ScheduledRefreshError::Attempts { attempt: SCHEDULED_ATTEMPTS + 1 }));
     let zero = document_of(1, None, &[GOVERNANCE, &people(), &every("0s"), RULE]);
     assert!(quorate_policy::document::Document::parse(zero.as_bytes()).is_err());
     assert_eq!(classify(&with(&wallet()), &daily).loosened.len(), 1);

@@ -107,7 +107,7 @@ fn suspend(book: &RecordSet, holder: &str, credential: &str) -> RecordSet {
         holder: holder.to_owned(),
         suspended: credential.to_owned(),
     });
-    book.with(GovernanceRecord::Order(vec![touch(&order, SYNCED)]), Moment::of_wall(NOW)).unwrap()
+    book.with(GovernanceRecord::Action(vec![touch(&order, SYNCED)]), Moment::of_wall(NOW)).unwrap()
 }
 
 #[track_caller]
@@ -277,14 +277,14 @@ fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
 
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let mut book = book(&text)
-        .with(GovernanceRecord::Order(vec![touch(&stop, SYNCED)]), Moment::of_wall(NOW))
+        .with(GovernanceRecord::Action(vec![touch(&stop, SYNCED)]), Moment::of_wall(NOW))
         .unwrap();
     let soon = Moment::of_wall(NOW + MINUTE);
     let resume =
         |name| Statement::Unfreeze(Unfreeze { common: common(name, "passkey", soon.wall_ms) });
     let records = |flags| {
         [
-            GovernanceRecord::Order(GOVERNORS.map(|name| touch(&resume(name), flags)).into()),
+            GovernanceRecord::Action(GOVERNORS.map(|name| touch(&resume(name), flags)).into()),
             GovernanceRecord::Policy(consented(&successor(&text), flags)),
         ]
     };
@@ -449,7 +449,7 @@ fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them(
 
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let strict = self::book(&self::text(&group("security", NO_PASSKEYS)));
-    strict.with(GovernanceRecord::Order(vec![touch(&stop, BOUND)]), now).unwrap();
+    strict.with(GovernanceRecord::Action(vec![touch(&stop, BOUND)]), now).unwrap();
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn second(max: u64, names: &[&str], at_ms: u64) -> GovernanceRecord {
 }
 
 fn order(statements: Vec<SignedStatement>) -> GovernanceRecord {
-    GovernanceRecord::order(statements).unwrap()
+    GovernanceRecord::action(statements).unwrap()
 }
 
 fn resume(at_ms: u64) -> GovernanceRecord {
@@ -300,13 +300,13 @@ fn suspensions_cannot_make_a_quorum_unreachable() {
 #[test]
 fn a_record_holds_exactly_one_governance_action() {
     let pair = vec![freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW)];
-    assert_eq!(GovernanceRecord::order(pair), None);
-    assert_eq!(GovernanceRecord::order(Vec::new()), None);
+    assert_eq!(GovernanceRecord::action(pair), None);
+    assert_eq!(GovernanceRecord::action(Vec::new()), None);
     assert_eq!(
-        GovernanceRecord::order(vec![unfreeze("erin", NOW), freeze("frank", "laptop", NOW)]),
+        GovernanceRecord::action(vec![unfreeze("erin", NOW), freeze("frank", "laptop", NOW)]),
         None
     );
-    assert_eq!(GovernanceRecord::order(vec![consent(&document(RULE), "erin", NOW)]), None);
+    assert_eq!(GovernanceRecord::action(vec![consent(&document(RULE), "erin", NOW)]), None);
     // The same statements in another order are the same record.
     let (one, two) = (unfreeze("erin", NOW), unfreeze("frank", NOW));
     assert_eq!(order(vec![one.clone(), two.clone()]).id(), order(vec![two, one]).id());

@@ -268,13 +268,13 @@ fn only_a_coordinator_learns_a_waiting_version() {
 
 #[test]
 fn rows_of_an_earlier_release_open_with_the_state_that_it_had() {
-    let stop = GovernanceRecord::order(vec![freeze("erin", "laptop", NOW + 3 * HOUR)]).unwrap();
+    let stop = GovernanceRecord::action(vec![freeze("erin", "laptop", NOW + 3 * HOUR)]).unwrap();
     let back_dated = sign(&Statement::Suspend(Suspend {
         common: common("siem-1", "key", NOW + MINUTE),
         holder: "erin".to_owned(),
         suspended: "laptop".to_owned(),
     }));
-    let back_dated = GovernanceRecord::order(vec![back_dated]).unwrap();
+    let back_dated = GovernanceRecord::action(vec![back_dated]).unwrap();
     let rows = [(first(), NOW), (stop.clone(), NOW + 3 * HOUR), (back_dated, NOW + 4 * HOUR)];
     let book = RecordSet::restore(cluster(), rows.map(|(record, ms)| (record, at(ms), None)));
     // That release let a machine suspend a person, and dropped her freeze for it.

@@ -85,7 +85,7 @@ pub(crate) fn suspension(holder: &str, credential: &str, name: &str) -> Governan
             suspended: credential.to_owned(),
         })
     });
-    GovernanceRecord::order(vec![statement]).unwrap()
+    GovernanceRecord::action(vec![statement]).unwrap()
 }
 
 fn verdict(book: &RecordSet, now_ms: u64, lamports: u64) -> Verdict {
@@ -176,15 +176,15 @@ fn a_guardian_does_nothing_else() {
         Err(RecordError::Freeze(FreezeError::NotEntitled { .. }))
     ));
 
-    let stop = |n: u64| GovernanceRecord::order(vec![freeze(SIEM, "key", NOW - n)]).unwrap();
+    let stop = |n: u64| GovernanceRecord::action(vec![freeze(SIEM, "key", NOW - n)]).unwrap();
     let frozen = (0..4).fold(open.clone(), |book, n| book.with(stop(n), at(NOW - 9)).unwrap());
     assert!(matches!(frozen.phase(&at(NOW)), Phase::Frozen { .. }));
     assert_eq!(frozen.with(stop(4), at(NOW)).unwrap_err(), RecordError::Full);
-    let by_person = GovernanceRecord::order(vec![freeze("erin", "laptop", NOW)]).unwrap();
+    let by_person = GovernanceRecord::action(vec![freeze("erin", "laptop", NOW)]).unwrap();
     assert!(frozen.with(by_person, at(NOW)).is_ok());
     let resume = by(SIEM, |common| Statement::Unfreeze(Unfreeze { common }));
     assert!(matches!(
-        frozen.with(GovernanceRecord::order(vec![resume]).unwrap(), at(NOW)),
+        frozen.with(GovernanceRecord::action(vec![resume]).unwrap(), at(NOW)),
         Err(RecordError::Freeze(FreezeError::Quorum { .. }))
     ));
 }
@@ -202,7 +202,7 @@ fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
     }
 
     let held = full.with(suspension(SIEM, "key", "erin"), at(NOW)).unwrap();
-    let stop = GovernanceRecord::order(vec![freeze(SIEM, "key", NOW)]).unwrap();
+    let stop = GovernanceRecord::action(vec![freeze(SIEM, "key", NOW)]).unwrap();
     assert!(held.with(stop, at(NOW)).is_err());
     let refused = held.with_restriction(&restriction(LIMIT, SIEM), at(NOW));
     assert!(refused.unwrap_err().to_string().contains("suspended"));
@@ -259,7 +259,7 @@ fn accepted_on_attestations(
 
 /// A freeze that has expired by `NOW`.
 fn old_freeze(name: &str, credential: &str, number: u64) -> GovernanceRecord {
-    GovernanceRecord::order(vec![freeze(name, credential, NOW - HOUR - number)]).unwrap()
+    GovernanceRecord::action(vec![freeze(name, credential, NOW - HOUR - number)]).unwrap()
 }
 
 #[test]
@@ -308,7 +308,7 @@ fn one_attestation_cannot_exceed_a_guardians_freeze_limit() {
     assert_eq!(accepted_on_attestations(&book, &more, 1, NOW), []);
     assert_eq!(accepted_on_attestations(&book, &more, 2, NOW), more);
 
-    let resume = GovernanceRecord::order(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
+    let resume = GovernanceRecord::action(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
     let book = book.with(resume.unwrap(), at(NOW + 1)).unwrap();
     assert_eq!(accepted_on_attestations(&book, &more, 1, NOW + 2), more);
     let of_person = [old_freeze("erin", "laptop", 300)];

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::governance::{check_tightening, Change, check_keepers, classify};
+use quorate_policy::governance::{check_tightening, Change, check_quota_holders, classify};
 use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordSet, Role};
 use quorate_testkit::edit::EditText as _;
 
@@ -87,7 +87,7 @@ fn quota_holders_that_older_builds_changed_by_a_tightening_need_a_threshold_of_a
     };
     for (attested, holders) in [(vec![by(1)], None), (vec![by(1), by(2)], Some([1, 2].into()))] {
         let after = book.replicate([shown.clone()], &attested, Role::Node, now).book;
-        assert_eq!(after.in_force(&now).unwrap().document().keepers(), holders.as_ref());
+        assert_eq!(after.in_force(&now).unwrap().document().quota_holders(), holders.as_ref());
     }
 }
 
@@ -114,7 +114,7 @@ fn a_threshold_of_quota_holders_remains() {
         let node = |index| NodeEntry { index, identity: [0; 32], exchange: [0; 32] };
         let cluster =
             ClusterFile { threshold, nodes: (1..=nodes).map(node).collect(), ..cluster() };
-        check_keepers(&parse(&retired().1), &cluster).map_err(|error| error.to_string())
+        check_quota_holders(&parse(&retired().1), &cluster).map_err(|error| error.to_string())
     };
     assert_eq!(check(2, 3), Ok(()));
     assert!(check(3, 3).unwrap_err().contains("3 nodes must sign"));
@@ -125,7 +125,7 @@ fn a_threshold_of_quota_holders_remains() {
 fn attestations_of_a_retired_node_do_not_count_whatever_their_date() {
     let (book, text) = retired();
     let next = record(&after(&text, RETIRED), &["erin"], LATER);
-    let frozen = GovernanceRecord::Order(vec![freeze("erin", "laptop", LATER)]);
+    let frozen = GovernanceRecord::Action(vec![freeze("erin", "laptop", LATER)]);
     let now = at(LATER + 2 * HOUR);
     for (shown, honest) in [(next, &[1][..]), (frozen, &[])] {
         let mut entries = book.with(shown.clone(), at(LATER)).unwrap().attestation(&now);

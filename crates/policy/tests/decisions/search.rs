@@ -1,5 +1,5 @@
 //! Exhaustive search for violations of the governance invariants, on the real
-//! [`Book`](quorate_policy::records::RecordSet). See docs/internals/simulator.md.
+//! [`RecordSet`](quorate_policy::records::RecordSet). See docs/internals/simulator.md.
 
 mod catalogue;
 mod catch_up;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::{keys::PublicKeyPackage, roster::Roster};
 use quorate_policy::statement::{
     Plan,
@@ -76,7 +77,7 @@ impl Draft<'_> {
             dealers: dealers.iter().copied().collect(),
             members,
             new_threshold: if self.threshold == 0 { threshold } else { self.threshold },
-            fresh_pairs: self.fresh_pairs,
+            pair_setups: if self.fresh_pairs { PairSetups::Fresh } else { PairSetups::Kept },
         })
     }
 }

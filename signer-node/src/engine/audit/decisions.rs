@@ -64,7 +64,7 @@ impl AuditLog {
                     .with("version", document.map(|document| document.version()))
                     .with("people", approver_names(&signed.signatures))
             }
-            GovernanceRecord::Order(statements) => {
+            GovernanceRecord::Action(statements) => {
                 self.order_entry(record.kind(), statements).with("record", record.id().to_string())
             }
         };

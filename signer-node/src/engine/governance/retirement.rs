@@ -75,7 +75,7 @@ impl GovernanceService {
             self.state.lock().keyring.disable(&key, DisableReason::Retired);
             self.audit.note_retired(&key, &statements);
 
-            if let Some(order) = GovernanceRecord::order(statements) {
+            if let Some(order) = GovernanceRecord::action(statements) {
                 let _guard = self.deciding.lock().await;
                 let mut state = self.state.lock();
                 let now = state.now()?;

@@ -98,7 +98,7 @@ fn common(name: &str, nonce: u64, now_ms: u64) -> StatementHeader {
 /// Signs a freeze.
 pub(super) fn freeze(by: &str, nonce: u64, now_ms: u64) -> GovernanceRecord {
     let common = common(by, nonce, now_ms);
-    GovernanceRecord::order(vec![sign_statement(&Statement::Freeze(Freeze { common }))]).unwrap()
+    GovernanceRecord::action(vec![sign_statement(&Statement::Freeze(Freeze { common }))]).unwrap()
 }
 
 /// Signs the suspension of a credential.
@@ -108,7 +108,7 @@ pub(super) fn suspend(holder: &str, by: &str, nonce: u64, now_ms: u64) -> Govern
         holder: holder.to_owned(),
         suspended: "laptop".to_owned(),
     };
-    GovernanceRecord::order(vec![sign_statement(&Statement::Suspend(suspend))]).unwrap()
+    GovernanceRecord::action(vec![sign_statement(&Statement::Suspend(suspend))]).unwrap()
 }
 
 /// Signs an unfreeze that names the freezes to lift or, as in earlier builds, names none.
@@ -128,7 +128,7 @@ pub(super) fn resume(
             Statement::Lift(NamedUnfreeze { common, freezes: freezes.clone() })
         })
     };
-    GovernanceRecord::order(by.iter().map(statement).collect()).unwrap()
+    GovernanceRecord::action(by.iter().map(statement).collect()).unwrap()
 }
 
 /// Signs the retirement of a key.
@@ -142,5 +142,5 @@ pub(super) fn retire(key: &KeyRef, by: &[&str], nonce: u64, now_ms: u64) -> Gove
             matter: matter.clone(),
         }))
     };
-    GovernanceRecord::order(by.iter().map(statement).collect()).unwrap()
+    GovernanceRecord::action(by.iter().map(statement).collect()).unwrap()
 }

@@ -100,7 +100,7 @@ impl Decision {
                 GovernanceRecord::Policy(signed) => {
                     (Table::Policies, encode_policy_row(signed, at, &decision))
                 }
-                GovernanceRecord::Order(action) => {
+                GovernanceRecord::Action(action) => {
                     (Table::Freezes, encode_action_row(action, at, &decision))
                 }
             };

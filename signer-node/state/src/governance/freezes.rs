@@ -48,7 +48,7 @@ pub(crate) fn decode_action_row(
 /// Returns whether a statement is part of an accepted governance action.
 fn is_used(book: &RecordSet, statement: &SignedStatement) -> bool {
     let actions = book.records().filter_map(|(id, record, _)| match record {
-        GovernanceRecord::Order(statements) => book.follows(id).then_some(statements),
+        GovernanceRecord::Action(statements) => book.follows(id).then_some(statements),
         GovernanceRecord::Policy(_) => None,
     });
     actions.flatten().any(|used| used.body() == statement.body())

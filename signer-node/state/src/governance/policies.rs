@@ -94,7 +94,7 @@ pub fn with_document(
     let after = book.submit(GovernanceRecord::Policy(signed.clone()), origin, now);
     let after = after.map_err(|error| record_refused(&error))?;
     if let Some(newest) = after.newest() {
-        governance::check_keepers(newest.document(), cluster).map_err(|error| {
+        governance::check_quota_holders(newest.document(), cluster).map_err(|error| {
             let hint = "name nodes of the cluster file, at least as many as must sign";
             NodeRefusal::new(FailureCode::Denied, error.to_string(), hint)
         })?;

@@ -48,7 +48,7 @@ fn retirement_of(record: &SharingRecord) -> Option<(GovernanceRecord, Moment)> {
     };
     let statements = statements.iter();
     let statements = statements.map(|bytes| SignedStatement::decode(bytes).ok());
-    let order = GovernanceRecord::order(statements.collect::<Option<_>>()?)?;
+    let order = GovernanceRecord::action(statements.collect::<Option<_>>()?)?;
     Some((order, Moment::of_wall(*at_ms)))
 }
 
@@ -71,7 +71,7 @@ impl<S> Keyring<S> {
         // Several orders may retire one key, but the store accepts only one row for it.
         let mut retired = BTreeMap::new();
         for (_, record, at) in governance.book().records() {
-            let GovernanceRecord::Order(statements) = record else { continue };
+            let GovernanceRecord::Action(statements) = record else { continue };
             let first = statements.first().map(SignedStatement::statement);
             let Some(KeyOperation::Retire(order)) = first.and_then(KeyOperation::of) else {
                 continue;

@@ -162,7 +162,7 @@ impl Governance {
             return Err(malformed("a statement is of the wrong kind for this call".to_owned()));
         }
 
-        let record = GovernanceRecord::order(signed);
+        let record = GovernanceRecord::action(signed);
         let record = record.ok_or_else(|| {
             malformed(
                 "a governance action must be one freeze, one suspension, or the unfreezes of a quorum".to_owned(),

@@ -66,10 +66,8 @@ fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocum
 pub(super) fn refused(error: &RecordError) -> Failure {
     let code = match error {
         RecordError::Lifted => return stop_failure(StopError::Unfrozen),
-        RecordError::Policy(GovernanceError::Document(_))
-        | RecordError::Freeze(FreezeError::WrongKind { .. }) => FailureCode::Malformed,
-        RecordError::Policy(GovernanceError::AlreadyInstalled { .. })
-        | RecordError::Freeze(FreezeError::Replayed) => FailureCode::Replayed,
+        RecordError::Policy(GovernanceError::Document(_)) => FailureCode::Malformed,
+        RecordError::Policy(GovernanceError::AlreadyInstalled { .. }) => FailureCode::Replayed,
         // The signatures so far are valid, but more are needed.
         RecordError::Policy(GovernanceError::Quorum { ignored, .. })
         | RecordError::Freeze(FreezeError::Quorum { ignored, .. })
@@ -86,7 +84,7 @@ pub(super) fn refused(error: &RecordError) -> Failure {
         RecordError::NoPolicy | RecordError::WaitsHere { .. } => FailureCode::NotYet,
         RecordError::UnknownCredential { .. } => FailureCode::Unknown,
         RecordError::Full => FailureCode::Limit,
-        RecordError::Freeze(_) | RecordError::Order(_) => FailureCode::NotAuthorised,
+        RecordError::Freeze(_) | RecordError::KeyOperation(_) => FailureCode::NotAuthorised,
     };
     Failure::new(code, error.to_string())
         .hint("nothing was changed; correct what the message describes")
@@ -177,7 +175,7 @@ impl Governance {
                     rows.extend((!is_address_record(&row)).then(|| row.clone()));
                     self.store.accept_policy(row, decision).await
                 }
-                GovernanceRecord::Order(statements) => {
+                GovernanceRecord::Action(statements) => {
                     let row = OrderRow {
                         accepted_ms: at_ms,
                         statements: statements

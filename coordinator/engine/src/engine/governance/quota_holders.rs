@@ -42,7 +42,7 @@ impl History {
         for version in versions.iter().filter(|it| it.effective_ms < u64::MAX) {
             let from_ms = version.effective_ms;
             self.named.retain(|(from, _)| *from < from_ms);
-            self.named.push((from_ms, version.keepers.clone()));
+            self.named.push((from_ms, version.quota_holders.clone()));
         }
     }
 

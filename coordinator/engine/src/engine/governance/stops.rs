@@ -41,7 +41,7 @@ pub(super) fn stop_failure(error: StopError) -> Failure {
 async fn send_stop(link: &Link, record: &GovernanceRecord) -> v1::NodePolicy {
     let v1::Record { document, statements } = record.into();
     let answer = match record {
-        GovernanceRecord::Order(_) => link.call(
+        GovernanceRecord::Action(_) => link.call(
             coordinator_frame::Body::Action(v1::GovernanceAction { statements }),
             ACTION_TIMEOUT,
         ),

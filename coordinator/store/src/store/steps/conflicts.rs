@@ -8,7 +8,7 @@ use super::{Database, RequestId, Row, StoreError, params};
 use crate::{
     state::State,
     store::{
-        lists::Place,
+        lists::ListCursor,
         versions::{ConflictQuery, ConflictingRequest, SignatureStatus},
     },
 };
@@ -80,7 +80,7 @@ fn read(mut row: Row) -> Result<ConflictingRequest, StoreError> {
     let state = state.ok_or(StoreError::Damaged("a state is unknown"))?;
     Ok(ConflictingRequest {
         id: row.take(0)?,
-        place: Place { created_ms: row.count(2)?, number: row.count(3)? },
+        place: ListCursor { created_ms: row.count(2)?, number: row.count(3)? },
         signature: SignatureStatus::of(state, row.take(4)?),
     })
 }

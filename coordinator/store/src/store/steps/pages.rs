@@ -9,7 +9,7 @@ use super::{
 use crate::{
     state::State,
     store::{
-        lists::{Page, Place, Query},
+        lists::{Page, ListCursor, Query},
         sql::AsParam,
     },
 };
@@ -53,10 +53,10 @@ pub(super) fn bound(value: u64) -> i64 {
 fn walk(
     db: &dyn Database,
     query: &Query,
-    mut take: impl FnMut(Record, Place) -> Result<bool, StoreError>,
+    mut take: impl FnMut(Record, ListCursor) -> Result<bool, StoreError>,
 ) -> Result<(), StoreError> {
     // Rows are numbered from 1, so this cursor precedes every request with that time.
-    let end = Place { created_ms: query.until_ms, number: 0 };
+    let end = ListCursor { created_ms: query.until_ms, number: 0 };
     let mut next = query.after.map_or(end, |after| after.min(end));
     let sql = statement(query.wallet.is_some(), query.state.is_some());
     let state = query.state.map(State::as_str);
@@ -73,7 +73,7 @@ fn walk(
         for mut row in rows {
             let number = row.count(12)?;
             let record = read_shown(db, row)?;
-            next = Place { created_ms: record.status.created_ms, number };
+            next = ListCursor { created_ms: record.status.created_ms, number };
             if !take(record, next)? {
                 return Ok(());
             }

@@ -11,7 +11,7 @@ use quorate_policy::chain::Asset;
 
 use super::{Database, Kind, StoreError};
 use crate::store::{
-    lists::Place,
+    lists::ListCursor,
     search::{Found, Search},
 };
 
@@ -42,8 +42,8 @@ fn insist_on_indexes(db: &dyn Database) -> Result<(), StoreError> {
 }
 
 /// Returns the cursor before every request with this time; rows are numbered from 1.
-const fn start_of(created_ms: u64) -> Place {
-    Place { created_ms, number: 0 }
+const fn start_of(created_ms: u64) -> ListCursor {
+    ListCursor { created_ms, number: 0 }
 }
 
 pub(super) fn search(
@@ -70,7 +70,7 @@ pub(super) fn search(
         }
     }
 
-    let places: Vec<Place> = places.range(range.from..).rev().copied().collect();
+    let places: Vec<ListCursor> = places.range(range.from..).rev().copied().collect();
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let (requests, last) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
     let next = if last == places.last().copied() {
@@ -137,9 +137,9 @@ fn listed_as(
 fn matches_at(
     db: &dyn Database,
     ways: &[Vec<Condition>],
-    place: Place,
+    place: ListCursor,
 ) -> Result<bool, StoreError> {
-    let before = Place { number: place.number.saturating_add(1), ..place };
+    let before = ListCursor { number: place.number.saturating_add(1), ..place };
     let range = CursorRange { from: place, before };
     for way in ways {
         if let Some(leader) = way.iter().find(|condition| condition.is_ordered)
@@ -157,8 +157,8 @@ fn furthest<'w>(
     way: &'w [Condition],
     range: CursorRange,
     max_rows: usize,
-) -> Result<Option<(Place, &'w Condition)>, StoreError> {
-    let mut best: Option<(Place, &Condition)> = None;
+) -> Result<Option<(ListCursor, &'w Condition)>, StoreError> {
+    let mut best: Option<(ListCursor, &Condition)> = None;
     for condition in way {
         match condition.scan_bound(db, range, max_rows)? {
             Some(from) if from == range.from => return Ok(Some((from, condition))),

@@ -5,7 +5,7 @@ use quorate_coordinator_store::{
     state::State,
     store::{
         RequestId,
-        lists::{Place, Query},
+        lists::{ListCursor, Query},
     },
 };
 use quorate_policy::id::WalletId;
@@ -122,7 +122,7 @@ pub(super) fn query(call: &Call) -> Result<Query, Problem> {
         wallet: call.parsed(&WALLET, WalletId::parse)?.map(|id| id.to_string()),
         from_ms: call.number(&FROM)?.unwrap_or(0),
         until_ms: call.number(&UNTIL)?.unwrap_or(MAX_NUMBER),
-        after: call.cursor(Place::from_bytes)?,
+        after: call.cursor(ListCursor::from_bytes)?,
         limit: call.limit()?,
         bytes: LIST_BYTES / 2,
     };

@@ -36,7 +36,7 @@ impl ChainFamily for Bitcoin {
     }
 
     fn parse_network(&self, name: &str) -> Option<Chain> {
-        // `Network` is released without a variant for testnet4. Its addresses and transactions are
+        // `Network` has no variant for testnet4. Its addresses and transactions are
         // those of testnet3, so the two are one chain here.
         let name = if name == "testnet4" { Network::Testnet.as_str() } else { name };
         Network::ALL.into_iter().find(|network| network.as_str() == name).map(Chain::Bitcoin)

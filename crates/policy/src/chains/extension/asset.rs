@@ -1,7 +1,7 @@
 //! The tokens of extension families.
 //!
 //! An *extension family* is a group of chains that a cargo feature adds, such as Tron. All such
-//! families share one `Extension` variant in each released enum.
+//! families share one `Extension` variant in each enum.
 
 use core::fmt;
 
@@ -9,7 +9,7 @@ use super::ExtensionId;
 use crate::chains::families;
 use crate::chains::types::{Address, Asset, Family};
 
-/// The longest address of a token, in bytes. It is that of the released assets, since every ledger
+/// The longest address of a token, in bytes. It is that of the basic assets, since every ledger
 /// entry holds an [`Asset`].
 const MAX_TOKEN: usize = 32;
 

@@ -1,7 +1,7 @@
 //! The transfer kinds of extension families.
 //!
 //! An *extension family* is a group of chains that a cargo feature adds, such as Tron. All such
-//! families share one `Extension` variant in each released enum.
+//! families share one `Extension` variant in each enum.
 //!
 //! A *kind* is the name by which rules match an effect, such as `trc20_transfer`. Its *class* is
 //! the built-in kind that it acts like, such as `erc20_transfer`.
@@ -23,7 +23,7 @@ pub(in crate::chains) struct KindInfo {
 pub struct ExtensionKind(&'static KindInfo);
 
 impl KindInfo {
-    /// Defines a kind that acts like the released kind `class`, and moves `tokens` or else the
+    /// Defines a kind that acts like the basic kind `class`, and moves `tokens` or else the
     /// native coin.
     pub(in crate::chains) const fn new(
         name: &'static str,

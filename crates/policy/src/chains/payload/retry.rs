@@ -6,14 +6,12 @@
 //! ```
 //!
 //! The second form is *unverified*: nodes cannot check that its list of hashes is complete. It is
-//! the only one that nodes below frame version 12 evaluate. Both have one header, because released
-//! relayers and observers check it and pass the rest on.
+//! for a round without a decodable attempt.
 //!
 //! An *attempt* is a relayer's transaction for an approved transfer. All attempts of one *round*
 //! share a *conflict key*, which the chain lets only one transaction use, so at most one of them
 //! pays. A *retry* asks approvers to allow a new round. On Solana the key is a *marker*: an account
-//! that all rounds of the transfer try to create. A *frame version* is the version of a node's
-//! protocol.
+//! that all rounds of the transfer try to create.
 
 use super::attempt::{MAX_ROUNDS, embedded};
 use super::round_key::{self, RoundKey};

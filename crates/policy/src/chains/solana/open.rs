@@ -21,7 +21,7 @@ pub fn is_open(raw: &[u8]) -> bool {
 /// Returns the message with its blockhash replaced.
 ///
 /// # Errors
-/// [`Refusal`](crate::solana::SolanaRefusal) if the bytes are not a message.
+/// [`SolanaRefusal`](crate::solana::SolanaRefusal) if the bytes are not a message.
 pub fn with_blockhash(raw: &[u8], blockhash: &[u8; 32]) -> Result<Vec<u8>, SolanaRefusal> {
     let mut message = Message::parse(raw)?;
     message.blockhash = *blockhash;

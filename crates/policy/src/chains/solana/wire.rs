@@ -15,7 +15,7 @@ use crate::chains::types::Address;
 /// The bit of the first byte that marks the other seven as a version number.
 pub(super) const VERSION_BIT: u8 = 0x80;
 
-/// The encoding of a message. It extends the released [`Version`].
+/// The encoding of a message. It extends [`Version`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Format {
     Legacy,

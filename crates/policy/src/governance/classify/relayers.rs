@@ -6,7 +6,7 @@
 //! A transfer may be tried again only after its earlier *round* of transactions has ended unpaid.
 //! *Observers* confirm that from the chain, or approvers declare it with a *retry*, so easing
 //! either risks a second payment. A *top-up machine* may only fund deposit addresses. The *quota
-//! holders* are the nodes among which each rolling limit is divided. `Document::keepers` returns
+//! holders* are the nodes among which each rolling limit is divided. `Document::quota_holders` returns
 //! them.
 
 use super::rules::is_window_kept;
@@ -55,9 +55,9 @@ pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Ve
 
     // With a relayer, any change of the quota holders loosens, even an addition: two majorities of
     // four share two nodes, and of five one.
-    if old.keepers() != new.keepers() && !after.relayers.is_empty() {
+    if old.quota_holders() != new.quota_holders() && !after.relayers.is_empty() {
         loosened.push("the quota holders, who acknowledge each transfer, change".to_owned());
-    } else if old.keepers() != new.keepers() && old.schema().max(new.schema()) >= 3 {
+    } else if old.quota_holders() != new.quota_holders() && old.schema().max(new.schema()) >= 3 {
         // Nodes that are shown different lists each divide the whole of a limit.
         loosened.push("the quota holders, who divide each rolling limit, change".to_owned());
     }

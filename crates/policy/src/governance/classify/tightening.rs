@@ -48,10 +48,10 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
         return Ok(());
     }
 
-    // A change of the quota holders (`keepers`) is no tightening. Nodes that are shown different
+    // A change of the quota holders is no tightening. Nodes that are shown different
     // lists each divide the whole of a limit, and can form quorums for a transfer that have no node
     // in common.
-    if old.keepers() != new.keepers() && classify(old, new).change == Change::Tighten {
+    if old.quota_holders() != new.quota_holders() && classify(old, new).change == Change::Tighten {
         let reason = "it changes the quota holders in `[ledger] nodes`".to_owned();
         let remedy =
             "upgrade every host and set schema = 3, or submit it together with a loosening";

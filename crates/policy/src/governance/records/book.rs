@@ -8,7 +8,7 @@
 //! policy version or a freeze. An accepted record is *pending* (or *waiting*) until it takes
 //! effect, and *applied* afterwards. A node *attests* its applied records by signing a list of
 //! their ids. A [`Moment`] is a time on the wall clock and on the *witnessed* clock, which cannot
-//! be set forward. [`RecordSet`] is released as `Book`.
+//! be set forward.
 
 pub mod catch_up;
 pub mod closing_terms;
@@ -144,7 +144,7 @@ impl RecordSet {
         for (record, at, acceptance) in rows {
             let has_decided = match record {
                 GovernanceRecord::Policy(_) => &mut has_decided_document,
-                GovernanceRecord::Order(_) => &mut has_decided_action,
+                GovernanceRecord::Action(_) => &mut has_decided_action,
             };
             *has_decided |= acceptance.is_some();
             if *has_decided || record.kind() == StatementKind::Retire {
@@ -488,7 +488,7 @@ pub fn suspended_in_policy<'a>(records: &'a RecordSet, now: &Moment) -> Vec<&'a 
 fn parse_address_record(record: &GovernanceRecord) -> Result<AddressRecord, RecordError> {
     match record {
         GovernanceRecord::Policy(signed) => Ok(AddressRecord::parse(&signed.document)?),
-        GovernanceRecord::Order(_) => Err(KeyOperationError::Empty.into()),
+        GovernanceRecord::Action(_) => Err(KeyOperationError::Empty.into()),
     }
 }
 

@@ -32,7 +32,7 @@ pub struct Version {
     /// Its hash.
     pub hash: PolicyHash,
     /// The quota holders that it names.
-    pub keepers: Option<BTreeSet<u16>>,
+    pub quota_holders: Option<BTreeSet<u16>>,
     /// The time of its earliest consent, in Unix milliseconds.
     pub signed_ms: Option<u64>,
 }
@@ -287,7 +287,7 @@ impl VersionChain {
             effective_ms: in_force_ms,
             version: newest.document.version(),
             hash,
-            keepers: newest.document.keepers().cloned(),
+            quota_holders: newest.document.quota_holders().cloned(),
             signed_ms: consents.map(|signed| signed.statement().common().issued_ms).min(),
         });
 

@@ -18,7 +18,7 @@ pub enum RecordError {
     Freeze(#[from] FreezeError),
     /// The key operation is invalid.
     #[error(transparent)]
-    Order(#[from] KeyOperationError),
+    KeyOperation(#[from] KeyOperationError),
     /// There is no policy under which to evaluate the record.
     #[error("there is no policy yet that could authorise this")]
     NoPolicy,

@@ -101,7 +101,7 @@ impl Document {
         self.address_lists.iter().map(|(id, list)| (id.clone(), terms(list))).collect()
     }
 
-    /// The entries of the lists. Only a document from a [`Book`](crate::records::RecordSet) has any.
+    /// The entries of the lists. Only a document from a [`RecordSet`](crate::records::RecordSet) has any.
     pub(crate) fn address_index(&self) -> &AddressIndex {
         &self.address_index
     }

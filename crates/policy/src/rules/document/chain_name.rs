@@ -1,6 +1,6 @@
 //! Reads chain names in a policy.
 //!
-//! A chain has one canonical name, and may have aliases. Older builds cannot read an alias, so its
+//! A chain has one canonical name, and may have aliases. An alias came with schema 2, so its
 //! use is recorded with `note_schema_2_syntax`.
 
 use core::cell::Cell;
@@ -24,7 +24,7 @@ pub(super) fn read_chains(
     noting_aliases(problems, |problems, parse| value.one_or_more(problems, parse))
 }
 
-/// Runs `read` with a parser of chain names. Older builds refuse a name that is only an alias.
+/// Runs `read` with a parser of chain names. Aliases came with schema 2.
 fn noting_aliases<T>(
     problems: &mut Problems<'_>,
     read: impl FnOnce(&mut Problems<'_>, &dyn Fn(&str) -> Result<Chain, String>) -> T,

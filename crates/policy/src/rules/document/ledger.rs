@@ -31,7 +31,7 @@ impl Default for Ledger {
     }
 }
 
-/// Parses the table. [`check_keepers`](crate::governance::check_keepers) checks that the cluster
+/// Parses the table. [`check_quota_holders`](crate::governance::check_quota_holders) checks that the cluster
 /// has these nodes.
 pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ledger> {
     let mut table = value.table(problems)?;

@@ -59,7 +59,7 @@ pub const MAX_ADDRESSES: usize = 10_000;
 /// The maximum length of a reason or source, in characters.
 pub const MAX_LABEL: usize = 200;
 
-/// A parsed restriction. A [`Book`](crate::records::RecordSet) checks its signatures.
+/// A parsed restriction. A [`RecordSet`](crate::records::RecordSet) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restriction {

@@ -317,7 +317,7 @@ fn check_match(
     } else if !matches.selectors.is_specified()
         && matches.contracts.named().is_some_and(|all| all.iter().all(has_no_functions))
     {
-        // A contract without functions needs no selector. Older builds refuse such a rule.
+        // A contract without functions needs no selector. Such rules came with schema 2.
         problems.note_schema_2_syntax();
     } else if matches.contracts.is_specified() != matches.selectors.is_specified() {
         return value

@@ -1,8 +1,7 @@
 //! The two versions of a request's summary, and the rule by which approvals of either count.
 //!
 //! Version 2 describes the request as the policy evaluates it. Version 1 remains valid for
-//! approvals that are pending across an upgrade, come from an older client, or must also count at
-//! older nodes.
+//! stored approvals, and for those of clients of release 0.1.7.
 //!
 //! A *summary* is the lines that an approver reads and signs: *headlines* with the policy's names,
 //! then *details* with the whole effect. An *intent* is a request as its initiator signed it.

@@ -1,9 +1,5 @@
 //! The `pair_setups` line of a reshare statement.
 //!
-//! The released [`Plan`] cannot gain a field, and its `fresh_pairs` has only two values. A plan
-//! therefore holds the third as a fixed suffix of its request id. The signed text states the value
-//! in full, and a text whose value disagrees with its request id is rejected.
-//!
 //! A [`Plan`] describes the reshare that approvers sign. A pair setup is the secret that two nodes
 //! need to sign with ECDSA. It is *poisoned* once a check that depends on it has failed, and the
 //! pair is then banned from signing together.
@@ -11,6 +7,7 @@
 use super::Plan;
 
 /// The suffix of the request id of a [`PairSetups::Renewed`] plan. The other 24 bytes are random.
+/// A plan whose value disagrees with its request id is invalid.
 const RENEWED_SUFFIX: [u8; 8] = *b"/renewed";
 
 /// The effect of a reshare on the pair setups of the new committee.
@@ -25,13 +22,17 @@ pub enum PairSetups {
 }
 
 impl PairSetups {
-    /// Returns the value of a plan.
-    #[must_use]
-    pub fn of(plan: &Plan) -> Self {
-        match (plan.fresh_pairs, plan.request.ends_with(&RENEWED_SUFFIX)) {
-            (false, _) => Self::Kept,
-            (true, true) => Self::Renewed,
-            (true, false) => Self::Fresh,
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        [Self::Kept, Self::Renewed, Self::Fresh].into_iter().find(|value| value.as_str() == text)
+    }
+
+    /// Returns whether a plan's request id and first key fit its value.
+    pub(super) fn fits(plan: &Plan) -> bool {
+        let has_suffix = plan.request.ends_with(&RENEWED_SUFFIX);
+        match plan.pair_setups {
+            Self::Kept => true,
+            Self::Renewed => has_suffix && Self::are_used_by_first_key(plan),
+            Self::Fresh => !has_suffix,
         }
     }
 
@@ -42,7 +43,7 @@ impl PairSetups {
         matches!(scheme, Some("ecdsa" | "ecdsa-raw"))
     }
 
-    /// Turns a random request id into one that selects [`Self::Renewed`] over [`Self::Fresh`].
+    /// Turns a random request id into that of a [`Self::Renewed`] plan.
     #[cfg(not(quorate_node_only))]
     #[must_use]
     pub const fn renewed_request(mut request: [u8; 32]) -> [u8; 32] {

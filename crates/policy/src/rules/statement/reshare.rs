@@ -64,8 +64,7 @@ pub struct ReshareKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The random 32-byte id of the operation and of the protocol request, the same in every
-    /// signer's statement. With `fresh_pairs`, an id that ends in `/renewed` lifts no poisoned
-    /// pair's ban.
+    /// signer's statement. With [`PairSetups::Renewed`], it ends in `/renewed`.
     pub request: [u8; 32],
     /// The keys, 1 to [`MAX_KEYS`], in processing order.
     pub keys: Vec<ReshareKey>,
@@ -80,9 +79,8 @@ pub struct Plan {
     pub members: Vec<CommitteeMember>,
     /// The new threshold.
     pub new_threshold: u16,
-    /// Whether all pairs of members make new pair setups with the first key; otherwise they keep
-    /// those they have.
-    pub fresh_pairs: bool,
+    /// Whether the pairs of members make new pair setups, with the first key.
+    pub pair_setups: PairSetups,
 }
 
 impl Plan {
@@ -139,10 +137,10 @@ impl Plan {
             "{} deal the new shares; the old ones are worth nothing once they are erased",
             nodes(self.dealers.iter().copied())
         ));
-        if self.fresh_pairs {
+        if self.pair_setups != PairSetups::Kept {
             lines.push("all pairs of nodes make new pair setups".to_owned());
         }
-        if PairSetups::of(self) == PairSetups::Renewed {
+        if self.pair_setups == PairSetups::Renewed {
             lines.push(
                 "no ban on a poisoned pair is lifted, unless a restored node has forgotten it"
                     .to_owned(),
@@ -166,7 +164,7 @@ impl Plan {
 
         write_committee("member", writer, &self.members)
             .line("new_threshold", &self.new_threshold.to_string())
-            .line("pair_setups", PairSetups::of(self).as_str())
+            .line("pair_setups", self.pair_setups.as_str())
     }
 
     fn read(reader: &mut TextReader<'_>) -> Result<Self, StatementError> {
@@ -182,7 +180,8 @@ impl Plan {
             .collect::<Result<_, _>>()?;
         let members = read_committee("member", reader)?;
         let new_threshold = number("new_threshold", reader.value("new_threshold")?)?;
-        let pair_setups = reader.value("pair_setups")?;
+        let pair_setups = PairSetups::parse(reader.value("pair_setups")?)
+.ok_or(StatementError::BadValue { key: "pair_setups" })?;
 
         let plan = Self {
             request,
@@ -192,11 +191,8 @@ impl Plan {
             dealers,
             members,
             new_threshold,
-            fresh_pairs: pair_setups != PairSetups::Kept.as_str(),
+            pair_setups,
         };
-        if pair_setups != PairSetups::of(&plan).as_str() {
-            return Err(StatementError::BadValue { key: "pair_setups" });
-        }
         plan.check()?;
         Ok(plan)
     }
@@ -259,7 +255,7 @@ impl Plan {
             return bad("new_threshold");
         }
 
-        if PairSetups::of(self) == PairSetups::Renewed && !PairSetups::are_used_by_first_key(self) {
+        if !PairSetups::fits(self) {
             return bad("pair_setups");
         }
         Ok(())

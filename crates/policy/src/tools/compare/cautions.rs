@@ -97,7 +97,7 @@ fn new_keys(old: Option<&Document>, new: &Document) -> Vec<NewKey> {
 fn several_holders_change(old: &Document, new: &Document, cluster: Option<&ClusterFile>) -> bool {
     let all: Option<BTreeSet<u16>> =
         cluster.map(|cluster| cluster.nodes.iter().map(|node| node.index).collect());
-    match [old, new].map(|side| side.keepers().or(all.as_ref())) {
+    match [old, new].map(|side| side.quota_holders().or(all.as_ref())) {
         [Some(old), Some(new)] => old.difference(new).count().max(new.difference(old).count()) > 1,
         [old, new] => old != new,
     }

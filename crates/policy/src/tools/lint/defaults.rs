@@ -19,7 +19,7 @@ pub fn lint_defaults(document: &Document) -> Vec<Advice> {
         note(
             "the schema is lower than 3, so some changes that allow more count as tightenings",
             &[
-                "nodes refuse them on submission, but `node accept` and older builds do not",
+                "nodes refuse them on submission, but `node accept` does not",
                 "once every host is upgraded, set schema = 3",
             ],
         );

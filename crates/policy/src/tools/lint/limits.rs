@@ -166,7 +166,7 @@ pub(super) fn describe(limit: &Limit) -> String {
 
 /// Explains the effective size of each windowed limit that several nodes share.
 pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warning> {
-    let named = document.keepers().map(BTreeSet::len);
+    let named = document.quota_holders().map(BTreeSet::len);
     let named = named.and_then(|count| u16::try_from(count).ok());
     let holders = named.unwrap_or(nodes.parties);
     if holders < nodes.threshold {

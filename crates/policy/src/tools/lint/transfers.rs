@@ -51,7 +51,7 @@ fn acknowledgements(
 
     let mut advice = Advice::new(Level::Note, message, &[detail]);
     if let Some(Nodes { threshold, parties }) = nodes {
-        let holders = document.keepers().map_or_else(|| parties.into(), |named| named.len());
+        let holders = document.quota_holders().map_or_else(|| parties.into(), |named| named.len());
         let quorum = acknowledgement_quorum(holders, threshold, is_strict);
         advice.details.push(format!("{quorum} of {holders} quota holders must be online"));
         if quorum > holders {

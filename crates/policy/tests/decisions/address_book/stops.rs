@@ -23,7 +23,7 @@ fn naming(key: &str, record: &GovernanceRecord) -> String {
 
 #[test]
 fn a_freeze_ends_when_its_unfreeze_is_accepted() {
-    let stop = GovernanceRecord::Order(vec![freeze("erin", "laptop", NOW)]);
+    let stop = GovernanceRecord::Action(vec![freeze("erin", "laptop", NOW)]);
     let open = book(&text(RULE));
     assert_eq!(check(&open, &stop, NOW), Err(StopError::NotAccepted));
     let frozen = open.with(stop.clone(), at(NOW)).unwrap();
@@ -34,11 +34,11 @@ fn a_freeze_ends_when_its_unfreeze_is_accepted() {
     };
     let by_date = LOOSEN.iter().map(|name| unfreeze(name, NOW + 1)).collect();
     for statements in [LOOSEN.iter().map(by_name).collect(), by_date] {
-        let thawing = frozen.with(GovernanceRecord::Order(statements), at(NOW + 1)).unwrap();
+        let thawing = frozen.with(GovernanceRecord::Action(statements), at(NOW + 1)).unwrap();
         for now_ms in [NOW + 1, NOW + 5 * HOUR] {
             assert_eq!(check(&thawing, &stop, now_ms), Err(StopError::Unfrozen));
         }
-        let new = GovernanceRecord::Order(vec![freeze("erin", "laptop", NOW + 2)]);
+        let new = GovernanceRecord::Action(vec![freeze("erin", "laptop", NOW + 2)]);
         let again = thawing.with(new.clone(), at(NOW + 2)).unwrap();
         assert_eq!(check(&again, &new, NOW + 2), Ok(()));
     }

@@ -160,7 +160,7 @@ impl Item {
         statement: impl Fn(&str) -> SignedStatement,
     ) -> Self {
         let statements = signers.iter().map(|name| statement(name)).collect();
-        Self::new(action, signers, GovernanceRecord::order(statements).unwrap())
+        Self::new(action, signers, GovernanceRecord::action(statements).unwrap())
     }
 
     fn version(terms: Terms, signers: &'static [&'static str], issued_ms: u64) -> Self {

@@ -121,7 +121,7 @@ impl Replica {
             rows.retain(|(record, ..)| record.address_kind() != Some(RecordKind::Removal));
         }
         // A store has one table for documents and one for orders.
-        rows.sort_by_key(|(record, ..)| matches!(record, GovernanceRecord::Order(_)));
+        rows.sort_by_key(|(record, ..)| matches!(record, GovernanceRecord::Action(_)));
         let rows = rows.into_iter().map(|(record, at, decision)| {
             let decision = Acceptance::decode(&decision).unwrap();
             (record, at, decision.filter(|_| !self.breaks(Mutation::EvaluateAgain)))

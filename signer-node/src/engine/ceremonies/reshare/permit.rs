@@ -84,13 +84,13 @@ impl Resharer {
         // Allowing an import also allows the refresh that makes the dealer's shares obsolete.
         let import = active.epoch().0 == 0 && state.ceremonies.is_imported(&known_key.request);
         let (rebuilt, authority) = if statements.is_empty() && import {
-            if received.attempt().0 > governance::STANDING_ATTEMPTS {
+            if received.attempt().0 > governance::SCHEDULED_ATTEMPTS {
                 return Err(refuse("nobody has ordered one more attempt".to_owned()));
             }
             (standing(received, active, &local.roster), ReshareAuthority::Import)
         } else if statements.is_empty() {
             let document = document.ok_or_else(|| refuse("nobody has ordered this".to_owned()))?;
-            governance::standing_refresh(
+            governance::scheduled_refresh(
                 document,
                 active.key_id().as_bytes(),
                 received.attempt().0,

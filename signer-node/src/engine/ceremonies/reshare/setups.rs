@@ -75,7 +75,7 @@ impl Resharer {
             return Ok(());
         };
         let is_lifted = matches!(authority, ReshareAuthority::Approved { plan, signed_at }
-            if PairSetups::of(plan) == PairSetups::Fresh && *signed_at >= poison.detected_at);
+            if plan.pair_setups == PairSetups::Fresh && *signed_at >= poison.detected_at);
         // A failure that is not durable yet has not been reported to anyone.
         if is_lifted && request.fresh_pairs() && poison.stored {
             return Ok(());
@@ -100,7 +100,7 @@ impl Resharer {
 /// Checks that a plan's first key has renewed the setups that its other keys keep. The coordinator
 /// could otherwise skip that key.
 fn check_first_key(state: &LockedState, request: &Request, plan: &Plan) -> Result<(), NodeRefusal> {
-    if !plan.fresh_pairs || !PairSetups::are_used_by_first_key(plan) {
+    if plan.pair_setups == PairSetups::Kept || !PairSetups::are_used_by_first_key(plan) {
         return Ok(());
     }
 

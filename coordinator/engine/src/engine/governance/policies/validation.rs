@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use quorate_core::id::KeyId;
-use quorate_policy::{document::{Document, PolicyHash}, governance::{Change, Installed, check_keepers, classify, check_tightening}, installed::networks::{NetworkConflict, check_networks}, optional_families::OptionalFamilies, records::{self, GovernanceRecord, Moment}, time::format_utc, transaction::WalletKeys as _};
+use quorate_policy::{document::{Document, PolicyHash}, governance::{Change, Installed, check_quota_holders, classify, check_tightening}, installed::networks::{NetworkConflict, check_networks}, optional_families::OptionalFamilies, records::{self, GovernanceRecord, Moment}, time::format_utc, transaction::WalletKeys as _};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
@@ -64,7 +64,7 @@ impl Governance {
         let installed = pending.or_else(|| after.in_force(&now).filter(is_submitted));
         let installed = installed.ok_or_else(no_policy)?;
 
-        check_keepers(installed.document(), &self.cluster)
+        check_quota_holders(installed.document(), &self.cluster)
             .map_err(|error| refused(&error.into()))?;
         if let Some(before) = before.as_ref()
             && installed.change() == Change::Tighten
@@ -130,7 +130,7 @@ impl Governance {
         let before = before.map(Installed::document);
 
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
-        let quota_holders = after.keepers().cloned().unwrap_or_else(all_nodes);
+        let quota_holders = after.quota_holders().cloned().unwrap_or_else(all_nodes);
         self.check_chain_support(&OptionalFamilies::of_policy(after), before, &quota_holders)?;
 
         let is_first_gate = after.gate().is_some() && before.and_then(Document::gate).is_none();

@@ -4,7 +4,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use quorate_coordinator_store::store::proposals::Proposal;
-use quorate_policy::{document::{Document, PolicyHash, address_book::record::RecordKind, restriction::Restriction}, governance::{Change, GovernanceError, Installed, SignedDocument, check_keepers, classify, check_tightening, install}, installed::senders::check_sender_history, records::{Moment, RecordId, RecordSet, addresses::AddressRecord}, statement::{SignedStatement, Statement}, time::format_utc};
+use quorate_policy::{document::{Document, PolicyHash, address_book::record::RecordKind, restriction::Restriction}, governance::{Change, GovernanceError, Installed, SignedDocument, check_quota_holders, classify, check_tightening, install}, installed::senders::check_sender_history, records::{Moment, RecordId, RecordSet, addresses::AddressRecord}, statement::{SignedStatement, Statement}, time::format_utc};
 use quorate_proto::v1::{Failure, FailureCode};
 use tokio::sync::Semaphore;
 
@@ -54,7 +54,7 @@ fn validate_policy(
     }
 
     let document = Document::parse(&unsigned.document).map_err(|error| invalid_policy(&error))?;
-    check_keepers(&document, cluster).map_err(|error| invalid_policy(&error))?;
+    check_quota_holders(&document, cluster).map_err(|error| invalid_policy(&error))?;
     if let Some(current) = current {
         document.check_schema_kept(current.document()).map_err(|error| invalid_policy(&error))?;
         check_sender_history(current, &document).map_err(|error| invalid_policy(&error))?;

@@ -5,12 +5,13 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_coordinator_store::{failure::from_store, log};
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::{
     id::{KeyId, NodeId},
     reshare::Request,
 };
 use quorate_policy::{
-    governance::STANDING_ATTEMPTS,
+    governance::SCHEDULED_ATTEMPTS,
     statement::{Plan, reshare::ReshareKey},
 };
 use quorate_proto::{
@@ -73,7 +74,7 @@ impl ReshareAuthority {
                     plan.keys.iter().find(|one| key_id_of(&one.key) == *key);
                 one.map(|one| (one.first, one.last))
             }
-            Self::Scheduled { .. } => Some((1, STANDING_ATTEMPTS)),
+            Self::Scheduled { .. } => Some((1, SCHEDULED_ATTEMPTS)),
         }
     }
 }
@@ -89,7 +90,7 @@ impl KeyLifecycle {
         let authority = ReshareAuthority::Approved(Arc::clone(&plan));
         let mut key_ids: Vec<KeyId> = plan.keys.iter().map(|one| key_id_of(&one.key)).collect();
 
-        if plan.fresh_pairs && !key_ids.is_empty() {
+        if plan.pair_setups != PairSetups::Kept && !key_ids.is_empty() {
             // The other keys reuse the pair setups that the first one creates.
             let first = key_ids.remove(0);
             let done = self.run_key(&id, &first, &authority, true, &stop).await;

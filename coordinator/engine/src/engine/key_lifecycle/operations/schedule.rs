@@ -10,7 +10,7 @@ use std::{
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::{KeyId, NodeId};
-use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
+use quorate_policy::governance::{SCHEDULED_ATTEMPTS, refresh_every};
 use quorate_proto::{
     states::{OperationStage, OperationState, Stateful as _},
     v1::{self, FailureCode},
@@ -103,7 +103,7 @@ impl KeyLifecycle {
             if now_ms < due.due_ms
                 || busy.contains_key(&key_id)
                 || missing
-                || next > STANDING_ATTEMPTS
+                || next > SCHEDULED_ATTEMPTS
                 || self.failed_recently(&key, now_ms)
             {
                 continue;

@@ -2,7 +2,7 @@
 
 use crate::store::{
     StoreError,
-    lists::Place,
+    lists::ListCursor,
     sql::{AsParam, Database, Row, Value},
     steps::pages::bound,
 };
@@ -10,8 +10,8 @@ use crate::store::{
 /// A half-open range of list positions, ordered by creation time and row number.
 #[derive(Clone, Copy)]
 pub(super) struct CursorRange {
-    pub(super) from: Place,
-    pub(super) before: Place,
+    pub(super) from: ListCursor,
+    pub(super) before: ListCursor,
 }
 
 impl CursorRange {
@@ -101,8 +101,8 @@ pub(super) struct Condition {
     pub(super) lookup: Option<Rows>,
 }
 
-fn place(mut row: Row) -> Result<Place, StoreError> {
-    Ok(Place { created_ms: row.count(0)?, number: row.count(1)? })
+fn place(mut row: Row) -> Result<ListCursor, StoreError> {
+    Ok(ListCursor { created_ms: row.count(0)?, number: row.count(1)? })
 }
 
 impl Condition {
@@ -124,7 +124,7 @@ impl Condition {
         db: &dyn Database,
         range: CursorRange,
         max_rows: usize,
-    ) -> Result<Option<Place>, StoreError> {
+    ) -> Result<Option<ListCursor>, StoreError> {
         let max_rows = [Value::Number(i64::try_from(max_rows).unwrap_or(i64::MAX))];
         if !self.is_ordered {
             let beyond = self.list.select("1", "leader").push(" LIMIT 1 OFFSET ?", max_rows);
@@ -142,7 +142,7 @@ impl Condition {
         all: &[Self],
         range: CursorRange,
         limit: u32,
-    ) -> Result<Vec<Place>, StoreError> {
+    ) -> Result<Vec<ListCursor>, StoreError> {
         let mut sql = if self.is_ordered {
             self.within("DISTINCT", range)
         } else {

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::store::{
     RequestId, StoreError,
-    lists::Place,
+    lists::ListCursor,
     runner::Runner,
     search::{Indexed, KeyFinder},
     sql::{Database, Row, params},
@@ -25,7 +25,7 @@ const BACKLOG: i64 = 50_000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Mark {
     seq: i64,
-    back_to: Place,
+    back_to: ListCursor,
 }
 
 pub(in crate::store) struct Batch {
@@ -41,12 +41,12 @@ fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
     let mut row = row.ok_or(StoreError::Damaged("the payment index has no progress marker"))?;
     Ok(Mark {
         seq: row.take(0)?,
-        back_to: Place { created_ms: row.count(1)?, number: row.count(2)? },
+        back_to: ListCursor { created_ms: row.count(1)?, number: row.count(2)? },
     })
 }
 
 /// Returns the position from which all requests are indexed.
-pub(super) fn reaches_back_to(db: &dyn Database) -> Result<Place, StoreError> {
+pub(super) fn reaches_back_to(db: &dyn Database) -> Result<ListCursor, StoreError> {
     Ok(mark(db)?.back_to)
 }
 
@@ -111,8 +111,8 @@ fn newer(
 fn older(
     db: &dyn Database,
     gatherer: &mut Gatherer<'_>,
-    place: Place,
-) -> Result<Place, StoreError> {
+    place: ListCursor,
+) -> Result<ListCursor, StoreError> {
     let mut rows = db.rows(
         "SELECT created_ms, rowid, id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND (created_ms, rowid) < (?, ?) \
          ORDER BY created_ms DESC, rowid DESC LIMIT ?",
@@ -124,7 +124,7 @@ fn older(
         requests.push((row.take(2)?, MissingPart::Entry));
     }
     match add_rows(gatherer, rows, &requests)? {
-        Some(mut last) => Ok(Place { created_ms: last.count(0)?, number: last.count(1)? }),
+        Some(mut last) => Ok(ListCursor { created_ms: last.count(0)?, number: last.count(1)? }),
         None => Ok(start_of(0)),
     }
 }

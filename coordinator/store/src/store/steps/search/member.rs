@@ -13,7 +13,7 @@ use quorate_proto::v1;
 use super::shown::for_each_row;
 use crate::store::{
     RequestId, StoreError,
-    lists::Place,
+    lists::ListCursor,
     search::Payment,
     sql::{Database, Param},
     versions::SignatureStatus,
@@ -32,7 +32,7 @@ const VOTES: &str = "SELECT request, info FROM approval WHERE request";
 /// A request as a member of a group of conflicting requests.
 pub(super) struct Member {
     pub(super) payment: Payment,
-    pub(super) place: Place,
+    pub(super) place: ListCursor,
     pub(super) signature: SignatureStatus,
     pub(super) has_conflicts: bool,
     pub(super) replaces: Option<RequestId>,
@@ -78,7 +78,7 @@ pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Memb
         let replaces = <[u8; 32]>::try_from(status.replaces.as_ref()).ok();
         let transfer_hash: Option<String> = row.take(6)?;
         members.push(Member {
-            place: Place { created_ms: payment.created_ms, number: row.count(1)? },
+            place: ListCursor { created_ms: payment.created_ms, number: row.count(1)? },
             signature: SignatureStatus::of(payment.state, row.take(3)?),
             has_conflicts: row.take(4)?,
             replaces: replaces.map(RequestId::from_bytes),

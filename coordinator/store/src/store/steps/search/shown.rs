@@ -8,7 +8,7 @@ use crate::{
     state::State,
     store::{
         StoreError,
-        lists::Place,
+        lists::ListCursor,
         search::{Payment, Transfer, terms},
         sql::{Database, Param, Row},
         steps::pages::bound,
@@ -32,8 +32,8 @@ const SELECT_TRANSFERS: &str =
 /// Returns the payments at these positions, as many as fit on a page, and the last position read.
 pub(super) fn payments(
     db: &dyn Database,
-    places: &[Place],
-) -> Result<(Vec<Payment>, Option<Place>), StoreError> {
+    places: &[ListCursor],
+) -> Result<(Vec<Payment>, Option<ListCursor>), StoreError> {
     let mut known = BTreeMap::new();
     for mut row in rows(db, PAYMENTS, places)? {
         known.insert(row.count(0)?, (row.count(1)?, payment(row)?));
@@ -63,7 +63,7 @@ pub(super) fn payments(
     Ok((found.map(|(_, payment)| payment).collect(), taken.last().copied()))
 }
 
-fn rows(db: &dyn Database, select: &str, places: &[Place]) -> Result<Vec<Row>, StoreError> {
+fn rows(db: &dyn Database, select: &str, places: &[ListCursor]) -> Result<Vec<Row>, StoreError> {
     let numbers = places.iter().map(|place| Param::Number(bound(place.number)));
     let mut rows = Vec::new();
     let select = format!("{select} WHERE number");

@@ -11,7 +11,7 @@ use crate::rules::document::Document;
 use crate::rules::document::address_book::record::{Addition, Header, RecordKind, Removal};
 use crate::rules::document::address_list::AddressList;
 
-/// A parsed addition or removal. A [`Book`](crate::records::RecordSet) checks its signatures.
+/// A parsed addition or removal. A [`RecordSet`](crate::records::RecordSet) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AddressRecord {
     /// An addition.

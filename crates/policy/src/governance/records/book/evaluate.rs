@@ -177,10 +177,10 @@ impl Evaluation<'_> {
                 Ok(self.address_record(signed)?)
             }
             GovernanceRecord::Policy(signed) => self.restriction(signed),
-            GovernanceRecord::Order(_) if record.kind() == StatementKind::Retire => {
+            GovernanceRecord::Action(_) if record.kind() == StatementKind::Retire => {
                 self.retirement()
             }
-            GovernanceRecord::Order(_) => self.action(),
+            GovernanceRecord::Action(_) => self.action(),
         }
     }
 

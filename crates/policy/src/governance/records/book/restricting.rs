@@ -1,7 +1,7 @@
 //! Accepts directly received restrictions and tracks which ones are active.
 //!
 //! A restriction blocks some payments from its acceptance until a policy version *lifts* it. The
-//! [`RecordSet`] (released as `Book`) keeps lifted restrictions too, and gives each policy version
+//! [`RecordSet`] keeps lifted restrictions too, and gives each policy version
 //! an index of those that apply under it.
 
 use std::sync::Arc;

@@ -86,16 +86,16 @@ impl RecordSet {
 
         let id = record.id();
         match (record, record.statements().first().map(SignedStatement::statement)) {
-            (GovernanceRecord::Order(_), Some(Statement::Suspend(suspend))) => {
+            (GovernanceRecord::Action(_), Some(Statement::Suspend(suspend))) => {
                 return self.check_suspension(&id, suspend, now);
             }
-            (GovernanceRecord::Order(_), Some(Statement::Freeze(_))) => {
+            (GovernanceRecord::Action(_), Some(Statement::Freeze(_))) => {
                 if self.freezes.has_ended(&id) {
                     return Err(StopError::Unfrozen);
                 }
             }
             // Nothing ends a key retirement.
-            (GovernanceRecord::Order(_), _) => {}
+            (GovernanceRecord::Action(_), _) => {}
             (GovernanceRecord::Policy(_), _) if record.restriction().is_some() => {
                 if self.newest().is_some_and(|policy| policy.has_lifted(&id)) {
                     return Err(StopError::Lifted);

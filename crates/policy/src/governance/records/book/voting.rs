@@ -25,7 +25,7 @@ use crate::base::moment::Moment;
 use crate::base::problem::{DocumentError, Problem};
 use crate::base::record_id::RecordId;
 use crate::governance::classify::check_tightening;
-use crate::governance::install::check_keepers;
+use crate::governance::install::check_quota_holders;
 use crate::governance::records::acceptance::{Activation, Effect};
 use crate::governance::records::certificate::{Certificate, Voters};
 use crate::governance::records::chain::id_of;
@@ -83,7 +83,7 @@ impl RecordSet {
     /// The nodes that vote on the successor of the policy in force.
     #[must_use]
     pub fn voters(&self, now: &Moment) -> Voters {
-        let named = self.in_force(now).and_then(|policy| policy.document().keepers());
+        let named = self.in_force(now).and_then(|policy| policy.document().quota_holders());
         let all = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let holders: BTreeSet<u16> = named.cloned().unwrap_or_else(all);
         let majority = (holders.len() / 2).saturating_add(1);
@@ -154,7 +154,7 @@ impl RecordSet {
 
         let versions = after.in_force(&now).zip(after.pending(&now));
         let (before, next) = versions.ok_or(RecordError::NoPolicy)?;
-        check_keepers(next.document(), &self.cluster)?;
+        check_quota_holders(next.document(), &self.cluster)?;
         if next.change() == Change::Tighten
             && let Err(error) = check_tightening(before.document(), next.document())
         {

@@ -129,7 +129,7 @@ impl fmt::Debug for InForce {
 impl Document {
     /// Returns the limits and delays that restrictions add. They apply to whatever the
     /// [rules](Self::rules) allow their wallets, and allow nothing themselves. Only a document from
-    /// a [`Book`](crate::records::RecordSet) has restrictions.
+    /// a [`RecordSet`](crate::records::RecordSet) has restrictions.
     pub fn bounds(&self) -> impl Iterator<Item = &Rule> {
         self.restrictions.bounds.iter()
     }

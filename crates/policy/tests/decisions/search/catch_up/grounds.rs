@@ -72,7 +72,7 @@ fn a_suspended_key_cannot_back_date_a_suspension_of_its_suspender() {
 fn a_key_retirement_needs_a_file_and_only_the_own_one_outlasts_its_signers() {
     let first = Item::first();
     let base = founded(&first);
-    let retirement = GovernanceRecord::order(signed(&retire(), &["erin", "grace"])).unwrap();
+    let retirement = GovernanceRecord::action(signed(&retire(), &["erin", "grace"])).unwrap();
     let retired = base.0.submit(retirement.clone(), Origin::Host, moment(0)).unwrap();
     let retired = Snapshot(retired, moment(0));
     let removed = retired.then(&first.next(BOTH, NOW, |next| next.has_grace = false), moment(0));
@@ -167,7 +167,7 @@ fn a_suspension_does_not_move_between_a_key_and_its_replacement() {
 #[test]
 fn a_key_retirement_from_before_the_first_policy_needs_only_the_first_governors() {
     let empty = Snapshot(empty_book(), moment(0));
-    let retirement = GovernanceRecord::order(signed(&retire(), BOTH)).unwrap();
+    let retirement = GovernanceRecord::action(signed(&retire(), BOTH)).unwrap();
     let retired = empty.0.submit(retirement.clone(), Origin::Host, moment(0)).unwrap();
     let first = Item::first().edited("min = 2", "min = 3");
     let survivor = Snapshot(retired, moment(0)).then(&first, moment(1));

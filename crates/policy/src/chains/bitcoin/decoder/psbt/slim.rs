@@ -14,7 +14,7 @@ use crate::chains::intent::MAX_RAW_TX;
 /// request, also removes the previous transactions of P2TR inputs.
 ///
 /// # Errors
-/// [`Refusal`](crate::bitcoin::BitcoinRefusal) if the PSBT does not parse, or an input is signed already.
+/// [`BitcoinRefusal`](crate::bitcoin::BitcoinRefusal) if the PSBT does not parse, or an input is signed already.
 pub fn slim(raw: &[u8]) -> Result<Vec<u8>, BitcoinRefusal> {
     let parsed = Psbt::parse(raw)?;
     if let Some(field) = parsed.inputs.iter().find_map(|input| input.final_field) {

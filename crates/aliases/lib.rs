@@ -1,3 +1,0 @@
-//! A package of Quorate under its original name.
-
-pub use renamed::*;
