@@ -21,11 +21,11 @@ use serde_json::json;
 
 use self::http::Http;
 use crate::{
-    args::{BenchArgs, bench::BenchFlags},
+    args::bench::BenchArgs,
     context::Context,
     fail::{Exit, Fail},
     local::{LocalCluster, scrape},
-    output::Reply,
+    output::{Progress, Reply},
     people,
     recipient::read_recipient,
     sample::{self, SampleWallet},
@@ -97,18 +97,10 @@ struct Measurements {
 ///
 /// # Errors
 /// There is no cluster to measure, or every request failed.
-pub async fn run(context: &Context, args: &BenchArgs) -> Result<Reply, Fail> {
-    run_with(context, args, &BenchFlags::default()).await
-}
-
-pub(crate) async fn run_with(
-    context: &Context,
-    args: &BenchArgs,
-    flags: &BenchFlags,
-) -> Result<Reply, Fail> {
-    if !args.local && !flags.http && !flags.transfers {
+pub(crate) async fn run(context: &Context, args: &BenchArgs) -> Result<Reply, Fail> {
+    if !args.is_local() {
         let client = context.connect("client").await?;
-        let load = remote(client, args).await?;
+        let load = remote(context, client, args).await?;
         return measure(context, args, load).await;
     }
 
@@ -119,23 +111,23 @@ pub(crate) async fn run_with(
     let executable = std::env::current_exe()
         .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))?;
 
-    if flags.transfers {
+    if args.transfers {
         return transfers::measure(context, args, &executable, &dir.path().join("cluster")).await;
     }
 
-    let progress = context.output.spinner("starting a cluster");
+    let progress = Progress::spinner(context.output, "starting a cluster");
     let mut cluster = LocalCluster::create(&executable, &dir.path().join("cluster"), false)?;
     cluster.configure_coordinator(HIGH_LIMITS)?;
-    let ports = configure_observability(&cluster, flags)?;
+    let ports = configure_observability(&cluster, args)?;
 
     if args.refresh {
         drop(progress);
-        let end = refresh::measure(context, &mut cluster, args, flags).await;
+        let end = refresh::measure(context, &mut cluster, args).await;
         cluster.check()?;
         return end;
     }
 
-    let http = flags.http.then(|| Http::configure(&cluster, flags.tokens));
+    let http = args.http.then(|| Http::configure(&cluster, args.tokens));
     let http = http.transpose()?;
     let mut load = local(&mut cluster, args).await?;
     if let Some(http) = http {
@@ -156,15 +148,15 @@ pub(crate) async fn run_with(
 /// Enables metrics, or disables audit logs with `--bare`. Returns the metrics addresses.
 fn configure_observability(
     cluster: &LocalCluster,
-    flags: &BenchFlags,
+    args: &BenchArgs,
 ) -> Result<Vec<SocketAddr>, Fail> {
-    if flags.bare {
+    if args.bare {
         cluster.configure_coordinator(NO_LOG)?;
         cluster.configure_nodes(NO_LOG)?;
         return Ok(Vec::new());
     }
     let ports = cluster.serve_metrics()?;
-    if let Some(file) = &flags.targets {
+    if let Some(file) = &args.targets {
         ports.write_targets(file)?;
     }
     Ok(ports.all().collect())
@@ -202,12 +194,13 @@ async fn local(cluster: &mut LocalCluster, args: &BenchArgs) -> Result<Load, Fai
     Load::new(client, "bench", sample::INITIATOR, initiator, &to, args).await
 }
 
-async fn remote(client: Client, args: &BenchArgs) -> Result<Load, Fail> {
+async fn remote(context: &Context, client: Client, args: &BenchArgs) -> Result<Load, Fail> {
     let missing = |what: &str| Fail::new(Exit::Usage, format_args!("{what} is missing"));
     let wallet = args.wallet.as_deref().ok_or_else(|| missing("--wallet"))?;
     let initiator = args.initiator.as_deref().ok_or_else(|| missing("--initiator"))?;
     let key = args.initiator_key.as_deref().ok_or_else(|| missing("--initiator-key"))?;
     let to = args.to.as_deref().ok_or_else(|| missing("--to"))?;
+    context.announce_signer();
     let key = people::read_key(key)?;
     Load::new(client, wallet, initiator, key, to, args).await
 }
@@ -339,7 +332,7 @@ async fn run_workers(
     args: &BenchArgs,
     load: &Arc<Load>,
 ) -> Result<(Measurements, Duration), Fail> {
-    let bar = Arc::new(context.output.bar(u64::from(args.requests), "signing"));
+    let bar = Arc::new(Progress::bar(context.output, u64::from(args.requests), "signing"));
     let started = Instant::now();
 
     let workers: Vec<_> = (0..args.concurrency)

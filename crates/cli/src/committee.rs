@@ -12,7 +12,7 @@ use crate::fail::Fail;
 ///
 /// # Errors
 /// The key is not active, or a holder is not in the cluster file.
-pub fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet<u16>, Fail> {
+pub(crate) fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet<u16>, Fail> {
     let package = PublicKeyPackage::decode(&key.public_package)
         .map_err(|_| Fail::invalid(format_args!("key {} is {}", key.name, key.state)))?;
     let number = |id: &NodeId| {

@@ -1,6 +1,6 @@
 //! The context of a subcommand, and its connection to the coordinator.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use quorate_client::{
     Client, Error, Fix, NodePins, Options,
@@ -14,7 +14,8 @@ use crate::{
     bounded,
     fail::Fail,
     offline::{self, Source},
-    output::Output,
+    output::{Output, Progress},
+    profile::signer::ProfileSigner,
 };
 
 const CLUSTER_FILE_HINT: &str =
@@ -22,11 +23,15 @@ const CLUSTER_FILE_HINT: &str =
 
 /// The global options and output settings of a subcommand.
 #[derive(Clone, Debug)]
-pub struct Context {
+pub(crate) struct Context {
     /// The global options.
-    pub common: Common,
+    pub(crate) common: Common,
     /// The output settings.
-    pub output: Output,
+    pub(crate) output: Output,
+    /// The source of the cluster's state.
+    pub(crate) source: Source,
+    /// The signer, if a profile has supplied it.
+    pub(crate) profile_signer: Option<Arc<ProfileSigner>>,
 }
 
 impl Context {
@@ -35,8 +40,8 @@ impl Context {
     ///
     /// # Errors
     /// A file is missing or invalid, or the coordinator is unreachable.
-    pub async fn connect(&self, usual: &str) -> Result<Client, Fail> {
-        match Source::current() {
+    pub(crate) async fn connect(&self, usual: &str) -> Result<Client, Fail> {
+        match &self.source {
             Source::Coordinator => self.dial(usual, DEFAULT_TIMEOUT).await,
             Source::CoordinatorUnless(how) => {
                 self.dial(usual, DEFAULT_TIMEOUT).await.map_err(|fail| {
@@ -44,7 +49,7 @@ impl Context {
                     fail.hint(first.unwrap_or_default() + how)
                 })
             }
-            Source::File(path) => self.offline(&path),
+            Source::File(path) => self.offline(path),
             Source::ClusterFile => {
                 Ok(Client::offline(self.cluster_file()?, ClusterState::default()))
             }
@@ -61,7 +66,14 @@ impl Context {
     /// The progress indicator for a subcommand that `quorate-node` shares.
     pub(crate) fn spinner(&self) -> Spinner {
         let output = self.output;
-        Box::new(move |text| Box::new(output.spinner(text)))
+        Box::new(move |text| Box::new(Progress::spinner(output, text)))
+    }
+
+    /// Shows a profile's signer once. Call it before a prompt and before opening the signer's key.
+    pub(crate) fn announce_signer(&self) {
+        if let Some(signer) = &self.profile_signer {
+            signer.announce(self.output);
+        }
     }
 
     /// Reads the cluster file.

@@ -1,10 +1,10 @@
 //! `quorate demo`: runs a local cluster and shows which payments it signs and which it refuses.
 
-pub(crate) mod chain;
+pub mod chain;
 mod console;
 mod coordinators;
 mod lifecycle;
-pub mod report;
+mod report;
 pub mod rogue;
 mod ssh;
 mod story;
@@ -19,7 +19,7 @@ use self::{
     report::{Report, program},
 };
 use crate::{
-    args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs, tree::FullDemoArgs},
+    args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs},
     fail::Fail,
     local::{LocalCluster, free_address, free_addresses, postgres::Server},
     output::{Output, Reply, shell_word},
@@ -34,20 +34,15 @@ const TARGETS: &str = "prometheus-targets.json";
 ///
 /// # Errors
 /// Cluster setup fails. Later failures are reported as failed checks.
-pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
-    run_without_chain(args, Report::new(output).verbose(false)).await
-}
-
-/// Runs the demo that the flags select, including those that the released [`DemoArgs`] lacks.
-pub(crate) async fn run_selected(flags: &FullDemoArgs, output: Output) -> Result<Reply, Fail> {
+pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
     output.say(crate::init::TRIAL_NOTICE);
-    let report = Report::new(output).verbose(flags.verbose);
-    if flags.console {
-        Box::pin(console::run(&flags.args, flags.chain, output, report)).await
-    } else if flags.chain {
-        Box::pin(chain::run(&flags.args, report)).await
+    let report = Report::new(output).verbose(args.verbose);
+    if args.console {
+        Box::pin(console::run(args, output, report)).await
+    } else if args.chain {
+        Box::pin(chain::run(args, report)).await
     } else {
-        Box::pin(run_without_chain(&flags.args, report)).await
+        Box::pin(run_without_chain(args, report)).await
     }
 }
 
@@ -83,8 +78,7 @@ async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply,
     let end = if args.lifecycle {
         lifecycle::run(&mut cluster, &mut report).await
     } else {
-        // A cluster that keeps running serves the user's backends, and older ones cannot parse a
-        // policy with a budget.
+        // A cluster that keeps running has only the wallets and people that the guides use.
         let has_budget = !args.keep_running;
         story::run(&mut cluster, &mut report, has_budget).await
     };
@@ -187,17 +181,11 @@ async fn run_with_coordinators(
     let url = server.as_ref().map(|server| server.url().to_owned());
     let coordinators = CoordinatorsArgs { count, postgres: args.postgres.clone().or(url) };
     let init = ClusterInitArgs {
-        dir: place.dir(),
-        nodes: 3,
-        threshold: 2,
-        minority_threshold: false,
-        listen: free_addresses(count)?,
-        people: Vec::new(),
-        genesis_min: 2,
-        days: 7,
+        coordinators,
+        ..ClusterInitArgs::local(place.dir(), free_addresses(count)?)
     };
 
-    let mut cluster = LocalCluster::create_with(executable, &init, &coordinators, false)?;
+    let mut cluster = LocalCluster::create_as(executable, &init, false)?;
     let end = coordinators::run(&mut cluster, &mut report).await;
     let made = &cluster.made().cluster;
     let (nodes, threshold) = (made.nodes.len(), made.threshold);

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_keystore::{Initiator, KeyFile};
+use quorate_node_cli::interrupt;
 use quorate_policy::{
     credential::CredentialKey,
     initiator::{InitiatorKey, SignError},
@@ -14,14 +15,15 @@ use quorate_proto::channel::{
 };
 
 use crate::{
+    context::Context,
     fail::{Exit, Fail},
-    people, profile, ssh_key,
+    people, ssh_key,
 };
 
 /// Disables core dumps. Call it before a PIN or key shares this process with a vendor module, which
 /// may crash. Memory locking is not required, because few users are allowed it.
 pub(crate) fn forbid_core_files() -> Result<(), Fail> {
-    quorate_node_cli::store::forbid_core_files().map_err(Fail::from_shared)
+    Ok(quorate_node_cli::store::forbid_core_files()?)
 }
 
 /// Reads a key reference file. Returns `None` for any other file, including an unreadable one,
@@ -35,8 +37,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
 
 /// Opens the key in a seed file, or in the device that the file references.
 pub(crate) fn initiator(path: &Path) -> Result<Box<dyn InitiatorKey>, Fail> {
-    crate::interrupt::check()?;
-    profile::signer::announce();
+    interrupt::check()?;
     Ok(match read(path)? {
         Some(file) => {
             forbid_core_files()?;
@@ -62,7 +63,8 @@ pub(crate) enum StatementKey {
 
 impl StatementKey {
     /// Opens an SSH key, or any key that [`initiator`] opens.
-    pub(crate) fn open(path: &Path) -> Result<Self, Fail> {
+    pub(crate) fn open(context: &Context, path: &Path) -> Result<Self, Fail> {
+        context.announce_signer();
         if ssh_key::is_ssh_key(path) {
             return Ok(Self::Ssh(path.to_owned()));
         }
@@ -70,10 +72,15 @@ impl StatementKey {
     }
 
     /// Signs a statement. Blocks.
-    pub(crate) fn sign(&self, statement: &Statement) -> Result<SignedStatement, Fail> {
-        crate::interrupt::check()?;
-        profile::signer::announce();
-        profile::signer::check_cluster(&statement.common().cluster)?;
+    pub(crate) fn sign(
+        &self,
+        context: &Context,
+        statement: &Statement,
+    ) -> Result<SignedStatement, Fail> {
+        interrupt::check()?;
+        if let Some(signer) = &context.profile_signer {
+            signer.check_cluster(&statement.common().cluster)?;
+        }
         match self {
             Self::Ssh(path) => ssh_key::sign(path, statement),
             Self::Ed25519(key) => sign_blocking(&**key, statement),

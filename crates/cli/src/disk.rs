@@ -7,24 +7,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_node_cli::interrupt;
 use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
 
-use crate::{fail::Fail, interrupt};
-
-/// Reads a whole file of at most 1 GiB. The subcommands use a limit for each kind of file instead.
-///
-/// # Errors
-/// It cannot be read, or is larger.
-pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
-    crate::bounded::read(path, crate::bounded::RECORDS_FILE)
-}
+use crate::fail::Fail;
 
 /// Writes a new file and syncs it to disk.
 ///
 /// # Errors
 /// The file exists or cannot be written.
-pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    quorate_node_cli::disk::write_new(path, bytes).map_err(Fail::from_shared)
+pub(crate) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    quorate_node_cli::disk::write_new(path, bytes).map_err(Fail::from)
 }
 
 /// Replaces or creates a file atomically.

@@ -37,7 +37,7 @@ const SPARE: u16 = 4;
 ///
 /// # Errors
 /// The shadow cluster cannot be set up, or a step of the drill fails.
-pub async fn run(command: &DrillCommand, output: Output) -> Result<Reply, Fail> {
+pub(crate) async fn run(command: &DrillCommand, output: Output) -> Result<Reply, Fail> {
     let DrillCommand::Run(args) = command;
     let executable = std::env::current_exe()
         .map_err(|e| Fail::failed(format_args!("cannot locate the current executable: {e}")))?;
@@ -47,14 +47,9 @@ pub async fn run(command: &DrillCommand, output: Output) -> Result<Reply, Fail> 
         .map_err(|e| Fail::failed(format_args!("cannot create a temporary directory: {e}")))?;
 
     let init = ClusterInitArgs {
-        dir: dir.path().join("cluster"),
         nodes: 4,
-        threshold: 2,
         minority_threshold: true,
-        listen: free_address()?,
-        people: Vec::new(),
-        genesis_min: 2,
-        days: 7,
+        ..ClusterInitArgs::local(dir.path().join("cluster"), free_address()?)
     };
     let mut drill = Drill {
         cluster: LocalCluster::create_as(&executable, &init, false)?,

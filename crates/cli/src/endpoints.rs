@@ -19,7 +19,7 @@ pub(crate) fn open(args: &EndpointArgs, chains: &BTreeSet<Chain>) -> Result<Chai
     }
     if let Some(path) = &args.endpoints {
         let access = ConfigFile::trusted(path).and_then(|it| it.strict(ChainAccess::examine_text));
-        return access.map_err(Fail::from_shared);
+        return access.map_err(Fail::from);
     }
     let only = chains.first().copied().filter(|_| chains.len() == 1);
     // The message must not quote the URL, which may hold an API key.

@@ -4,109 +4,14 @@ use std::{fmt, io, path::Path};
 
 use quorate_client::{Ask, Error, Fix, Retry};
 use quorate_keystore::DeviceError;
-use quorate_node_cli::fail as shared;
+pub use quorate_node_cli::fail::Exit;
+use quorate_node_cli::{backup::Problem, fail as node};
 use quorate_signer_node::{engine::retained::ShareError, seal::change::ChangeError};
 
-/// The exit codes of the CLI, documented in `docs/reference/exit-codes.md`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exit {
-    /// Success.
-    Done,
-    /// An internal or system error.
-    Failed,
-    /// The command line is invalid.
-    Usage,
-    /// A file, id or document is invalid; retrying cannot help.
-    Invalid,
-    /// Denied by the policy or a freeze.
-    Denied,
-    /// The request is waiting for approvals or a delay; this is not an error.
-    Waiting,
-    /// The service is unreachable or busy; the same command may succeed later.
-    Unavailable,
-    /// The certificate, role or credential is not authorised.
-    NotAuthorised,
-    /// The request conflicts with existing or newer state.
-    Conflict,
-    /// The request ended without a signature.
-    Ended,
-    /// A security failure that must never be retried, such as an invalid signature or a protocol
-    /// violation.
-    Security,
-    /// A requested check failed.
-    CheckFailed,
-    /// Interrupted by a signal.
-    Interrupted,
-}
-
-impl Exit {
-    /// All exit codes, in ascending order.
-    pub const ALL: [Self; 13] = [
-        Self::Done,
-        Self::Failed,
-        Self::Usage,
-        Self::Invalid,
-        Self::Denied,
-        Self::Waiting,
-        Self::Unavailable,
-        Self::NotAuthorised,
-        Self::Conflict,
-        Self::Ended,
-        Self::Security,
-        Self::CheckFailed,
-        Self::Interrupted,
-    ];
-
-    /// The numeric exit code.
-    #[must_use]
-    pub const fn code(self) -> u8 {
-        self.shared().code()
-    }
-
-    /// The name used in JSON output.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        self.shared().word()
-    }
-
-    pub(crate) const fn shared(self) -> shared::Exit {
-        match self {
-            Self::Done => shared::Exit::Done,
-            Self::Failed => shared::Exit::Failed,
-            Self::Usage => shared::Exit::Usage,
-            Self::Invalid => shared::Exit::Invalid,
-            Self::Denied => shared::Exit::Denied,
-            Self::Waiting => shared::Exit::Waiting,
-            Self::Unavailable => shared::Exit::Unavailable,
-            Self::NotAuthorised => shared::Exit::NotAuthorised,
-            Self::Conflict => shared::Exit::Conflict,
-            Self::Ended => shared::Exit::Ended,
-            Self::Security => shared::Exit::Security,
-            Self::CheckFailed => shared::Exit::CheckFailed,
-            Self::Interrupted => shared::Exit::Interrupted,
-        }
-    }
-
-    const fn from_shared(exit: shared::Exit) -> Self {
-        match exit {
-            shared::Exit::Done => Self::Done,
-            shared::Exit::Failed => Self::Failed,
-            shared::Exit::Usage => Self::Usage,
-            shared::Exit::Invalid => Self::Invalid,
-            shared::Exit::Denied => Self::Denied,
-            shared::Exit::Waiting => Self::Waiting,
-            shared::Exit::Unavailable => Self::Unavailable,
-            shared::Exit::NotAuthorised => Self::NotAuthorised,
-            shared::Exit::Conflict => Self::Conflict,
-            shared::Exit::Ended => Self::Ended,
-            shared::Exit::Security => Self::Security,
-            shared::Exit::CheckFailed => Self::CheckFailed,
-            shared::Exit::Interrupted => Self::Interrupted,
-        }
-    }
-}
-
 /// The failure of a subcommand: what failed, and what to do next.
+///
+/// `quorate-node` has its own type, which cannot convert the errors of the client: that program
+/// must not link it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fail {
     /// The exit code.
@@ -143,21 +48,13 @@ impl Fail {
     /// Creates a failure for an unreadable file.
     #[must_use]
     pub fn read(path: &Path, error: &io::Error) -> Self {
-        Self::from_shared(shared::Fail::read(path, error))
+        node::Fail::read(path, error).into()
     }
 
     /// Creates a failure for a file that could not be written or already exists.
     #[must_use]
     pub fn write(path: &Path, error: &io::Error) -> Self {
-        Self::from_shared(shared::Fail::write(path, error))
-    }
-
-    pub(crate) fn from_shared(fail: shared::Fail) -> Self {
-        Self { exit: Exit::from_shared(fail.exit), message: fail.message, hint: fail.hint }
-    }
-
-    pub(crate) fn into_shared(self) -> shared::Fail {
-        shared::Fail { exit: self.exit.shared(), message: self.message, hint: self.hint }
+        node::Fail::write(path, error).into()
     }
 }
 
@@ -169,21 +66,39 @@ impl fmt::Display for Fail {
 
 impl std::error::Error for Fail {}
 
+impl From<node::Fail> for Fail {
+    fn from(node::Fail { exit, message, hint }: node::Fail) -> Self {
+        Self { exit, message, hint }
+    }
+}
+
+impl From<Fail> for node::Fail {
+    fn from(Fail { exit, message, hint }: Fail) -> Self {
+        Self { exit, message, hint }
+    }
+}
+
+impl From<Problem> for Fail {
+    fn from(problem: Problem) -> Self {
+        node::Fail::from(problem).into()
+    }
+}
+
 impl From<ChangeError> for Fail {
     fn from(error: ChangeError) -> Self {
-        Self::from_shared(error.into())
+        node::Fail::from(error).into()
     }
 }
 
 impl From<DeviceError> for Fail {
     fn from(error: DeviceError) -> Self {
-        Self::from_shared(error.into())
+        node::Fail::from(error).into()
     }
 }
 
 impl From<ShareError> for Fail {
     fn from(error: ShareError) -> Self {
-        Self::from_shared(error.into())
+        node::Fail::from(error).into()
     }
 }
 
@@ -232,13 +147,6 @@ mod tests {
         for exit in Exit::ALL {
             let row = format!("| {} | `{}` |", exit.code(), exit.word());
             assert!(table.contains(&row), "{row} is missing");
-        }
-    }
-
-    #[test]
-    fn every_exit_survives_conversion_to_the_shared_type() {
-        for exit in Exit::ALL {
-            assert_eq!(Exit::from_shared(exit.shared()), exit);
         }
     }
 

@@ -9,7 +9,7 @@ use std::{
 /// `HOST:PORT`, as the cluster file and the configurations accept it. Names are never resolved
 /// here, because they may resolve only on other hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HostPort {
+pub struct HostPort {
     host: Host,
     port: u16,
 }

@@ -10,7 +10,10 @@ mod profiles;
 use std::path::Path;
 
 use ed25519_dalek::SigningKey;
-use quorate_node_cli::commands::init::{StoreKind, make_store};
+use quorate_node_cli::{
+    clock::now_ms,
+    commands::init::{StoreKind, make_store},
+};
 use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry, is_majority},
     credential::CredentialKey,
@@ -23,12 +26,11 @@ use quorate_proto::channel::{
 use serde_json::json;
 
 use crate::{
-    args::{ClusterInitArgs, CoordinatorsArgs, init::FullInitArgs},
-    clock::now_ms,
+    args::ClusterInitArgs,
     disk,
     fail::{Exit, Fail},
     layout::Layout,
-    output::{Output, Reply, shell_word},
+    output::{Output, Progress, Reply, shell_word},
     people::{generate_key, write_key, write_secret},
     sample::{self, Sample, SamplePerson},
 };
@@ -76,25 +78,17 @@ impl Made {
     }
 }
 
-/// Writes a new cluster with one coordinator.
-///
-/// # Errors
-/// The directory is not empty or not writable, or the parameters are inconsistent.
-pub fn run(args: &ClusterInitArgs) -> Result<Made, Fail> {
-    run_with(args, &CoordinatorsArgs::default())
-}
-
 /// Writes a new cluster whose services share one set of public files while they are on one machine.
 ///
 /// # Errors
-/// As for [`run`], or several coordinators have no database.
-pub fn run_with(args: &ClusterInitArgs, coordinators: &CoordinatorsArgs) -> Result<Made, Fail> {
-    make(&FullInitArgs::of(args, coordinators), PublicFiles::Shared)
+/// The directory is not empty or not writable, or the parameters are inconsistent.
+pub(crate) fn run(args: &ClusterInitArgs) -> Result<Made, Fail> {
+    make(args, PublicFiles::Shared)
 }
 
 /// Runs `quorate cluster init`, which makes every service's directory self-contained.
-pub(crate) fn trial(args: &FullInitArgs, output: Output) -> Result<Reply, Fail> {
-    let _progress = output.spinner("creating certificates and sealed stores");
+pub(crate) fn trial(args: &ClusterInitArgs, output: Output) -> Result<Reply, Fail> {
+    let _progress = Progress::spinner(output, "creating certificates and sealed stores");
     let made = make(args, PublicFiles::Own)?;
     profiles::write(&made)?;
 
@@ -138,7 +132,7 @@ pub(crate) fn server_name(cluster_id: &ClusterId) -> String {
     format!("coordinator.{cluster_id}")
 }
 
-fn make(args: &FullInitArgs, public: PublicFiles) -> Result<Made, Fail> {
+fn make(args: &ClusterInitArgs, public: PublicFiles) -> Result<Made, Fail> {
     let layout = Layout::new(&args.dir);
     let people = names(args)?;
     check_threshold(args.threshold, usize::from(args.nodes), args.minority_threshold)?;
@@ -228,7 +222,7 @@ fn make(args: &FullInitArgs, public: PublicFiles) -> Result<Made, Fail> {
     Ok(Made { layout, cluster, sample })
 }
 
-fn names(args: &FullInitArgs) -> Result<Vec<PersonId>, Fail> {
+fn names(args: &ClusterInitArgs) -> Result<Vec<PersonId>, Fail> {
     let usual = ["alice", "bob", "carol"].map(str::to_owned);
     let names = if args.people.is_empty() { &usual[..] } else { &args.people };
     let mut parsed = names
@@ -251,8 +245,8 @@ fn names(args: &FullInitArgs) -> Result<Vec<PersonId>, Fail> {
 ///
 /// # Errors
 /// The directory is not empty or cannot be created.
-pub fn new_dir(dir: &Path) -> Result<(), Fail> {
-    quorate_node_cli::disk::new_dir(dir).map_err(Fail::from_shared)
+pub(crate) fn new_dir(dir: &Path) -> Result<(), Fail> {
+    quorate_node_cli::disk::new_dir(dir).map_err(Fail::from)
 }
 
 pub(crate) fn fresh_cluster_id() -> Result<ClusterId, Fail> {
@@ -313,26 +307,6 @@ pub fn node(
     )
 }
 
-/// Like [`node`], for a node that joins a cluster already in use.
-///
-/// # Errors
-/// As [`node`].
-pub fn late_node(
-    layout: &Layout,
-    cluster_id: &ClusterId,
-    authority: &Authority,
-    index: u16,
-    validity: Validity,
-) -> Result<NodeEntry, Fail> {
-    make_node(
-        layout,
-        cluster_id,
-        (authority, validity),
-        index,
-        (StoreKind::Joining(None), PublicFiles::Shared),
-    )
-}
-
 fn make_node(
     layout: &Layout,
     cluster_id: &ClusterId,
@@ -341,7 +315,7 @@ fn make_node(
     (kind, public): (StoreKind, PublicFiles),
 ) -> Result<NodeEntry, Fail> {
     write_node(layout, issuer, index, public)?;
-    let keys = make_store(&layout.node(index), cluster_id, kind).map_err(Fail::from_shared)?;
+    let keys = make_store(&layout.node(index), cluster_id, kind)?;
     Ok(NodeEntry { index, identity: keys.identity, exchange: keys.exchange })
 }
 

@@ -12,7 +12,7 @@ pub(crate) const HOLDERS: [&str; 2] = ["approver", "client"];
 /// The name of the coordinator with this number, and of its directory: `coordinator`,
 /// `coordinator-2` and so on.
 #[must_use]
-pub fn coordinator_name(number: u16) -> String {
+pub(crate) fn coordinator_name(number: u16) -> String {
     match number {
         1 => "coordinator".to_owned(),
         number => format!("coordinator-{number}"),
@@ -76,7 +76,7 @@ impl Layout {
 
     /// The directory of the coordinator with this number, from 1.
     #[must_use]
-    pub fn coordinator_at(&self, number: u16) -> PathBuf {
+    pub(crate) fn coordinator_at(&self, number: u16) -> PathBuf {
         self.root.join(coordinator_name(number))
     }
 
@@ -98,7 +98,7 @@ impl Layout {
     ///
     /// # Errors
     /// A file cannot be read or written.
-    pub fn hand_out(&self, cluster: &ClusterFile) -> Result<(), Fail> {
+    pub(crate) fn hand_out(&self, cluster: &ClusterFile) -> Result<(), Fail> {
         let nodes = cluster.nodes.iter().map(|node| self.node(node.index));
         let coordinators = self.coordinators();
         let coordinators = coordinators.iter().map(|it| self.coordinator_at(*it));

@@ -3,29 +3,23 @@
 //! | module | contents |
 //! |---|---|
 //! | [`args`] | the command tree |
-//! | [`output`] | replies, notes and progress |
 //! | [`fail`] | failures and exit codes |
 //! | [`layout`], [`init`] | a cluster's files and their creation |
 //! | [`local`] | a cluster of child processes |
 //! | [`sample`] | sample policy documents |
 //! | [`people`] | key files, statements and `ssh-keygen` |
-//! | [`mod@backup`] | backup files, recovery keys and their printed parts |
 //! | [`demo`] | the demo |
-//! | [`drill`] | disaster recovery drills |
-//! | [`mod@bench`] | the load generator |
-//! | [`verbs`] | all other subcommands |
 //!
-//! The code that runs a node and opens its store is in `quorate-node-cli`, which also builds the
-//! `quorate-node` binary. The types in [`output`], [`fail`] and [`mod@backup`] wrap or mirror that
-//! crate's internal types, so that the released API stays defined here.
+//! The library is public only for the binary, the tests and the fuzz targets, and may change in any
+//! release. The code that runs a node and opens its store is in `quorate-node-cli`, which also
+//! builds the `quorate-node` binary.
 //!
 //! # Where to find a rule
 //!
 //! | rule | in `src/` |
 //! |---|---|
-//! | adding a subcommand or flag | `args/tree.rs`, `verbs/dispatch.rs` |
+//! | adding a subcommand or flag | `args/`; the `run` function of its group in `verbs/` |
 //! | the headings in the help | `args/headings.rs` |
-//! | showing a released subcommand inside a group | `args/moved.rs` |
 //! | completing a command line from a profile | `profile/apply.rs` |
 //! | founding: request files; signing a request | `enrollment/`; `verbs/cert/sign.rs` |
 //! | founding: checks before a party accepts | `verbs/setup/accept.rs` |
@@ -41,19 +35,17 @@
 #![forbid(unsafe_code)]
 
 pub mod args;
-pub mod backup;
-pub mod bench;
+mod bench;
 mod bounded;
 mod ccss;
 mod certificate_metrics;
-mod clock;
 mod committee;
 mod configuration;
 mod context;
 pub mod demo;
 mod device_key;
 mod disk;
-pub mod drill;
+mod drill;
 mod endpoints;
 mod enrollment;
 pub mod fail;
@@ -63,15 +55,12 @@ pub mod fuzzing;
 mod host_port;
 mod incident;
 pub mod init;
-#[doc(hidden)]
-pub mod internal;
-mod interrupt;
 pub mod layout;
 mod lifetime;
 pub mod local;
 mod node_inbox;
 mod offline;
-pub mod output;
+mod output;
 mod payload;
 mod payouts;
 pub mod people;
@@ -86,7 +75,7 @@ mod ssh_key;
 mod sshsig;
 mod terminal;
 pub mod transactions;
-pub mod verbs;
+mod verbs;
 
 use std::process::ExitCode;
 
@@ -97,18 +86,18 @@ use crate::{output::Output, profile::apply::ParseError};
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let line = match profile::apply::parse(std::env::args_os().collect()) {
-        Ok(line) => line,
+    let (line, profile_signer) = match profile::apply::parse(std::env::args_os().collect()) {
+        Ok(parsed) => parsed,
         Err(ParseError::Usage(error)) => {
             let error = help::for_terminal(error, args::tree::fitted_command);
             return process::report_parse_error(&error);
         }
         Err(ParseError::Profile(fail, output)) => {
-            return ExitCode::from(output.shared().finish(output::into_shared(Err(fail))));
+            return ExitCode::from(output.finish(Err(fail.into())));
         }
     };
     let output = Output::new(line.common.json, line.common.quiet);
     let signals = line.command.signal_handling();
-    let running = async move { output::into_shared(verbs::start(line, output).await) };
-    process::execute(output.shared(), signals, Box::pin(running))
+    let running = async move { Ok(verbs::start(line, profile_signer, output).await?) };
+    process::execute(output, signals, Box::pin(running))
 }

@@ -8,7 +8,7 @@ use quorate_policy::intent::MAX_LIFETIME_MS;
 
 /// The flag's default.
 pub(crate) const AUTO: &str = "auto";
-/// The parsed form of [`AUTO`]. Released types hold the flag's value as a plain number.
+/// The parsed form of [`AUTO`].
 const UNSTATED: u64 = 0;
 
 /// Parses the flag's value into seconds.

@@ -1,13 +1,13 @@
 //! A cluster on this machine: one process per service, connected over loopback, in one directory.
 
-pub(crate) mod anvil;
+pub mod anvil;
 mod coordinators;
 mod life;
 mod metrics;
 mod ports;
 pub mod postgres;
 mod process;
-pub(crate) mod relayer;
+pub mod relayer;
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +29,7 @@ pub use self::{
     process::Process,
 };
 use crate::{
-    args::{ClusterInitArgs, CoordinatorsArgs},
+    args::ClusterInitArgs,
     bounded,
     fail::{Exit, Fail},
     init::{self, Made},
@@ -59,45 +59,23 @@ impl LocalCluster {
     /// # Errors
     /// The directory is in use.
     pub fn create(executable: &Path, dir: &Path, may_outlive: bool) -> Result<Self, Fail> {
-        let args = ClusterInitArgs {
-            dir: dir.to_owned(),
-            nodes: 3,
-            threshold: 2,
-            minority_threshold: false,
-            listen: free_address()?,
-            people: Vec::new(),
-            genesis_min: 2,
-            days: 7,
-        };
+        let args = ClusterInitArgs::local(dir.to_owned(), free_address()?);
         Self::create_as(executable, &args, may_outlive)
-    }
-
-    /// Creates the files of a cluster with one coordinator, without starting it.
-    ///
-    /// # Errors
-    /// The directory is in use, or the node count and threshold are inconsistent.
-    pub fn create_as(
-        executable: &Path,
-        args: &ClusterInitArgs,
-        may_outlive: bool,
-    ) -> Result<Self, Fail> {
-        Self::create_with(executable, args, &CoordinatorsArgs::default(), may_outlive)
     }
 
     /// Creates the files of a cluster, without starting it. Several coordinators listen on
     /// consecutive ports; see [`free_addresses`].
     ///
     /// # Errors
-    /// As for [`Self::create_as`], or several coordinators are requested without a database.
-    pub fn create_with(
+    /// The directory is in use, or the parameters are inconsistent.
+    pub fn create_as(
         executable: &Path,
         args: &ClusterInitArgs,
-        coordinators: &CoordinatorsArgs,
         may_outlive: bool,
     ) -> Result<Self, Fail> {
         Ok(Self {
             executable: executable.to_owned(),
-            made: init::run_with(args, coordinators)?,
+            made: init::run(args)?,
             nodes: BTreeMap::new(),
             coordinators: BTreeMap::new(),
             may_outlive,
@@ -308,11 +286,10 @@ impl LocalCluster {
     }
 
     /// Like [`Self::install`], with policy text that extends the sample.
-    pub(crate) async fn install_text(
-        &self,
-        sample: &Sample,
-        text: &str,
-    ) -> Result<PolicyHash, Fail> {
+    ///
+    /// # Errors
+    /// The policy is invalid or refused.
+    pub async fn install_text(&self, sample: &Sample, text: &str) -> Result<PolicyHash, Fail> {
         std::fs::write(self.layout().policy(), text)
             .map_err(|e| Fail::write(&self.layout().policy(), &e))?;
         let document =

@@ -30,7 +30,7 @@ pub(crate) async fn deliver_records(
             let delivered = deliver(context.spinner(), config, ending, &encode_submission(page))
                 .await
                 .map(|text| decode_answer(&text))
-                .map_err(Fail::from_shared);
+                .map_err(Fail::from);
             *answer = delivered.map_err(|fail| match (pages.len(), fail.exit) {
                 (2.., Exit::Unavailable) => fail.hint(
                     "the node may have received only the older records: run the same command again once it answers",

@@ -27,10 +27,9 @@ const HEADER: &[u8] = b"quorate/v1 cluster state\n";
 const MAX_FILE: u64 = 1 << 30;
 
 /// The source from which a subcommand reads the cluster's state.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) enum Source {
     /// From the coordinator.
-    #[default]
     Coordinator,
     /// From the coordinator, because no file was given. The text is a hint on how to give one.
     CoordinatorUnless(&'static str),
@@ -38,23 +37,6 @@ pub(crate) enum Source {
     File(PathBuf),
     /// From the cluster file alone.
     ClusterFile,
-}
-
-tokio::task_local! {
-    /// Not a field of `Context`, which is a released type that programs construct.
-    static SOURCE: Source;
-}
-
-impl Source {
-    /// The source of the running subcommand.
-    pub(crate) fn current() -> Self {
-        SOURCE.try_with(Self::clone).unwrap_or_default()
-    }
-
-    /// Runs a subcommand with this source.
-    pub(crate) fn scope<F: Future>(self, subcommand: F) -> impl Future<Output = F::Output> {
-        SOURCE.scope(self, subcommand)
-    }
 }
 
 /// Writes a new state file.

@@ -3,24 +3,24 @@
 use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
+use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::statement::{Common, Signature, SignedStatement, Statement};
 use quorate_proto::internal::{bounded::read_open, text::to_utf8};
 use zeroize::Zeroizing;
 
 use crate::{
-    args::PersonArgs, bounded, clock::now_ms, device_key::StatementKey, disk, fail::Fail,
-    interrupt, profile,
+    args::PersonArgs, bounded, context::Context, device_key::StatementKey, disk, fail::Fail,
 };
 
 /// The validity period of a statement.
-pub const LIFETIME: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 /// Generates an Ed25519 key.
 ///
 /// # Errors
 /// The system's random number generator failed.
 pub fn generate_key() -> Result<SigningKey, Fail> {
-    quorate_node_cli::seed::generate_key().map_err(Fail::from_shared)
+    quorate_node_cli::seed::generate_key().map_err(Fail::from)
 }
 
 /// Writes a seed as 64 hexadecimal digits to a new file that only its owner can read.
@@ -28,7 +28,7 @@ pub fn generate_key() -> Result<SigningKey, Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
-    quorate_node_cli::seed::write_key(path, key).map_err(Fail::from_shared)
+    quorate_node_cli::seed::write_key(path, key).map_err(Fail::from)
 }
 
 /// Writes a new file that only its owner can read, and syncs it to disk.
@@ -36,7 +36,7 @@ pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    quorate_node_cli::disk::write_secret(path, bytes).map_err(Fail::from_shared)
+    quorate_node_cli::disk::write_secret(path, bytes).map_err(Fail::from)
 }
 
 /// Reads a seed file from [`write_key`].
@@ -45,7 +45,6 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 /// The file is unreadable, accessible to other users, or not a seed file.
 pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
     interrupt::check()?;
-    profile::signer::announce();
     let unreadable = |error| Fail::read(path, &error);
     let file = File::open(path).map_err(unreadable)?;
     let mode = file.metadata().map_err(unreadable)?.permissions().mode();
@@ -90,7 +89,7 @@ pub fn common(cluster: &str, person: &str, credential: &str) -> Result<Common, F
 
 /// The outcome of [`sign`].
 #[derive(Debug)]
-pub enum Signing {
+pub(crate) enum Signing {
     /// The statement is signed.
     Done(Box<SignedStatement>),
     /// Its body was written for `ssh-keygen` to sign.
@@ -105,15 +104,16 @@ pub enum Signing {
 ///
 /// # Errors
 /// A file cannot be read or written, or the statement does not match the request.
-pub fn sign(
+pub(crate) fn sign(
+    context: &Context,
     args: &PersonArgs,
     fresh: impl FnOnce() -> Result<Statement, Fail>,
     check: impl FnOnce(&Statement) -> Result<(), Fail>,
 ) -> Result<Signing, Fail> {
-    profile::signer::announce();
+    context.announce_signer();
     match (&args.key, &args.ssh_body, &args.ssh_signature) {
         (Some(key), None, None) => {
-            let signed = StatementKey::open(key)?.sign(&fresh()?)?;
+            let signed = StatementKey::open(context, key)?.sign(context, &fresh()?)?;
             Ok(Signing::Done(Box::new(signed)))
         }
         (None, Some(body), None) => {
@@ -153,7 +153,7 @@ fn read_ssh_signed(
 
 /// Returns the `ssh-keygen` command that signs a body.
 #[must_use]
-pub fn ssh_command(body: &Path) -> String {
+pub(crate) fn ssh_command(body: &Path) -> String {
     format!("ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 {}", body.display())
 }
 
@@ -164,7 +164,7 @@ pub fn ssh_command(body: &Path) -> String {
 ///
 /// # Errors
 /// The file has other content or cannot be written.
-pub fn write_statement(path: &Path, signed: &SignedStatement) -> Result<&'static str, Fail> {
+pub(crate) fn write_statement(path: &Path, signed: &SignedStatement) -> Result<&'static str, Fail> {
     let Ok(earlier) = read_statement(path) else {
         disk::write_new(path, &signed.encode())?;
         return Ok("wrote");

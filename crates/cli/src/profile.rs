@@ -1,7 +1,7 @@
 //! Profiles: saved values for the flags that select a cluster, a TLS identity and a signer.
 //!
 //! A profile holds the paths of keys, never a secret. [`apply`] adds its values to a command line,
-//! and [`signer`] tracks the signer that it supplied.
+//! and [`signer`] describes the signer that it supplied.
 
 pub(crate) mod apply;
 pub(crate) mod signer;

@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use quorate_client::{Client, internal::find_known_addresses};
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     chain::Address,
     document::Document,
@@ -12,7 +13,6 @@ use quorate_proto::internal::MAX_COMPARED_ADDRESSES;
 use serde_json::{Value, json};
 
 use crate::{
-    clock::now_ms,
     fail::Fail,
     output::{Output, printable},
 };
@@ -20,7 +20,7 @@ use crate::{
 /// The longest wait for one answer of the coordinator.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-const UNCHECKED: &str = "Warning: recipients were not compared with the address book, the cluster's wallets or earlier payments, because the coordinator is unavailable or runs an older build; check each address in full";
+const UNCHECKED: &str = "Warning: recipients were not compared with the address book, the cluster's wallets or earlier payments, because the coordinator is unavailable; check each address in full";
 
 /// The warnings about some payees.
 pub(crate) struct RecipientWarnings {

@@ -8,13 +8,14 @@ use std::{
     process::{Command, Stdio},
 };
 
+use quorate_node_cli::interrupt;
 use quorate_policy::{
     credential::CredentialKey,
     statement::{Signature, SignedStatement, Statement},
 };
 use zeroize::Zeroizing;
 
-use crate::{bounded, disk, fail::Fail, interrupt};
+use crate::{bounded, disk, fail::Fail};
 
 const PRIVATE_PREFIX: &[u8] = b"-----BEGIN OPENSSH PRIVATE KEY-----";
 const PUBLIC_PREFIXES: [&[u8]; 3] = [b"ssh-", b"sk-", b"ecdsa-"];

@@ -1,7 +1,8 @@
 //! Every subcommand has a description, examples and documented arguments, which fit a terminal.
 #![cfg(test)]
 
-use cli::{args::command, internal::fitted_command};
+use clap::error::ErrorKind;
+use cli::args::{command, fitted_command};
 use quorate_node_cli::help::fit;
 use quorate_testkit::help::in_terminal;
 
@@ -40,25 +41,6 @@ fn every_subcommand_has_an_example_and_every_argument_has_help() {
     let mut seen = Vec::new();
     walk(&command, "quorate", &mut seen);
     assert!(seen.len() > 25, "the whole tree was walked: {seen:?}");
-}
-
-#[test]
-fn the_tree_has_every_released_subcommand_and_argument() {
-    fn same(public: &clap::Command, whole: &clap::Command) {
-        assert_eq!(public.get_about(), whole.get_about());
-        assert_eq!(public.get_long_about(), whole.get_long_about());
-        for argument in public.get_arguments() {
-            let id = argument.get_id();
-            let ours =
-                whole.get_arguments().find(|ours| ours.get_id() == id).expect("the argument");
-            assert_eq!(ours.get_long(), argument.get_long(), "{id}");
-            assert_eq!(ours.get_help(), argument.get_help(), "{id}");
-        }
-        for subcommand in public.get_subcommands() {
-            same(subcommand, whole.find_subcommand(subcommand.get_name()).expect("the subcommand"));
-        }
-    }
-    same(&<cli::args::Cli as clap::CommandFactory>::command(), &command());
 }
 
 /// Returns the help that the program prints into a pipe.
@@ -103,34 +85,29 @@ fn a_long_group_has_headings() {
 }
 
 #[test]
-fn a_hidden_subcommand_is_not_listed_and_keeps_its_help() {
-    for words in [&["completion"][..], &["node", "init"], &["policy", "propose"]] {
-        let (name, group) = words.split_last().expect("a name");
-        assert!(!printed_help(group).contains(&format!("\n  {name} ")), "{words:?}");
-        assert!(printed_help(words).contains("\nExamples:\n"), "{words:?}");
-    }
+fn node_init_is_not_listed_and_keeps_its_help() {
+    assert!(!printed_help(&["node"]).contains("\n  init "));
+    assert!(printed_help(&["node", "init"]).contains("\nExamples:\n"));
 }
 
 #[test]
-fn every_released_subcommand_and_flag_is_accepted() {
-    let root = command();
-    for line in include_str!("data/released-commands.txt").lines() {
-        let mut found = &root;
-        for word in line.split(' ') {
-            match word.strip_prefix("--") {
-                Some(long) => {
-                    let has_flag = found.get_arguments().any(|flag| flag.get_long() == Some(long));
-                    assert!(has_flag, "{line}: {word}");
-                }
-                None => found = found.find_subcommand(word).expect(line),
-            }
-        }
+fn a_name_of_an_earlier_release_is_a_usage_error() {
+    for (line, kind) in [
+        ("quorate order list", ErrorKind::InvalidSubcommand),
+        ("quorate blocklist list", ErrorKind::InvalidSubcommand),
+        ("quorate relayer watch --config watcher.toml", ErrorKind::InvalidSubcommand),
+        ("quorate freeze --key alice.key", ErrorKind::UnknownArgument),
+    ] {
+        let error = command().try_get_matches_from(line.split(' ')).expect_err(line);
+        assert_eq!(error.kind(), kind, "{line}");
     }
 }
 
 #[test]
 fn global_options_have_their_own_section() {
-    for line in ["quorate key refresh -h", "quorate wallet limit set -h", "quorate order sign -h"] {
+    for line in
+        ["quorate key refresh -h", "quorate wallet limit set -h", "quorate proposal sign -h"]
+    {
         let help = command().try_get_matches_from(line.split(' ')).expect_err("help").to_string();
         let (own, global) = help.split_once("\nGlobal options:\n").expect(line);
         for flag in ["--json", "--quiet", "--cluster", "--as", "--trust", "--profile"] {
@@ -147,7 +124,7 @@ fn completion_offers_only_the_shown_subcommands() {
     let output = quorate.args(["setup", "completion", "bash"]).output().expect("it runs");
     let script = String::from_utf8_lossy(&output.stdout);
     assert!(script.contains("wallet,limit)") && script.contains("quorate,watcher)"));
-    assert!(!script.contains("quorate,limit)") && !script.contains("relayer,watch)"));
+    assert!(script.contains("node,enroll)") && !script.contains("node,init)"));
 }
 
 #[test]
@@ -194,41 +171,9 @@ fn each_flag(command: &clap::Command, path: &str, visit: &mut impl FnMut(&str, &
     }
 }
 
-/// The released names that are now aliases: subcommand, old name and current name.
-const RENAMED: [(&str, &str, &str); 21] = [
-    ("approve", "key", "signing-key"),
-    ("reject", "key", "signing-key"),
-    ("request cancel", "key", "signing-key"),
-    ("policy sign", "key", "signing-key"),
-    ("freeze", "key", "signing-key"),
-    ("unfreeze", "key", "signing-key"),
-    ("suspend", "key", "signing-key"),
-    ("tighten limit", "key", "signing-key"),
-    ("incident bundle", "key", "signing-key"),
-    ("tighten limit", "guardian", "person"),
-    ("blocklist import", "guardian", "person"),
-    ("backup keygen", "passphrase", "passphrase-file"),
-    ("backup split", "passphrase", "passphrase-file"),
-    ("backup join", "passphrase", "passphrase-file"),
-    ("backup restore", "passphrase", "passphrase-file"),
-    ("key export-open", "passphrase", "passphrase-file"),
-    ("key export", "to", "recipient"),
-    ("policy eval", "approval", "statement"),
-    ("audit tail", "lines", "limit"),
-    ("incident bundle", "max-requests", "limit"),
-    ("nonce-account show", "account", "nonce-account"),
-];
-
-#[test]
-fn old_flag_names_remain_as_aliases() {
-    let mut missing = RENAMED.to_vec();
-    each_flag(&command(), "", &mut |path, flag, long| {
-        for alias in flag.get_all_aliases().unwrap_or_default() {
-            missing.retain(|renamed| *renamed != (path, alias, long));
-        }
-    });
-    assert!(missing.is_empty(), "{missing:?}");
-}
+/// Names that no flag may have, because other subcommands have another name for the same thing.
+const SYNONYMS: [&str; 8] =
+    ["account", "approval", "guardian", "key", "lines", "max-requests", "passphrase", "to"];
 
 #[test]
 fn a_flag_has_the_same_name_in_every_subcommand() {
@@ -237,8 +182,7 @@ fn a_flag_has_the_same_name_in_every_subcommand() {
         // These names have a meaning of their own: a threshold key, and a destination or last day.
         let has_own_meaning =
             matches!((long, value), ("key", "KEY" | "NAME") | ("to", "ADDRESS" | "DIR" | "DATE"));
-        let is_old = RENAMED.iter().any(|(_, old, _)| *old == long);
-        assert!(!is_old || has_own_meaning, "`{path}` has the old name --{long}");
+        assert!(!SYNONYMS.contains(&long) || has_own_meaning, "`{path}` has the synonym --{long}");
     });
 }
 

@@ -157,7 +157,7 @@ fn a_wrong_command_is_found() {
     let mut parser = command();
     for page in [
         "```sh\nfor n in 1 2; do quorate node statuss; done\n```",
-        "```sh\nx=$(quorate order list --all | awk 1)\n```",
+        "```sh\nx=$(quorate proposal list --all | awk 1)\n```",
         "```sh\nquorate backup create \\\n  --out backups\n```",
         "Run `quorate cert refresh all` then.",
     ] {

@@ -335,9 +335,7 @@ impl Client {
                 let record = Record::try_from(&sent).map_err(|it| Error::from_failure(&it))?;
                 let id = record.id();
                 if !received.insert(id) {
-                    return Err(Error::wrong_answer(
-                        "the export repeats a record; upgrade the coordinator if it is older, and export again",
-                    ));
+                    return Err(Error::wrong_answer("the export repeats a record; export again"));
                 }
                 match record.address_kind() {
                     Some(kind) => last.extend([(kind, id)]),

@@ -111,14 +111,7 @@ impl BooksReader {
     /// Returns `None` if the coordinator does not know the page that the query names.
     async fn list_pages(&self, query: PagesQuery) -> Result<Option<SignedPages>, Error> {
         let mut service = self.client.books_api();
-        let call = async move {
-            service.list_pages(query).await.map_err(|status| match status.code() {
-                tonic::Code::Unimplemented => tonic::Status::unimplemented(
-                    "this coordinator version does not keep books; upgrade it",
-                ),
-                _ => status,
-            })
-        };
+        let call = service.list_pages(query);
         match self.client.with_extended_timeout(Duration::ZERO, call).await {
             Err(Error::Fix(Fix::Unknown { .. })) => Ok(None),
             answer => answer.map(Some),

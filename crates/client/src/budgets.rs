@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use quorate_proto::internal::budgets as wire;
-use tonic::{Code, Response};
 
 use crate::{connect::Client, error::Error, requests::unknown_request, status::RequestId};
 
@@ -74,7 +73,7 @@ fn from_wire(wire: wire::BudgetStatus) -> BudgetStatus {
 }
 
 impl Client {
-    /// Returns the counters of all budgets. The list is empty from a coordinator of an older build.
+    /// Returns the counters of all budgets.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unavailable.
@@ -93,14 +92,7 @@ impl Client {
 
     async fn list_budgets(&self, query: wire::BudgetQuery) -> Result<BudgetList, Error> {
         let mut api = self.budgets_api();
-        let call = async move {
-            match api.list_budgets(query).await {
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(Response::new(wire::BudgetList::default()))
-                }
-                answer => answer,
-            }
-        };
+        let call = api.list_budgets(query);
         let list = self.with_extended_timeout(Duration::ZERO, call).await?;
         let budgets = list.budgets.into_iter().map(from_wire).collect();
         Ok(BudgetList { budgets, omitted: list.omitted })

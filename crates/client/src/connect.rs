@@ -214,33 +214,16 @@ impl Client {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let answer = call(self.transfers_api());
-        self.with_timeout(async move {
-            answer.await.map_err(|status| match status.code() {
-                tonic::Code::Unimplemented => tonic::Status::unimplemented(
-                    "this coordinator version does not support transfers; upgrade it",
-                ),
-                _ => status,
-            })
-        })
-        .await
+        self.with_timeout(call(self.transfers_api())).await
     }
 
-    /// Fetches a transfer's closing, unverified. An older coordinator yields an empty one.
+    /// Fetches a transfer's closing, unverified.
     pub(crate) async fn call_closing(
         &self,
         query: v1::TransferQuery,
     ) -> Result<TransferClosing, Error> {
         let mut service = ClosingsClient::new(self.channel.clone());
-        self.with_timeout(async move {
-            match service.get_closing(query).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Ok(tonic::Response::new(TransferClosing::default()))
-                }
-                answer => answer,
-            }
-        })
-        .await
+        self.with_timeout(service.get_closing(query)).await
     }
 
     /// Calls the public service, with the timeout.
@@ -294,28 +277,18 @@ impl Client {
         self.with_timeout(call(service.max_decoding_message_size(MAX_RESPONSE_BYTES))).await
     }
 
-    /// Fetches the nodes' signed transaction summaries for a request, unverified. An older
-    /// coordinator yields an empty list.
+    /// Fetches the nodes' signed transaction summaries for a request, unverified.
     pub(crate) async fn call_readings(
         &self,
         query: v1::RequestQuery,
-        highest: SummaryVersion,
     ) -> Result<v1::ReadingList, Error> {
         if let Some(saved) = self.saved() {
             return saved.readings(&query);
         }
         let mut service = ReadingsClient::new(self.channel.clone());
         let mut request = tonic::Request::new(query);
-        summary_version::set(request.metadata_mut(), highest);
-        self.with_timeout(async move {
-            match service.get_readings(request).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Ok(tonic::Response::new(v1::ReadingList::default()))
-                }
-                answer => answer,
-            }
-        })
-        .await
+        summary_version::set(request.metadata_mut(), SummaryVersion::V2);
+        self.with_timeout(service.get_readings(request)).await
     }
 
     async fn with_timeout<T>(

@@ -280,6 +280,12 @@ impl Error {
         use tonic::Code;
         let message = status.message().to_owned();
         match status.code() {
+            // The transport gives this status no message.
+            Code::Unimplemented if message.is_empty() => {
+                let message =
+                    format!("the coordinator at {address} does not have this call; upgrade it");
+                Fix::Malformed { message }.into()
+            }
             Code::InvalidArgument | Code::OutOfRange | Code::Unimplemented => {
                 Fix::Malformed { message }.into()
             }

@@ -109,7 +109,7 @@ pub const fn reviewed_transaction(review: &Review) -> &Transaction {
 /// Returns the addresses that the coordinator knows, and that equal or resemble one of these.
 ///
 /// # Errors
-/// There are too many addresses, or the coordinator is unavailable or older.
+/// There are too many addresses, or the coordinator is unavailable.
 pub async fn find_known_addresses(
     client: &Client,
     addresses: &[Address],
@@ -150,7 +150,7 @@ pub async fn wait_until(
 }
 
 /// Returns the retired nodes that may still have a share of a key that pays transfers. The report
-/// is not verified, and is empty from an older coordinator.
+/// is not verified.
 ///
 /// # Errors
 /// [`Error::Retry`] if the coordinator is unreachable.
@@ -162,7 +162,7 @@ pub async fn former_members(client: &Client) -> Result<Vec<FormerMembers>, Error
 /// checks. Nothing is verified.
 ///
 /// # Errors
-/// The coordinator is unreachable, or runs an older build.
+/// The coordinator is unreachable.
 pub async fn fitness_evidence(
     client: &Client,
     challenge: &[u8; 32],
@@ -185,6 +185,6 @@ pub struct ReadinessWarnings {
 /// [`Error::Retry`] if the coordinator is unreachable.
 pub async fn readiness_and_warnings(
     client: &Client,
-) -> Result<Option<(quorate_proto::v1::ReadinessReport, ReadinessWarnings)>, Error> {
+) -> Result<(quorate_proto::v1::ReadinessReport, ReadinessWarnings), Error> {
     client.readiness_and_warnings().await
 }

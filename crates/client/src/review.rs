@@ -1,7 +1,5 @@
 //! Review of a request by an approver: fetch its bytes, decode them locally, and sign a decision.
 
-use std::cmp::Ordering;
-
 use quorate_policy::{
     approval::{Approval, Decision},
     chain::Chain,
@@ -9,8 +7,8 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     intent::Intent,
     internal::{
-        DecodeContext, SummaryVersion, WalletRef, decode_payload, policy_needs_decoding,
-        summary::{Summaries, Summary, accepts_v1, details, version_of},
+        DecodeContext, SummaryVersion, WalletRef, decode_payload,
+        summary::{Summaries, Summary, details, version_of},
         transfers::has_approval_delay,
     },
     reading::{Lines, Readings, SignedReading},
@@ -34,10 +32,6 @@ pub struct Review {
     intent: Intent,
     policy: [u8; 32],
     summaries: Summaries,
-    /// The version that a decision signs, unless only version 2 counts for the request.
-    version: SummaryVersion,
-    /// The highest version that this client can render as the nodes do.
-    highest: SummaryVersion,
     readings: Option<Readings>,
     /// The cluster file without the nodes that the policy has retired.
     cluster: ClusterFile,
@@ -46,17 +40,18 @@ pub struct Review {
 }
 
 impl Review {
-    /// The lines that a decision signs, rendered locally from the raw transaction. While the
-    /// cluster has older builds they have version 1 of the summary, so also show
-    /// [`Self::rendered`].
+    /// The lines that a decision signs, rendered locally from the raw transaction: the details, and
+    /// also the headlines if the nodes were asked and do not dispute them.
     #[must_use]
     pub fn lines(&self) -> &[String] {
-        let readings = self.readings.as_ref();
-        readings.map_or_else(|| self.summaries.get(self.version).lines.details(), Readings::to_sign)
+        if self.readings.as_ref().is_some_and(Readings::sign_headlines) {
+            self.rendered().all()
+        } else {
+            self.rendered().details()
+        }
     }
 
-    /// The locally rendered headlines and details in the newest version of the summary, regardless
-    /// of which lines a decision signs. The coordinator cannot choose their version.
+    /// The locally rendered headlines and details, regardless of which lines a decision signs.
     #[must_use]
     pub const fn rendered(&self) -> &Lines {
         &self.summaries.v2.lines
@@ -141,21 +136,14 @@ impl Review {
     }
 }
 
-/// Renders the details without the policy, which version 2 may need to be complete.
+/// Renders the details without the policy. If they need it, an approval of them is refused.
 fn without_policy(wallet: &Wallet, intent: &Intent) -> Result<Summaries, Error> {
     let chain = Chain::parse(&wallet.chain).map_err(undecodable)?;
     let context = DecodeContext::without_policy(SummaryVersion::V2);
     let sender = WalletRef { chain, keys: wallet, path: wallet.path.indices(), context };
-    let summary = |transaction, version| Summary {
-        lines: details(intent, &transaction, version),
-        transaction,
-    };
-    let v2 = decode_payload(&sender, &intent.raw_tx).map_err(undecodable)?;
-    let v1 = wallet.decode(&intent.raw_tx).ok().filter(|_| accepts_v1(intent, &v2));
-    Ok(Summaries {
-        v1: v1.map(|v1| summary(v1, SummaryVersion::V1)),
-        v2: summary(v2, SummaryVersion::V2),
-    })
+    let transaction = decode_payload(&sender, &intent.raw_tx).map_err(undecodable)?;
+    let lines = details(intent, &transaction, SummaryVersion::V2);
+    Ok(Summaries { v1: None, v2: Summary { transaction, lines } })
 }
 
 fn undecodable(why: impl core::fmt::Display) -> Error {
@@ -187,20 +175,12 @@ impl Client {
         // cannot parse the policy to get its names.
         let document = Document::parse(&info.document);
         let has_approval_delay = document.as_ref().is_ok_and(has_approval_delay);
-        let (summaries, version, highest, cluster) = match document {
-            Ok(document) => {
-                let summaries = Summaries::new(&document, &intent, &wallet).map_err(undecodable)?;
-                // The coordinator stores version 2 only if it counts at every node.
-                let is_upgraded = status.lines == summaries.v2.lines.details()
-                    || policy_needs_decoding(&document);
-                let version = if is_upgraded { SummaryVersion::V2 } else { SummaryVersion::V1 };
-                let cluster = document.without_retired_nodes(self.cluster());
-                (summaries, version, SummaryVersion::V2, cluster)
-            }
-            Err(_) => {
-                let summaries = without_policy(&wallet, &intent)?;
-                (summaries, SummaryVersion::V1, SummaryVersion::V1, self.cluster().clone())
-            }
+        let (summaries, cluster) = match document {
+            Ok(document) => (
+                Summaries::new(&document, &intent, &wallet).map_err(undecodable)?,
+                document.without_retired_nodes(self.cluster()),
+            ),
+            Err(_) => (without_policy(&wallet, &intent)?, self.cluster().clone()),
         };
 
         Ok(Review {
@@ -208,8 +188,6 @@ impl Client {
             intent,
             policy,
             summaries,
-            version,
-            highest,
             readings: None,
             cluster,
             has_approval_delay,
@@ -224,7 +202,7 @@ impl Client {
     /// As [`Self::review`]. A differing or missing summary is not an error here.
     pub async fn review_with_readings(&self, id: RequestId) -> Result<Review, Error> {
         let mut review = self.review(id).await?;
-        let list = self.call_readings(query(id), review.highest).await?;
+        let list = self.call_readings(query(id)).await?;
         let verified = list.readings.iter().take(MAX_NODES).filter_map(|one| {
             SignedReading::verify(
                 self.cluster(),
@@ -235,18 +213,18 @@ impl Client {
         });
         let mut verified: Vec<SignedReading> = verified.collect();
 
-        // The coordinator has asked for the version that counts at every node. Follow the majority,
-        // so that a node cannot void the others' summaries by answering in another version.
+        // A coordinator of 0.1.7 asks for version 1 until every node has connected to it. That changes
+        // only the comparison: it and its nodes count approvals of version 2 regardless. Fewer than a
+        // threshold of nodes cannot void the others' summaries by answering in version 1.
         let version = |signed: &SignedReading| version_of(signed.reading().lines());
-        let count = |wanted| verified.iter().filter(|signed| version(signed) == wanted).count();
-        let offered = match count(SummaryVersion::V2).cmp(&count(SummaryVersion::V1)) {
-            Ordering::Greater => SummaryVersion::V2,
-            Ordering::Less => SummaryVersion::V1,
-            Ordering::Equal => review.version,
+        let in_version_1 = verified.iter().filter(|signed| version(signed) == SummaryVersion::V1);
+        let compared = if in_version_1.count() >= usize::from(review.cluster.threshold) {
+            SummaryVersion::V1
+        } else {
+            SummaryVersion::V2
         };
-        review.version = offered.min(review.highest);
 
-        let lines = review.summaries.get(review.version).lines.clone();
+        let lines = review.summaries.get(compared).lines.clone();
         verified.retain(|signed| version(signed) == version_of(&lines));
         review.readings = Some(Readings::compare(
             &review.cluster,

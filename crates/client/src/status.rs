@@ -469,7 +469,8 @@ impl TryFrom<v1::RequestStatus> for Status {
     }
 }
 
-/// Returns all signatures. An older coordinator sets only the single-signature field.
+/// Returns all signatures. A status that an early release stored has only the single-signature
+/// field.
 fn signatures<B: AsRef<[u8]>>(only: &[u8], all: &[B]) -> Vec<Vec<u8>> {
     if all.is_empty() && !only.is_empty() {
         vec![only.to_vec()]

@@ -440,7 +440,7 @@ fn retry_of(
         return Ok(RetryIntent::new(transfer, round, key));
     }
 
-    // An older coordinator or node knows only a list of hashes.
+    // A round without a decodable attempt has no conflict key.
     let hashes = status.attempts.iter().rev().map(|attempt| &attempt.transaction_hash);
     let hashes = hashes.filter(|hash| !hash.is_empty()).take(MAX_EARLIER_HASHES.into());
     Ok(RetryIntent::unverified(transfer, round, hashes.cloned().collect()))

@@ -1,7 +1,6 @@
 //! The command line of `quorate-node`.
 //!
-//! `quorate` mounts [`StoreCommand`] as it is. For the other subcommands it has released argument
-//! structs of its own; a test keeps their flags equal to these.
+//! `quorate` mounts [`StoreCommand`] as it is, and uses the arguments of the other subcommands.
 
 pub mod backup;
 pub mod seal;

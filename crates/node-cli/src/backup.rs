@@ -15,7 +15,6 @@
 
 pub(crate) mod automatic;
 pub mod file;
-pub mod hint;
 pub mod pages;
 pub mod records;
 pub mod recovery;
@@ -98,22 +97,31 @@ pub enum Problem {
 
 impl Problem {
     /// Returns the suggested next step.
-    #[must_use]
-    pub const fn hint(&self) -> &'static str {
+    const fn hint(&self) -> &'static str {
         match self {
             Self::Malformed(_)
             | Self::Changed(_)
             | Self::Contradiction(_)
-            | Self::Unproven { .. } => hint::DAMAGED,
-            Self::ForeignCluster(_) | Self::ForeignNode(_) => hint::OTHER_CLUSTER,
-            Self::WrongKey(_) => hint::WRONG_KEY,
-            Self::Stale { .. } => hint::STALE,
-            Self::OtherSharing(_) => hint::OTHER_SHARING,
-            Self::NotFor(_) | Self::Unopened(_) => hint::WRONG_RECOVERY_KEY,
-            Self::NoRecoveryKey(_) => hint::NO_RECOVERY_KEY,
-            Self::WrongPassphrase => hint::WRONG_PASSPHRASE,
-            Self::PassphraseMissing => hint::PASSPHRASE_MISSING,
-            Self::Part(_) => hint::PART,
+            | Self::Unproven { .. } => {
+                "do not rely on this file: fetch an unmodified copy, or create a new backup on the node"
+            }
+            Self::ForeignCluster(_) | Self::ForeignNode(_) => {
+                "pass that cluster's cluster.toml with --cluster, or use a backup of this cluster"
+            }
+            Self::WrongKey(_) => "the files may be mixed up: find the backup of the expected key",
+            Self::Stale { .. } => {
+                "use a backup of the current epoch; without one, recover the node with `quorate node replace`"
+            }
+            Self::OtherSharing(_) => {
+                "stop and compare the files of all nodes: two sharings of one epoch must not exist"
+            }
+            Self::NotFor(_) | Self::Unopened(_) => {
+                "use one of the recovery keys that the file lists"
+            }
+            Self::NoRecoveryKey(_) => "pass the file that `quorate backup keygen` or `join` wrote",
+            Self::WrongPassphrase => "check which passphrase this recovery key was created with",
+            Self::PassphraseMissing => "pass the passphrase file with --passphrase-file",
+            Self::Part(_) => "compare the words with the paper, then try again",
         }
     }
 }

@@ -35,6 +35,23 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// All exit codes, in ascending order.
+    pub const ALL: [Self; 13] = [
+        Self::Done,
+        Self::Failed,
+        Self::Usage,
+        Self::Invalid,
+        Self::Denied,
+        Self::Waiting,
+        Self::Unavailable,
+        Self::NotAuthorised,
+        Self::Conflict,
+        Self::Ended,
+        Self::Security,
+        Self::CheckFailed,
+        Self::Interrupted,
+    ];
+
     /// The numeric exit code.
     #[must_use]
     pub const fn code(self) -> u8 {

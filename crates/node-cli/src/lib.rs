@@ -1,8 +1,7 @@
 //! The implementation of `quorate-node`, which the `quorate` CLI shares.
 //!
 //! This library is internal to Quorate and may change in any release. It must not depend on the
-//! coordinator or the client. The `cli` library has released types with the names of several types
-//! here, and converts between the two.
+//! coordinator or the client.
 //!
 //! # Where to find a rule
 //! | rule | in `src/` |

@@ -5,9 +5,38 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand, builder::TypedValueParser as _};
 use quorate_audit::{Cursor, export::Format};
 
+use super::{
+    EvidenceCommand, incident::ReportCommand, reserves::ReservesCommand, sink::SinkCommand,
+};
+
 /// `quorate audit`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
+    #[command(flatten)]
+    Log(Box<LogCommand>),
+    /// Manage the forwarding of audit logs to webhooks, syslog and files
+    #[command(subcommand, after_help = "Examples:\n  quorate audit sink list --config node.toml")]
+    Sink(SinkCommand),
+    /// Verify evidence of a node's misbehaviour offline
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate audit evidence verify evidence.bin --cluster cluster.toml"
+    )]
+    Evidence(EvidenceCommand),
+    /// Prove and verify that the wallets hold their assets; this says nothing about liabilities
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate audit reserves prove --challenge audit-2026-q4 --endpoints relayer.toml --out reserves.json\n  quorate audit reserves verify reserves.json --signatures-only"
+    )]
+    Reserves(ReservesCommand),
+    /// Generate compliance reports
+    #[command(subcommand, after_help = "Examples:\n  quorate audit report ccss")]
+    Report(ReportCommand),
+}
+
+/// The subcommands of `quorate audit` that work on a log's files.
+#[derive(Debug, Subcommand)]
+pub(crate) enum LogCommand {
     /// Show the newest entries
     #[command(
         after_help = "Examples:\n  quorate audit tail --config node-1/node.toml\n  quorate audit tail --log coordinator/audit --kind verdict --follow"
@@ -91,7 +120,7 @@ pub(crate) struct AuditTailArgs {
     #[command(flatten)]
     pub(crate) filter: FilterArgs,
     /// Number of entries, at most 1000
-    #[arg(long = "limit", alias = "lines", short = 'n', value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=1000))]
+    #[arg(long = "limit", short = 'n', value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(..=1000))]
     pub(crate) lines: u16,
     /// Keep printing new entries until interrupted
     #[arg(long, short)]

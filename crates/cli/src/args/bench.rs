@@ -2,17 +2,51 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args};
-
-use super::BenchArgs;
+use clap::Args;
 
 /// The flags that select a running cluster's wallet. They are required unless the cluster is
 /// temporary.
 const REMOTE: [&str; 4] = ["wallet", "initiator", "initiator_key", "to"];
 
-/// The flags of `quorate cluster bench` that the released [`BenchArgs`] lacks.
-#[derive(Debug, Default, Args)]
-pub(crate) struct BenchFlags {
+/// The flags that start a temporary cluster.
+const TEMPORARY: [&str; 3] = ["local", "http", "transfers"];
+
+/// `quorate cluster bench`.
+#[derive(Debug, Args)]
+pub(crate) struct BenchArgs {
+    /// Start a temporary three-node cluster for the benchmark
+    #[arg(long, conflicts_with_all = REMOTE)]
+    pub(crate) local: bool,
+    /// The scheme on a temporary cluster: ed25519 (Solana transfers) or ecdsa (Ethereum transfers)
+    #[arg(long, default_value = "ed25519", value_parser = ["ed25519", "ecdsa"])]
+    pub(crate) scheme: String,
+    /// Measure the refresh of many keys instead of signing
+    #[arg(long, requires = "local")]
+    pub(crate) refresh: bool,
+    /// Number of keys, with --refresh
+    #[arg(long, default_value_t = 100, requires = "refresh", value_parser = clap::value_parser!(u32).range(1..=2000))]
+    pub(crate) keys: u32,
+    /// Total number of requests
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub(crate) requests: u32,
+    /// Number of concurrent requests
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=1024))]
+    pub(crate) concurrency: u32,
+    /// Stop after this many seconds even if requests remain
+    #[arg(long, default_value_t = 60)]
+    pub(crate) seconds: u64,
+    /// The wallet to sign with, on a running cluster
+    #[arg(long, required_unless_present_any = TEMPORARY)]
+    pub(crate) wallet: Option<String>,
+    /// The initiator's id in the policy
+    #[arg(long, required_unless_present_any = TEMPORARY)]
+    pub(crate) initiator: Option<String>,
+    /// The initiator's Ed25519 seed file
+    #[arg(long, value_name = "FILE", required_unless_present_any = TEMPORARY)]
+    pub(crate) initiator_key: Option<PathBuf>,
+    /// The destination of the transfers, each of one base unit
+    #[arg(long, value_name = "ADDRESS", required_unless_present_any = TEMPORARY)]
+    pub(crate) to: Option<String>,
     /// Submit over the HTTP API, with TLS and a client certificate, instead of gRPC; implies
     /// --local
     #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "refresh")]
@@ -36,18 +70,9 @@ pub(crate) struct BenchFlags {
     pub(crate) transfers: bool,
 }
 
-/// `quorate cluster bench`.
-#[derive(Debug, Args)]
-#[command(mut_args = optional_when_local)]
-pub(crate) struct FullBenchArgs {
-    #[command(flatten)]
-    pub(crate) args: BenchArgs,
-    #[command(flatten)]
-    pub(crate) flags: BenchFlags,
-}
-
-/// `--http` and `--transfers` start a temporary cluster, so they need no wallet on a running one.
-fn optional_when_local(arg: Arg) -> Arg {
-    let is_remote = REMOTE.contains(&arg.get_id().as_str());
-    if is_remote { arg.required_unless_present_any(["http", "transfers"]) } else { arg }
+impl BenchArgs {
+    /// Returns whether the benchmark starts a temporary cluster.
+    pub(crate) const fn is_local(&self) -> bool {
+        self.local || self.http || self.transfers
+    }
 }

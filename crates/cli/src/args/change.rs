@@ -13,7 +13,14 @@ use quorate_policy::{
     time::Period,
 };
 
-use super::{defence, signer::SignerArgs};
+use super::{
+    NonceAccountCommand,
+    allowance::AllowanceCommand,
+    defence,
+    people::{PersonCodeArgs, PersonKeygenArgs},
+    rpc::RpcCommand,
+    signer::SignerArgs,
+};
 
 /// The flags that all these subcommands share.
 #[derive(Debug, Default, Args)]
@@ -31,6 +38,16 @@ pub(crate) struct ChangeArgs {
 /// `quorate approver`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ApproverCommand {
+    /// Generate a key on this machine and print its policy entry
+    #[command(
+        after_help = "Examples:\n  quorate approver keygen alice\n  quorate approver keygen alice --credential laptop --out laptop.key\n  quorate approver keygen payroll --machine"
+    )]
+    Keygen(PersonKeygenArgs),
+    /// Print a key's check code, which lets the policy's signers confirm that the key is yours
+    #[command(
+        after_help = "Examples:\n  quorate approver code alice.key\n  quorate approver code id_ed25519.pub"
+    )]
+    Code(PersonCodeArgs),
     /// Propose a new approver, another credential for an approver, or a backend's key
     #[command(
         after_help = "Examples:\n  quorate approver add dave dave.key.pub --group treasury\n  quorate approver add bob id_ed25519.pub\n  quorate approver add payroll payroll.key.pub --machine\n  quorate approver add alice passkey.toml --draft next.toml"
@@ -41,6 +58,9 @@ pub(crate) enum ApproverCommand {
         after_help = "Examples:\n  quorate approver remove carol\n  quorate approver remove bob --credential-name ssh"
     )]
     Remove(ApproverRemoveArgs),
+    /// List the approvers and backends of the active policy
+    #[command(after_help = "Examples:\n  quorate approver list")]
+    List,
 }
 
 /// `quorate approver add`.
@@ -131,6 +151,36 @@ pub(crate) enum WalletCommand {
     /// List the wallets of the active policy, with their main addresses
     #[command(after_help = "Examples:\n  quorate wallet list")]
     List,
+    /// Let a wallet pay a token
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate wallet asset add USDC --wallet hot --daily-limit \"80,000 USDC\" --approve-above \"10,000 USDC\""
+    )]
+    Asset(AssetCommand),
+    /// Change a wallet's spending limit
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate wallet limit set \"80 SOL\" --wallet hot"
+    )]
+    Limit(LimitCommand),
+    /// List and revoke the token allowances that EVM wallets have granted
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate wallet allowance list --endpoints relayer.toml"
+    )]
+    Allowance(AllowanceCommand),
+    /// Manage Solana durable nonce accounts, which let a payment wait for approval
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate wallet nonce-account show --wallet hot"
+    )]
+    NonceAccount(NonceAccountCommand),
+    /// Let Foundry, Hardhat, viem, ethers and web3.py pay through an Ethereum JSON-RPC endpoint
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate wallet rpc serve --wallet eth-hot --upstream http://127.0.0.1:8546 --token-file rpc.token"
+    )]
+    Rpc(RpcCommand),
 }
 
 /// Lets `--daily-count` replace the two amounts, which are then zero: an opaque wallet has none.
@@ -168,8 +218,7 @@ pub(crate) struct WalletAddArgs {
     /// Give the wallet deposit addresses: the children PATH/0/*
     #[arg(long, conflicts_with = "children")]
     pub(crate) deposit_addresses: bool,
-    /// Bitcoin: the highest index of a change address, from 19 to 999999. Older backends cannot
-    /// parse a policy that has it [default: 19999 in a first policy or one that has it already]
+    /// Bitcoin: the highest index of a change address, from 19 to 999999 [default: 19999]
     #[arg(long, value_name = "N", value_parser = change_bound)]
     pub(crate) max_change_index: Option<u32>,
     /// Let the initiators pay any address, within the limit and approvals, instead of an address

@@ -66,19 +66,13 @@ pub(crate) enum BlocklistCommand {
 #[derive(Debug, Args)]
 pub(crate) struct OrderArgs {
     /// The signer: a guardian, or an approver who may tighten alone
-    #[arg(
-        long = "person",
-        alias = "guardian",
-        value_name = "ID",
-        required_unless_present = "out",
-        requires = "key"
-    )]
+    #[arg(long = "person", value_name = "ID", required_unless_present = "out", requires = "key")]
     pub(crate) guardian: Option<PrincipalId>,
     /// The approver's credential to sign with
     #[arg(long, value_name = "CREDENTIAL", default_value = MACHINE_CREDENTIAL)]
     pub(crate) credential: CredentialId,
     /// The signer's key: a seed file, an SSH key or a device key reference
-    #[arg(long = "signing-key", alias = "key", value_name = "FILE", requires = "guardian")]
+    #[arg(long = "signing-key", value_name = "FILE", requires = "guardian")]
     pub(crate) key: Option<PathBuf>,
     /// Write the restriction to this new file instead of sending it, and with --person its signed
     /// statement next to it; needs no coordinator

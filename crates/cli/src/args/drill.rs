@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 
 /// `quorate cluster drill`.
 #[derive(Debug, Subcommand)]
-pub enum DrillCommand {
+pub(crate) enum DrillCommand {
     /// Simulate a loss, recover from it, and report the duration of each step
     #[command(
         after_help = "Examples:\n  quorate cluster drill run node-loss\n  quorate cluster drill run total-loss --json\n  quorate cluster drill run coordinator-loss"
@@ -14,7 +14,7 @@ pub enum DrillCommand {
 
 /// The loss that a drill simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Loss {
+pub(crate) enum Loss {
     /// One node and its disk
     NodeLoss,
     /// All nodes and their disks; only backups and recovery key parts remain
@@ -25,8 +25,8 @@ pub enum Loss {
 
 /// `quorate cluster drill run`.
 #[derive(Debug, Args)]
-pub struct DrillRunArgs {
+pub(crate) struct DrillRunArgs {
     /// The loss to simulate
     #[arg(value_enum)]
-    pub loss: Loss,
+    pub(crate) loss: Loss,
 }

@@ -118,7 +118,7 @@ pub(crate) struct IncidentBundleArgs {
     #[arg(long, value_name = "CREDENTIAL")]
     pub(crate) credential: CredentialId,
     /// The approver's Ed25519 seed file
-    #[arg(long = "signing-key", alias = "key", value_name = "FILE", group = "signer")]
+    #[arg(long = "signing-key", value_name = "FILE", group = "signer")]
     pub(crate) key: Option<PathBuf>,
     /// Print the ssh-keygen command that signs the bundle
     #[arg(long, group = "signer")]
@@ -132,7 +132,7 @@ pub(crate) struct IncidentBundleArgs {
     #[arg(long, value_name = "WHEN")]
     pub(crate) until: Option<Moment>,
     /// Maximum number of requests; the newest are kept
-    #[arg(long = "limit", alias = "max-requests", value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(..=100_000))]
+    #[arg(long = "limit", value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(..=100_000))]
     pub(crate) max_requests: u32,
     /// Time limit for fetching requests from the cluster
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Period::parse)]

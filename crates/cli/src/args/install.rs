@@ -54,23 +54,3 @@ pub(crate) struct ManualArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
 }
-
-/// The flags of `quorate node enroll` that the released struct lacks.
-#[derive(Debug, Default, Args)]
-pub(crate) struct NodeEnrollFlags {
-    /// The file that `setup host --join` or `setup node --join` wrote on the node's host, or the
-    /// identity.toml of `node init`; no store is then created here
-    #[arg(long, value_name = "FILE")]
-    pub(crate) from: Option<PathBuf>,
-    /// Enroll only if the request has this code, which the node's operator reads out to you
-    #[arg(long, value_name = "CODE", value_parser = crate::enrollment::parse_grouped::<16>)]
-    pub(crate) code: Option<[u8; 16]>,
-    /// The public recovery key for the founding file, or its file; only with a .requests file
-    /// [default: that of the CA's last founding file]
-    #[arg(long, value_name = "KEY", requires = "from")]
-    pub(crate) recovery_key: Option<String>,
-    /// The hash of the policy in force, from a governor; the node accepts only a history with it.
-    /// With --from, name it where the store is created
-    #[arg(long, value_name = "HASH", value_parser = quorate_node_cli::args::parse_policy_hash, conflicts_with = "from")]
-    pub(crate) policy: Option<quorate_policy::document::PolicyHash>,
-}

@@ -1,20 +1,23 @@
-//! Arguments of `quorate policy explain`, and the flags of `policy lint` that its released
-//! arguments lack.
+//! Arguments of `quorate policy lint` and `explain`.
 
 use std::path::PathBuf;
 
 use clap::{Arg, Args};
 
-use super::{PolicyLintArgs, books::PriceArgs};
+use super::books::PriceArgs;
 
 const PRICES_HELP: &str = "Warn of ceiling prices below the latest price in this CSV file, which has a date, an asset and a price in each row; - for standard input";
 
 /// `quorate policy lint`.
 #[derive(Debug, Args)]
 #[command(mut_args(describe_prices))]
-pub(crate) struct FullLintArgs {
-    #[command(flatten)]
-    pub(crate) args: PolicyLintArgs,
+pub(crate) struct PolicyLintArgs {
+    /// The policy document
+    #[arg(value_name = "FILE")]
+    pub(crate) document: PathBuf,
+    /// Also fail on warnings; notes never cause a failure
+    #[arg(long)]
+    pub(crate) strict: bool,
     #[command(flatten)]
     pub(crate) prices: PriceArgs,
 }

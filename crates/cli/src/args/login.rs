@@ -18,7 +18,7 @@ pub(crate) struct LoginArgs {
     #[arg(long, value_name = "CREDENTIAL", requires = "signing_key")]
     pub(crate) credential: Option<CredentialId>,
     /// Your key: a seed file, an SSH key or a device key reference; only its path is saved
-    #[arg(long, alias = "key", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) signing_key: Option<PathBuf>,
     /// The initiator's id in the policy [default: the holder of the initiator key]
     #[arg(long, value_name = "ID", requires = "initiator_key")]

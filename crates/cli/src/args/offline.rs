@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, FromArgMatches, value_parser};
 
-use super::{OrderArgs, UnfreezeArgs, amount::SubmitWithAmount};
 use crate::offline::Source;
 
 /// The help of `--state`.
@@ -19,69 +18,6 @@ pub(crate) struct SaveStateArgs {
     /// Include this request, for `approve` and `reject`; repeatable
     #[arg(long = "request", value_name = "ID")]
     pub(crate) requests: Vec<String>,
-}
-
-/// `quorate unfreeze`.
-#[derive(Debug, Args)]
-pub(crate) struct FullUnfreezeArgs {
-    #[command(flatten)]
-    pub(crate) args: UnfreezeArgs,
-    /// A freeze to lift: its record id (64 hexadecimal digits) or the file from `freeze --out`;
-    /// repeatable [default: all that the coordinator or --state lists]
-    #[arg(long = "freeze", value_name = "RECORD|FILE", requires = "person")]
-    pub(crate) freezes: Vec<String>,
-}
-
-/// `quorate request submit`.
-#[derive(Debug, Args)]
-pub(crate) struct FullSubmitArgs {
-    #[command(flatten)]
-    pub(crate) args: SubmitWithAmount,
-    /// Write the signed intent to this file instead of sending it; send it later with --intent
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["intent", "save", "replace", "wait"])]
-    pub(crate) out: Option<PathBuf>,
-}
-
-/// `quorate proposal sign`.
-#[derive(Debug, Args)]
-pub(crate) struct FullOrderSignArgs {
-    /// The order's id in hex, or a prefix of it
-    #[arg(required_unless_present = "statement")]
-    pub(crate) id: Option<String>,
-    #[command(flatten)]
-    pub(crate) order: OrderArgs,
-    /// Read the order from another approver's signed statement; with --out this needs no
-    /// coordinator
-    #[arg(long, value_name = "FILE")]
-    pub(crate) statement: Option<PathBuf>,
-}
-
-impl FullOrderSignArgs {
-    /// The source of the cluster's state.
-    pub(crate) const fn source(&self) -> Source {
-        key_operation_source(self.order.out.is_some(), self.statement.is_some())
-    }
-}
-
-/// The source of the cluster's state for a further signer of a key operation.
-pub(super) const fn key_operation_source(has_out: bool, has_statement: bool) -> Source {
-    match (has_out, has_statement) {
-        (false, _) => Source::Coordinator,
-        (true, true) => Source::ClusterFile,
-        (true, false) => Source::CoordinatorUnless(
-            "To sign without the coordinator, pass another approver's signed order with --statement FILE",
-        ),
-    }
-}
-
-/// Adds `--out` to `freeze` or `suspend`.
-#[derive(Debug, Args)]
-pub(crate) struct WithOut<A: Args> {
-    #[command(flatten)]
-    pub(crate) args: A,
-    /// Write the signed statement to this file instead of sending it; needs no coordinator
-    #[arg(long, value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
 }
 
 /// Adds `--state` to arguments that have `--out`.

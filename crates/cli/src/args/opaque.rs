@@ -45,9 +45,9 @@ pub(crate) struct SignFileArgs {
 
 /// `quorate approve`.
 #[derive(Debug, Args)]
-pub(crate) struct FullApproveArgs {
+pub(crate) struct ApproveArgs {
     #[command(flatten)]
-    pub(crate) args: DecideArgs,
+    pub(crate) decision: DecideArgs,
     /// Approve an opaque message only if it is this file, or an SSH signature of this file
     #[arg(long, value_name = "FILE", conflicts_with = "statement")]
     pub(crate) compare: Option<PathBuf>,

@@ -1,132 +1,117 @@
 //! Arguments of the subcommands for operators.
 
-use std::{fmt, net::SocketAddr, path::PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use quorate_node_cli::args::RunArgs;
+use quorate_policy::id::WalletId;
 
 use super::{
-    KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs, KeyRefreshArgs,
-    KeyReshareArgs, KeyRetireArgs,
+    ClusterInitArgs, DrillCommand, KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs,
+    KeyExportOpenArgs, KeyRefreshArgs, KeyReshareArgs, KeyRetireArgs,
+    bench::BenchArgs,
+    defence::BlocklistCommand,
+    import_abi::ImportAbiArgs,
+    lint::{PolicyExplainArgs, PolicyLintArgs},
+    offline::{STATE_HELP, SaveStateArgs, WithState},
+    people::PolicyEditArgs,
+    policy_trial::{PolicyTestArgs, PolicyTryArgs},
+    trial::ClusterRunArgs,
 };
+
+/// The most addresses that one command derives.
+const MAX_ADDRESSES: i64 = 100_000;
 
 /// `quorate demo`.
 #[derive(Debug, Args)]
-pub struct DemoArgs {
+pub(crate) struct DemoArgs {
     /// Demonstrate the key lifecycle instead: refresh, reshare, node loss, and restore after total
     /// loss
     #[arg(long)]
-    pub lifecycle: bool,
+    pub(crate) lifecycle: bool,
     /// Keep the cluster running afterwards and print its details
     #[arg(long)]
-    pub keep_running: bool,
+    pub(crate) keep_running: bool,
     /// The file to which --keep-running writes the connection details, for the examples
     #[arg(long, value_name = "FILE", default_value = "quorate-demo.toml")]
-    pub connection: PathBuf,
+    pub(crate) connection: PathBuf,
     /// Use and keep this directory instead of a temporary one; must be empty or absent
     #[arg(long, value_name = "DIR")]
-    pub dir: Option<PathBuf>,
+    pub(crate) dir: Option<PathBuf>,
     /// Demonstrate failover instead: run this many coordinators on one database and kill each in
     /// turn while payments are signed
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(2..=8), conflicts_with_all = ["lifecycle", "keep_running"])]
-    pub coordinators: Option<u16>,
+    pub(crate) coordinators: Option<u16>,
     /// The coordinators' PostgreSQL database; must be empty [default: a temporary server, if
     /// PostgreSQL is installed]
     #[arg(long, value_name = "URL", requires = "coordinators")]
-    pub postgres: Option<String>,
+    pub(crate) postgres: Option<String>,
+    /// Demonstrate the web console instead: prints a URL at which you approve a payment with a
+    /// passkey
+    #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
+    pub(crate) console: bool,
+    /// Demonstrate transfers instead, with a relayer on a local Ethereum chain; needs anvil. With
+    /// --keep-running or --console, only adds the chain and the relayer
+    #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
+    pub(crate) chain: bool,
+    /// Show every check with its duration, and the keys, transaction summaries and reasons for
+    /// denials
+    #[arg(long)]
+    pub(crate) verbose: bool,
 }
 
 /// `quorate cluster`.
 #[derive(Debug, Subcommand)]
-pub enum ClusterCommand {
+pub(crate) enum ClusterCommand {
     /// Create a trial cluster on one machine, with every party's secrets in one directory; found a
     /// real cluster with `quorate setup`
     #[command(
         after_help = "Examples:\n  quorate cluster init --dir ./custody --nodes 3 --threshold 2\n  quorate cluster init --dir ./custody --nodes 5 --threshold 3 --listen coord.example.com:7443 --person ann --person ben --person cid"
     )]
-    Init(ClusterMakeArgs),
+    Init(Box<ClusterInitArgs>),
     /// Show the status of the coordinator and its nodes
     #[command(after_help = "Examples:\n  quorate cluster status --cluster custody/cluster.toml")]
-    Status,
+    Status {
+        /// Monitoring plugin output: one line, and exit code 0 (ok), 1 (warning), 2 (critical) or 3
+        /// (unknown)
+        #[arg(long)]
+        nagios: bool,
+    },
+    /// Run all services of a trial directory on this machine, until Ctrl-C
+    #[command(after_help = "Examples:\n  quorate cluster run --dir custody")]
+    Run(ClusterRunArgs),
     /// Show which host can be upgraded to this build now, and the order for the rest
     #[command(
         after_help = "Examples:\n  quorate cluster upgrade-check\n  until quorate cluster upgrade-check; do sleep 10; done"
     )]
     UpgradeCheck,
-}
-
-/// `quorate cluster init`.
-#[derive(Clone, Debug, Args)]
-pub struct ClusterMakeArgs {
-    /// The cluster.
-    #[command(flatten)]
-    pub cluster: ClusterInitArgs,
-    /// Its coordinators.
-    #[command(flatten)]
-    pub coordinators: CoordinatorsArgs,
-}
-
-/// The number of coordinators of a new cluster, and their database.
-#[derive(Clone, Args)]
-pub struct CoordinatorsArgs {
-    /// Number of coordinators; several listen on consecutive ports and share a database
-    #[arg(long = "coordinators", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=8))]
-    pub count: u16,
-    /// The coordinators' PostgreSQL database, postgres://USER:PASSWORD@HOST/NAME [default: a local
-    /// file, for a single coordinator]
-    #[arg(long, value_name = "URL")]
-    pub postgres: Option<String>,
-}
-
-impl Default for CoordinatorsArgs {
-    fn default() -> Self {
-        Self { count: 1, postgres: None }
-    }
-}
-
-/// Omits the URL, which contains a password.
-impl fmt::Debug for CoordinatorsArgs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CoordinatorsArgs").field("count", &self.count).finish_non_exhaustive()
-    }
-}
-
-/// The parameters of a new cluster, apart from its coordinators.
-#[derive(Clone, Debug, Args)]
-pub struct ClusterInitArgs {
-    /// Output directory; must be empty or absent
-    #[arg(long, value_name = "DIR")]
-    pub dir: PathBuf,
-    /// Number of signer nodes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(2..=32))]
-    pub nodes: u16,
-    /// Number of nodes needed to sign
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(2..=32))]
-    pub threshold: u16,
-    /// Allow a threshold of half of the nodes or fewer
-    #[arg(long)]
-    pub minority_threshold: bool,
-    /// The address that the first coordinator listens on and that nodes and clients connect to
-    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7443")]
-    pub listen: SocketAddr,
-    /// An approver to generate a sample key for; repeatable [default: alice, bob, carol]
-    #[arg(long = "person", value_name = "NAME")]
-    pub people: Vec<String>,
-    /// Number of approvers who must sign the first policy
-    #[arg(long, value_name = "N", default_value_t = 2)]
-    pub genesis_min: u16,
-    /// Validity of the certificates, in days
-    #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
-    pub days: u16,
+    /// Save the policy, wallets, keys, freezes and selected requests to a file, for signing offline
+    /// with --state and --out
+    #[command(
+        after_help = "Examples:\n  quorate cluster save-state --out cluster.state\n  quorate cluster save-state --request 5f0c… --out review.state"
+    )]
+    SaveState(SaveStateArgs),
+    /// Benchmark a cluster
+    #[command(
+        after_help = "Examples:\n  quorate cluster bench --local --requests 500 --concurrency 8\n  quorate cluster bench --local --scheme ecdsa\n  quorate cluster bench --http --requests 500\n  quorate cluster bench --cluster cluster.toml --wallet hot --initiator backend --initiator-key client/initiator.key --to 9xQe… --requests 100"
+    )]
+    Bench(BenchArgs),
+    /// Rehearse disaster recovery on a test cluster and report timings
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate cluster drill run node-loss\n  quorate cluster drill run total-loss"
+    )]
+    Drill(DrillCommand),
 }
 
 /// `quorate coordinator`.
 #[derive(Debug, Subcommand)]
-pub enum ServiceCommand {
+pub(crate) enum ServiceCommand {
     /// Run the service until SIGINT or SIGTERM
     #[command(
         after_help = "Examples:\n  quorate coordinator run --config coordinator/coordinator.toml"
     )]
-    Run(ServiceRunArgs),
+    Run(RunArgs),
     /// Copy the coordinator's store to a new file; the coordinator may keep running
     #[command(
         after_help = "Examples:\n  quorate coordinator copy --config coordinator/coordinator.toml --out coordinator-2026-12-24.db"
@@ -136,29 +121,18 @@ pub enum ServiceCommand {
 
 /// `quorate coordinator copy`.
 #[derive(Debug, Args)]
-pub struct CoordinatorCopyArgs {
+pub(crate) struct CoordinatorCopyArgs {
     /// The coordinator's configuration
     #[arg(long, value_name = "FILE")]
-    pub config: PathBuf,
+    pub(crate) config: PathBuf,
     /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
-    pub out: PathBuf,
-}
-
-/// `quorate node run`, `quorate coordinator run`.
-#[derive(Debug, Args)]
-pub struct ServiceRunArgs {
-    /// The service's configuration
-    #[arg(long, value_name = "FILE")]
-    pub config: PathBuf,
-    /// Also stop when standard input closes, so that the service cannot outlive its parent process
-    #[arg(long)]
-    pub stop_on_eof: bool,
+    pub(crate) out: PathBuf,
 }
 
 /// `quorate key`.
 #[derive(Debug, Subcommand)]
-pub enum KeyCommand {
+pub(crate) enum KeyCommand {
     /// Generate a key by distributed key generation
     #[command(
         after_help = "Examples:\n  quorate key create sol-hot --scheme ed25519\n  quorate key create eth-hot --scheme ecdsa\n  quorate key create taproot-hot --scheme bip340"
@@ -185,23 +159,23 @@ pub enum KeyCommand {
     #[command(
         after_help = "Examples:\n  quorate key refresh hot --dry-run\n  quorate key refresh hot eth-hot --person alice --credential key --signing-key people/alice.key"
     )]
-    Refresh(KeyRefreshArgs),
+    Refresh(WithState<KeyRefreshArgs>),
     /// Move keys to other nodes or change their threshold; public keys and addresses stay the same
     #[command(
         after_help = "Examples:\n  quorate key reshare hot --nodes 2,3,4,5,6 --threshold 3 --dry-run\n  quorate key reshare hot --nodes 2,3,4,5,6 --threshold 3 --person alice --credential key --signing-key people/alice.key"
     )]
-    Reshare(KeyReshareArgs),
+    Reshare(WithState<KeyReshareArgs>),
     /// Retire a key permanently; it never signs again
     #[command(
         after_help = "Examples:\n  quorate key retire hot --reason moved --dry-run\n  quorate key retire hot --reason moved --person alice --credential key --signing-key people/alice.key"
     )]
-    Retire(KeyRetireArgs),
+    Retire(WithState<KeyRetireArgs>),
     /// Export a key, if the policy and two operators of each node allow it. The whole key then
     /// exists in one place; this cannot be undone
     #[command(
         after_help = "Examples:\n  quorate key export hot --recipient 8a1f… --reason exit --dry-run\n  quorate key export hot --recipient 8a1f… --reason exit --person alice --credential key --signing-key people/alice.key\nThen two operators of each node run `quorate key export-consent` on its host."
     )]
-    Export(KeyExportArgs),
+    Export(WithState<KeyExportArgs>),
     /// Consent to an export as an operator of one node; run this on the node's host
     #[command(
         after_help = "Examples:\n  quorate key export-consent 41d9… --config node-1/node.toml --operator-key op-1.key"
@@ -226,27 +200,27 @@ pub enum KeyCommand {
 
 /// `quorate key create`.
 #[derive(Debug, Args)]
-pub struct KeyCreateArgs {
+pub(crate) struct KeyCreateArgs {
     /// The key's name, unique in the cluster
-    pub name: String,
+    pub(crate) name: String,
     /// The signature scheme: ed25519 (Solana), ecdsa (Ethereum, Bitcoin) or bip340 (Bitcoin
     /// Taproot)
     #[arg(long, default_value = "ed25519", value_parser = ["ed25519", "ecdsa", "bip340"])]
-    pub scheme: String,
+    pub(crate) scheme: String,
     /// Number of nodes needed to sign [default: the cluster's threshold]
     #[arg(long, value_parser = clap::value_parser!(u32).range(2..=32))]
-    pub threshold: Option<u32>,
+    pub(crate) threshold: Option<u32>,
     /// The nodes that hold shares, such as 1,2,3 [default: all nodes in the cluster file]
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
-    pub nodes: Vec<u32>,
+    pub(crate) nodes: Vec<u32>,
 }
 
 /// `quorate key import`.
 #[derive(Debug, Args)]
-pub struct KeyImportArgs {
+pub(crate) struct KeyImportArgs {
     /// The name, scheme and committee of the key
     #[command(flatten)]
-    pub key: KeyCreateArgs,
+    pub(crate) key: KeyCreateArgs,
     /// A file with the secret scalar as 64 hexadecimal digits (secp256k1 big-endian, Ed25519
     /// little-endian), a Bitcoin WIF key, or a --seed-file format that includes the public key; -
     /// for standard input
@@ -256,75 +230,111 @@ pub struct KeyImportArgs {
         conflicts_with_all = ["mnemonic_file", "seed_file"],
         required_unless_present_any = ["mnemonic_file", "seed_file"]
     )]
-    pub secret_file: Option<PathBuf>,
+    pub(crate) secret_file: Option<PathBuf>,
     /// A file with the secret of an Ed25519 wallet: the Solana CLI's id.json, a base58 secret key,
     /// or a 32-byte seed in hexadecimal or base58; - for standard input
     #[arg(long, value_name = "FILE", conflicts_with = "mnemonic_file")]
-    pub seed_file: Option<PathBuf>,
+    pub(crate) seed_file: Option<PathBuf>,
     /// A file with a BIP 39 mnemonic, 12 to 24 English words; - for standard input
     #[arg(long, value_name = "FILE", requires = "path")]
-    pub mnemonic_file: Option<PathBuf>,
+    pub(crate) mnemonic_file: Option<PathBuf>,
     /// The BIP 32 derivation path from the mnemonic, such as m/44'/60'/0'/0/0
     #[arg(long, value_name = "PATH", requires = "mnemonic_file")]
-    pub path: Option<String>,
+    pub(crate) path: Option<String>,
     /// A file with the BIP 39 passphrase of the mnemonic, if it has one
     #[arg(long, value_name = "FILE", requires = "mnemonic_file")]
-    pub passphrase_file: Option<PathBuf>,
+    pub(crate) passphrase_file: Option<PathBuf>,
     /// Import only if the key, or one of its first child keys, has this address
     #[arg(long, value_name = "ADDRESS")]
-    pub expect_address: Option<String>,
+    pub(crate) expect_address: Option<String>,
     /// Show the public key, which every node's operator must allow first, but import nothing
     #[arg(long)]
-    pub dry_run: bool,
+    pub(crate) dry_run: bool,
 }
 
 /// `quorate key show`.
 #[derive(Debug, Args)]
-pub struct KeyShowArgs {
+pub(crate) struct KeyShowArgs {
     /// The key's name, or its id in hex or a prefix of the id
-    pub key: String,
+    pub(crate) key: String,
     /// Show the addresses and descriptors of this child key
     #[arg(long, value_name = "PATH", default_value = "m")]
-    pub path: String,
+    pub(crate) path: String,
     /// Also write the public key package to this new file, for `quorate backup verify`
     #[arg(long, value_name = "FILE")]
-    pub package: Option<PathBuf>,
+    pub(crate) package: Option<PathBuf>,
 }
 
 /// `quorate key address`.
 #[derive(Debug, Args)]
-pub struct KeyAddressArgs {
+pub(crate) struct KeyAddressArgs {
     /// The key's name, or its id in hex or a prefix of the id
-    pub key: String,
+    #[arg(required_unless_present = "wallet")]
+    pub(crate) key: Option<String>,
     /// The child key's path, such as m/0/5; hardened steps are not possible without the secret key
     #[arg(long, value_name = "PATH", default_value = "m")]
-    pub path: String,
+    pub(crate) path: String,
     /// The chain, such as ethereum:1, bitcoin:regtest or solana:devnet [default: the chain of the
     /// key's opaque wallet, or else every mainnet that supports this key]
     #[arg(long, value_name = "CHAIN")]
-    pub chain: Option<String>,
+    pub(crate) chain: Option<String>,
     /// Derive this many children of the path instead, from index 0
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub count: Option<u32>,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_ADDRESSES))]
+    pub(crate) count: Option<u32>,
+    /// Print the main address of this wallet, and list its deposit addresses if it has any; --count
+    /// says how many (default: 20)
+    #[arg(long, value_name = "WALLET", conflicts_with_all = ["key", "path", "chain"])]
+    pub(crate) wallet: Option<WalletId>,
+    /// With --wallet: the first index [default: the start of the range]
+    #[arg(long, value_name = "INDEX", requires = "wallet", conflicts_with = "key")]
+    pub(crate) first: Option<u32>,
+    /// With --wallet: print CSV with the columns index, address and path
+    #[arg(long, requires = "wallet", conflicts_with = "key")]
+    pub(crate) csv: bool,
+    #[arg(long, value_name = "FILE", help = STATE_HELP)]
+    pub(crate) state: Option<PathBuf>,
 }
 
 /// `quorate policy`.
 #[derive(Debug, Subcommand)]
-pub enum PolicyCommand {
+pub(crate) enum PolicyCommand {
+    /// Open the next policy version in $VISUAL or $EDITOR, then show what it changes and who must
+    /// sign
+    #[command(
+        after_help = "Examples:\n  quorate policy edit\n  quorate policy edit next.toml --no-editor\n  quorate policy edit --previous policy.toml"
+    )]
+    Edit(PolicyEditArgs),
+    /// Draft rules for a contract's functions from its ABI or its ERC-7730 descriptor
+    #[command(
+        after_help = "Examples:\n  quorate policy import-abi Disperse.json --wallet hot --contract 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed\n  quorate policy import-abi calldata-pool.json --wallet hot --function supply --draft next.toml"
+    )]
+    ImportAbi(Box<ImportAbiArgs>),
     /// Check a policy document and print its hash
     #[command(after_help = "Examples:\n  quorate policy lint policy.toml")]
     Lint(PolicyLintArgs),
+    /// Say who may pay what under a policy, and who approves beyond that
+    #[command(after_help = "Examples:\n  quorate policy explain policy.toml")]
+    Explain(PolicyExplainArgs),
+    /// Show the verdict on one payment, without keys or a cluster
+    ///
+    /// Nothing has been spent yet. Exits with 0 if the payment would be signed, 4 if it would be
+    /// denied, and 5 if it would wait.
+    #[command(
+        after_help = "Examples:\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\"\n  quorate policy try policy.toml --initiator ann --wallet hot --amount \"2 ETH\" --listed-in suppliers --approved-by bob"
+    )]
+    Try(Box<PolicyTryArgs>),
+    /// Check a policy against files of payments with their expected verdicts, without keys or a
+    /// cluster
+    ///
+    /// Exits with 0 if every case passes, 11 if one fails, and 3 if a file is invalid.
+    #[command(after_help = "Examples:\n  quorate policy test policy.toml policy.cases.toml")]
+    Test(PolicyTestArgs),
     /// Evaluate a signed intent against a policy document and its restrictions, locally and with an
     /// empty ledger
     #[command(
         after_help = "Examples:\n  quorate policy eval policy.toml --intent payout-7.intent --state cluster.state\n  quorate policy eval policy.toml --intent payout-7.intent --public-key 4f2a… --restriction sanctions.toml"
     )]
     Eval(PolicyEvalArgs),
-    /// The older spelling of `quorate policy activate --dry-run`
-    #[command(
-        after_help = "Examples:\n  quorate policy activate policy.toml --statement alice.statement --dry-run"
-    )]
-    Propose(PolicyInstallArgs),
     /// Show what a policy document changes, then confirm and sign it
     #[command(
         after_help = "Examples:\n  quorate policy sign policy.toml --person alice --credential key --signing-key people/alice.key --out alice.statement"
@@ -334,7 +344,7 @@ pub enum PolicyCommand {
     #[command(
         after_help = "Examples:\n  quorate policy activate policy.toml --statement alice.statement --statement bob.statement\n  quorate policy activate policy.toml --statement alice.statement --dry-run"
     )]
-    Activate(PolicyInstallArgs),
+    Activate(PolicyActivateArgs),
     /// Export all governance records and the nodes' attestations to a file; keep it with the
     /// backups
     #[command(after_help = "Examples:\n  quorate policy export --out kept.records")]
@@ -345,127 +355,104 @@ pub enum PolicyCommand {
     /// Show the active policy
     #[command(after_help = "Examples:\n  quorate policy show\n  quorate policy show --json")]
     Show,
+    /// Manage block lists (deny-lists) of addresses, such as sanctions lists
+    #[command(subcommand, after_help = "Examples:\n  quorate policy blocklist list")]
+    Blocklist(BlocklistCommand),
 }
 
 /// `quorate policy export`.
 #[derive(Debug, Args)]
-pub struct PolicyExportArgs {
+pub(crate) struct PolicyExportArgs {
     /// Output file; must not exist
     #[arg(long, value_name = "FILE")]
-    pub out: PathBuf,
+    pub(crate) out: PathBuf,
 }
 
 /// `quorate policy import`.
 #[derive(Debug, Args)]
-pub struct PolicyImportArgs {
+pub(crate) struct PolicyImportArgs {
     /// A file from `policy export`
     #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-}
-
-/// `quorate policy lint`.
-#[derive(Debug, Args)]
-pub struct PolicyLintArgs {
-    /// The policy document
-    #[arg(value_name = "FILE")]
-    pub document: PathBuf,
-    /// Also fail on warnings; notes never cause a failure
-    #[arg(long)]
-    pub strict: bool,
+    pub(crate) file: PathBuf,
 }
 
 /// `quorate policy eval`.
 #[derive(Debug, Args)]
-pub struct PolicyEvalArgs {
+pub(crate) struct PolicyEvalArgs {
     /// The policy document
     #[arg(value_name = "FILE")]
-    pub document: PathBuf,
+    pub(crate) document: PathBuf,
     /// A signed intent, from `request submit --save`
     #[arg(long, value_name = "FILE")]
-    pub intent: PathBuf,
+    pub(crate) intent: PathBuf,
     /// The public key at the wallet's path, in hex: 32 bytes, or 33 for secp256k1
     #[arg(long, value_name = "HEX")]
-    pub public_key: String,
+    pub(crate) public_key: Option<String>,
     /// The signature scheme [default: ed25519 for 32 bytes, ecdsa for 33]
     #[arg(long, value_parser = ["ed25519", "ecdsa", "bip340"])]
-    pub scheme: Option<String>,
+    pub(crate) scheme: Option<String>,
     /// A signed approval, from `approve --out`; repeatable
-    #[arg(long = "statement", alias = "approval", value_name = "FILE")]
-    pub approvals: Vec<PathBuf>,
+    #[arg(long = "statement", value_name = "FILE")]
+    pub(crate) approvals: Vec<PathBuf>,
     /// The evaluation time, in RFC 3339 [default: now]
     #[arg(long, value_name = "TIME")]
-    pub at: Option<String>,
+    pub(crate) at: Option<String>,
     /// The time at which the nodes first saw the intent, in RFC 3339 [default: not seen yet]
     #[arg(long, value_name = "TIME")]
-    pub first_seen: Option<String>,
+    pub(crate) first_seen: Option<String>,
+    /// The public key package of the wallet's key, from `quorate key show --package`; unlike
+    /// --public-key, it covers deposit addresses and Bitcoin change
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["public_key", "scheme"])]
+    pub(crate) package: Option<PathBuf>,
+    /// Take the key and the active restrictions from this file of `quorate cluster save-state`
+    /// [default: from the coordinator, unless --public-key or --package is given]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) state: Option<PathBuf>,
+    /// Also apply this restriction, from `quorate tighten --out` or `quorate policy blocklist import
+    /// --out`; repeatable
+    #[arg(long = "restriction", value_name = "FILE")]
+    pub(crate) restrictions: Vec<PathBuf>,
 }
 
 /// `quorate policy sign`.
 #[derive(Debug, Args)]
-pub struct PolicySignArgs {
+pub(crate) struct PolicySignArgs {
     /// The policy document
     #[arg(value_name = "FILE")]
-    pub document: PathBuf,
+    pub(crate) document: PathBuf,
     /// The signer and their credential
     #[command(flatten)]
-    pub person: super::PersonArgs,
+    pub(crate) person: super::PersonArgs,
     /// Output file for the signed statement
     #[arg(long, value_name = "FILE")]
-    pub out: Option<PathBuf>,
+    pub(crate) out: Option<PathBuf>,
+    /// The previous version to compare with [default: fetched from the coordinator]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) previous: Option<PathBuf>,
+    /// Show the changes without asking for confirmation; implied if there is no terminal
+    #[arg(long)]
+    pub(crate) yes: bool,
+    #[arg(long, value_name = "FILE", help = STATE_HELP)]
+    pub(crate) state: Option<PathBuf>,
 }
 
-/// `quorate policy propose`, `quorate policy activate`.
+/// `quorate policy activate`.
 #[derive(Debug, Args)]
-pub struct PolicyInstallArgs {
+pub(crate) struct PolicyActivateArgs {
     /// The policy document
     #[arg(value_name = "FILE")]
-    pub document: PathBuf,
+    pub(crate) document: PathBuf,
     /// A signed statement, from `policy sign`; repeatable
     #[arg(long = "statement", value_name = "FILE")]
-    pub statements: Vec<PathBuf>,
-}
-
-/// `quorate cluster bench`.
-#[derive(Debug, Args)]
-pub struct BenchArgs {
-    /// Start a temporary three-node cluster for the benchmark
-    #[arg(long, conflicts_with_all = ["wallet", "initiator", "initiator_key", "to"])]
-    pub local: bool,
-    /// The scheme on a temporary cluster: ed25519 (Solana transfers) or ecdsa (Ethereum transfers)
-    #[arg(long, default_value = "ed25519", value_parser = ["ed25519", "ecdsa"])]
-    pub scheme: String,
-    /// Measure the refresh of many keys instead of signing
-    #[arg(long, requires = "local")]
-    pub refresh: bool,
-    /// Number of keys, with --refresh
-    #[arg(long, default_value_t = 100, requires = "refresh", value_parser = clap::value_parser!(u32).range(1..=2000))]
-    pub keys: u32,
-    /// Total number of requests
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    pub requests: u32,
-    /// Number of concurrent requests
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=1024))]
-    pub concurrency: u32,
-    /// Stop after this many seconds even if requests remain
-    #[arg(long, default_value_t = 60)]
-    pub seconds: u64,
-    /// The wallet to sign with, on a running cluster
-    #[arg(long, required_unless_present = "local")]
-    pub wallet: Option<String>,
-    /// The initiator's id in the policy
-    #[arg(long, required_unless_present = "local")]
-    pub initiator: Option<String>,
-    /// The initiator's Ed25519 seed file
-    #[arg(long, value_name = "FILE", required_unless_present = "local")]
-    pub initiator_key: Option<PathBuf>,
-    /// The destination of the transfers, each of one base unit
-    #[arg(long, value_name = "ADDRESS", required_unless_present = "local")]
-    pub to: Option<String>,
+    pub(crate) statements: Vec<PathBuf>,
+    /// Ask the coordinator what activating the document would do, without activating it
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 /// `quorate audit evidence`.
 #[derive(Debug, Subcommand)]
-pub enum EvidenceCommand {
+pub(crate) enum EvidenceCommand {
     /// Verify an evidence file against the cluster's roster
     #[command(
         after_help = "Examples:\n  quorate audit evidence verify evidence.bin --cluster cluster.toml"
@@ -475,27 +462,15 @@ pub enum EvidenceCommand {
 
 /// `quorate audit evidence verify`.
 #[derive(Debug, Args)]
-pub struct EvidenceVerifyArgs {
+pub(crate) struct EvidenceVerifyArgs {
     /// The evidence, as raw bytes or in hex
     #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-}
-
-/// `quorate check-config`.
-#[derive(Debug, Args)]
-pub struct CheckConfigArgs {
-    /// A configuration file; its kind is detected from the content
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
-    /// Check file owners and modes for this user, which the service will run as [default: the
-    /// current user]
-    #[arg(long, value_name = "NAME")]
-    pub user: Option<String>,
+    pub(crate) file: PathBuf,
 }
 
 /// `quorate setup completion`.
 #[derive(Debug, Args)]
-pub struct CompletionArgs {
+pub(crate) struct CompletionArgs {
     /// The shell
-    pub shell: clap_complete::Shell,
+    pub(crate) shell: clap_complete::Shell,
 }

@@ -2,25 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args};
 use quorate_policy::id::{CredentialId, PrincipalId};
 
 use super::Place;
-
-/// `quorate approver keygen` and `code`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum PersonCommand {
-    /// Generate a key on this machine and print its policy entry
-    #[command(
-        after_help = "Examples:\n  quorate approver keygen alice\n  quorate approver keygen alice --credential laptop --out laptop.key\n  quorate approver keygen payroll --machine"
-    )]
-    Keygen(PersonKeygenArgs),
-    /// Print a key's check code, which lets the policy's signers confirm that the key is yours
-    #[command(
-        after_help = "Examples:\n  quorate approver code alice.key\n  quorate approver code id_ed25519.pub"
-    )]
-    Code(PersonCodeArgs),
-}
 
 /// `quorate approver code`.
 #[derive(Debug, Args)]
@@ -77,15 +62,4 @@ pub(crate) struct PolicyEditArgs {
     /// Do not open an editor: create the draft if it is missing, and show what it changes
     #[arg(long)]
     pub(crate) no_editor: bool,
-}
-
-/// The flags of `quorate policy sign` that the released struct lacks.
-#[derive(Debug, Args)]
-pub(crate) struct PolicySignFlags {
-    /// The previous version to compare with [default: fetched from the coordinator]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) previous: Option<PathBuf>,
-    /// Show the changes without asking for confirmation; implied if there is no terminal
-    #[arg(long)]
-    pub(crate) yes: bool,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::{OrderIdArgs, offline::key_operation_source, signer::SignerArgs};
+use super::{OrderIdArgs, signer::SignerArgs};
 use crate::offline::Source;
 
 /// The heading of the flags that apply only to key operations.
@@ -99,13 +99,13 @@ pub(crate) struct ProposalSignArgs {
     #[command(flatten)]
     pub(crate) signer: SignerArgs,
     #[command(flatten)]
-    pub(crate) key_operation: KeyOperationFlags,
+    pub(crate) key_operation: KeyOperationArgs,
 }
 
 /// The flags of `quorate proposal sign` that apply only to a key operation.
 #[derive(Debug, Args)]
 #[command(next_help_heading = KEY_OPERATIONS)]
-pub(crate) struct KeyOperationFlags {
+pub(crate) struct KeyOperationArgs {
     /// Accept only a key operation for the id; --yes and --ssh-body sign one only with this flag or
     /// --statement
     #[arg(long)]
@@ -129,7 +129,7 @@ pub(crate) struct KeyOperationFlags {
     pub(crate) no_wait: bool,
 }
 
-impl KeyOperationFlags {
+impl KeyOperationArgs {
     /// Returns whether any of these flags is given.
     pub(crate) const fn is_given(&self) -> bool {
         self.is_explicit() || self.out.is_some() || self.dry_run || self.no_wait
@@ -143,9 +143,13 @@ impl KeyOperationFlags {
 
     /// The source of the cluster's state.
     pub(crate) fn source(&self) -> Source {
-        match &self.state {
-            Some(path) => Source::File(path.clone()),
-            None => key_operation_source(self.out.is_some(), self.statement.is_some()),
+        match (&self.state, &self.out, &self.statement) {
+            (Some(path), _, _) => Source::File(path.clone()),
+            (None, None, _) => Source::Coordinator,
+            (None, Some(_), Some(_)) => Source::ClusterFile,
+            (None, Some(_), None) => Source::CoordinatorUnless(
+                "To sign without the coordinator, pass another approver's signed order with --statement FILE",
+            ),
         }
     }
 }

@@ -1,58 +1,10 @@
-//! Arguments of `quorate backup recover`, and the flags that the released `backup` subcommands lack.
+//! Arguments of `quorate backup recover`.
 
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args, Subcommand};
+use clap::{ArgGroup, Args};
 use quorate_core::hd::DerivationPath;
 use quorate_policy::{chain::Chain, internal::deposit::ChildRange};
-
-use super::{
-    BackupCreateArgs, BackupJoinArgs, BackupKeygenArgs, BackupRestoreArgs, BackupSplitArgs,
-    BackupVerifyArgs,
-};
-
-/// `quorate backup`, with the subcommand and flags that the released enum lacks.
-#[derive(Debug, Subcommand)]
-pub(crate) enum FullBackupCommand {
-    Keygen(FullKeygenArgs),
-    Split(BackupSplitArgs),
-    Join(FullJoinArgs),
-    Create(BackupCreateArgs),
-    Verify(BackupVerifyArgs),
-    Restore(BackupRestoreArgs),
-    /// Rebuild a whole key offline, and write files with which other wallets move its funds
-    #[command(
-        after_help = "Examples:\n  quorate backup recover backups --recovery-key recovery.key --wallet btc --out btc\n  quorate backup recover backups --part part-1.txt --part part-3.txt --wallet eth --children m/0/0-99999 --out eth\n  quorate backup recover backups --recovery-key recovery.key --key hot --chain solana:mainnet --path m --balances balances.csv --to ADDRESS --blockhash HASH --out sweep\n  quorate backup recover --export eth.export --recovery-key recovery.key --chain ethereum:1 --path m/0 --expect-address ADDRESS --out eth\n  quorate backup recover --exit-kit alice.kit --exit-key exit.key --chain ethereum:1 --path m/0/0 --expect-address ADDRESS --out eth\nIt needs no cluster file, certificate or network. Without --wallet, copy the chain, path and children from the policy; for an exit kit, from the wallet's application."
-    )]
-    Recover(Box<BackupRecoverArgs>),
-}
-
-/// `quorate backup keygen`.
-#[derive(Debug, Args)]
-pub(crate) struct FullKeygenArgs {
-    #[command(flatten)]
-    pub(crate) args: BackupKeygenArgs,
-    /// Write this many printable parts and the public key instead of the whole key; --out is then
-    /// an empty or absent directory
-    #[arg(long, value_parser = clap::value_parser!(u16).range(2..=32), requires = "needed", conflicts_with = "passphrase")]
-    pub(crate) parts: Option<u16>,
-    /// Number of parts needed to reconstruct the key
-    #[arg(long, value_parser = clap::value_parser!(u16).range(2..=32), requires = "parts", conflicts_with = "passphrase")]
-    pub(crate) needed: Option<u16>,
-}
-
-/// `quorate backup join`.
-#[derive(Debug, Args)]
-#[command(
-    mut_arg("out", |out| out.required(false).required_unless_present("check").default_value("unused").hide_default_value(true)),
-)]
-pub(crate) struct FullJoinArgs {
-    #[command(flatten)]
-    pub(crate) args: BackupJoinArgs,
-    /// Only test the parts: print the public key, and write nothing
-    #[arg(long, conflicts_with_all = ["out", "passphrase"])]
-    pub(crate) check: bool,
-}
 
 /// `quorate backup recover`.
 #[derive(Debug, Args)]

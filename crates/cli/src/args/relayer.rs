@@ -3,13 +3,14 @@
 use std::{fmt, path::PathBuf};
 
 use clap::{Args, Subcommand};
+use quorate_node_cli::args::RunArgs;
 use quorate_policy::{
     id::{ClusterId, PrincipalId, WalletId},
     internal::WrittenAmount,
     time::Period,
 };
 
-use super::{ServiceRunArgs, change::ChangeArgs};
+use super::change::ChangeArgs;
 use crate::enrollment::ServiceRole;
 
 #[derive(Debug, Subcommand)]
@@ -27,16 +28,13 @@ pub(crate) enum RelayerCommand {
     Add(Box<RelayerAddArgs>),
     /// Build, broadcast and track the transactions of approved transfers, until SIGINT or SIGTERM
     #[command(after_help = "Examples:\n  quorate relayer run --config relayer.toml")]
-    Run(ServiceRunArgs),
+    Run(RunArgs),
     /// Run an observer, which confirms from its own RPC endpoints that a transfer is unpaid
     #[command(after_help = "Examples:\n  quorate relayer observe --config observer.toml")]
-    Observe(ServiceRunArgs),
-    /// The older spelling of `quorate watcher run`
-    #[command(hide = true, after_help = "Examples:\n  quorate watcher run --config watcher.toml")]
-    Watch(ServiceRunArgs),
+    Observe(RunArgs),
     /// Run a sweeper: `transfer sweep` as a service, with the settings of a file
     #[command(after_help = "Examples:\n  quorate relayer sweep --config sweeper.toml")]
-    Sweep(ServiceRunArgs),
+    Sweep(RunArgs),
     /// Check the configuration, endpoints, key and wallets of any of these; changes nothing
     #[command(after_help = "Examples:\n  quorate relayer check --config relayer.toml")]
     Check {
@@ -58,7 +56,7 @@ pub(crate) enum WatcherCommand {
     /// Report deposits, and alert or freeze on an outflow that the cluster did not sign, until SIGINT
     /// or SIGTERM
     #[command(after_help = "Examples:\n  quorate watcher run --config watcher.toml")]
-    Run(ServiceRunArgs),
+    Run(RunArgs),
     /// Check the configuration, endpoints, key and wallets; changes nothing
     #[command(after_help = "Examples:\n  quorate watcher check --config watcher.toml")]
     Check {
@@ -66,16 +64,6 @@ pub(crate) enum WatcherCommand {
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
     },
-}
-
-impl From<WatcherCommand> for RelayerCommand {
-    fn from(command: WatcherCommand) -> Self {
-        match command {
-            WatcherCommand::Init(args) => Self::Init(args),
-            WatcherCommand::Run(args) => Self::Watch(args),
-            WatcherCommand::Check { config } => Self::Check { config },
-        }
-    }
 }
 
 /// An argument that may hold a secret. It is validated later, because clap's errors would quote it.

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use quorate_policy::id::{ClusterId, PrincipalId};
 
-use super::{Place, relayer::SecretArg};
+use super::{
+    CompletionArgs, Place, device::DeviceCommand, install::ManualArgs, relayer::SecretArg,
+};
 use crate::{
     enrollment::{Fingerprint, parse_grouped},
     host_port::HostPort,
@@ -119,6 +121,20 @@ pub(crate) enum SetupCommand {
         #[command(flatten)]
         allowed: RecoveryChanges,
     },
+    /// Print a shell completion script
+    #[command(
+        after_help = "Examples:\n  quorate setup completion bash > /etc/bash_completion.d/quorate"
+    )]
+    Completion(CompletionArgs),
+    /// Keep a coordinator's TLS key or an initiator's key in an HSM or other device
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate setup device keygen --device hsm.toml --out initiator.key"
+    )]
+    Device(DeviceCommand),
+    /// Write a manual page for every subcommand
+    #[command(after_help = "Examples:\n  quorate setup manual --out man/man1")]
+    Manual(ManualArgs),
 }
 
 /// The values that `setup accept` compares with its file.
@@ -311,71 +327,6 @@ pub(crate) struct SetupAssembleArgs {
     /// Output directory; must be empty, absent, or that of a new CA
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
-}
-
-/// The subcommands of `quorate cert` that use signing requests.
-#[derive(Debug, Subcommand)]
-pub(crate) enum CertRequestCommand {
-    /// Renew this host's certificates and revocation list through the coordinator
-    ///
-    /// Installs what the CA's operator has published, and requests a new certificate if the
-    /// present one or the revocation list is in the last third of its lifetime. It can be repeated
-    /// at any time, also from a timer.
-    #[command(
-        after_help = "Examples:\n  quorate cert renew /etc/quorate/node-1 /etc/quorate/coordinator-1\n  quorate cert renew alice --force --wait 3600"
-    )]
-    Renew(CertRenewArgs),
-    /// Save the waiting renewal requests in one file, for `cert sign` at the offline CA
-    #[command(
-        after_help = "Examples:\n  quorate cert fetch\n  quorate cert fetch --out /media/usb/renewals.json"
-    )]
-    Fetch {
-        /// The public file to write
-        #[arg(long, value_name = "FILE", default_value = "renewals.json")]
-        out: PathBuf,
-    },
-    /// Give renewed certificates or a revocation list to the coordinator, for `cert renew`
-    #[command(
-        after_help = "Examples:\n  quorate cert publish renewals.certificates\n  quorate cert publish crl.pem"
-    )]
-    Publish {
-        /// The .certificates file from `cert sign`, or the CA's crl.pem
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-    },
-    /// Write a request to renew this host's certificate; the private key stays here
-    #[command(
-        after_help = "Examples:\n  quorate cert request --dir /etc/quorate/node-1\n  quorate cert request --dir /etc/quorate/coordinator-1 --new-key"
-    )]
-    Request(CertRequestArgs),
-    /// Sign request files with the CA key
-    #[command(
-        after_help = "Examples:\n  quorate cert sign *.request --dir authority\n  quorate cert sign renewals.json --dir authority\n  quorate cert sign north.request --service node-1 --dir authority\n  quorate cert sign alice.request --approver alice --code 5f0c-81d2-e4a7-0b1c-2d3e-4f50-6172-8394\n  quorate cert sign coordinator.request --service coordinator --pin"
-    )]
-    Sign(CertSignArgs),
-    /// Install a renewed certificate and the newest revocation list on this host
-    #[command(
-        after_help = "Examples:\n  quorate cert accept node-1.certificate --dir /etc/quorate/node-1"
-    )]
-    Accept {
-        /// The certificate file from the CA
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        /// The directory in which `cert request` ran
-        #[arg(long, value_name = "DIR")]
-        dir: PathBuf,
-    },
-    /// Remove a coordinator's old key from the cluster file, once it uses its new one
-    #[command(
-        after_help = "Examples:\n  quorate cert unpin --dir authority 0b1c2d3e4f5061728394a5b6c7d8e9fa0b1c2d3e4f5061728394a5b6c7d8e9fa"
-    )]
-    Unpin {
-        /// The pin of the old key, as `cert accept` printed it
-        #[arg(value_name = "PIN", value_parser = parse_grouped::<32>)]
-        pin: [u8; 32],
-        #[command(flatten)]
-        place: Place,
-    },
 }
 
 /// `quorate cert renew`.

@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::{OrderArgs, PersonArgs};
 use crate::{
+    context::Context,
     fail::{Exit, Fail},
     output::Reply,
     people::{self, Signing},
@@ -29,7 +30,7 @@ pub(crate) struct SignerArgs {
     credential: Option<String>,
     /// The approver's key: a seed file, an SSH key or a device key reference [default: from the
     /// profile]
-    #[arg(long, alias = "key", value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["ssh_body", "ssh_signature"])]
     signing_key: Option<PathBuf>,
     /// Write the statement to this file for `ssh-keygen -Y sign -n quorate`; with --ssh-signature,
     /// read it from this file
@@ -81,7 +82,7 @@ impl SignerArgs {
     }
 
     /// Asks for confirmation. Without a terminal, `--yes` is required.
-    pub(crate) async fn confirm(&self) -> Result<(), Fail> {
+    pub(crate) async fn confirm(&self, context: &Context) -> Result<(), Fail> {
         // With --ssh-body the signing happens in ssh-keygen, between two runs of the command.
         if self.yes || self.ssh_body.is_some() {
             return Ok(());
@@ -90,6 +91,7 @@ impl SignerArgs {
             return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
                 .hint("run it on a terminal, or add --yes"));
         }
+        context.announce_signer();
         match terminal::ask("Type `sign` to sign it: ").await?.as_deref() {
             Some("sign") => Ok(()),
             _ => Err(Fail::new(Exit::Interrupted, "nothing was signed")),
@@ -99,14 +101,15 @@ impl SignerArgs {
     /// Asks for confirmation, then signs; see [`people::sign`].
     pub(crate) async fn sign(
         &self,
+        context: &Context,
         cluster_id: &str,
         fresh: impl FnOnce(Common) -> Result<Statement, Fail>,
         check: impl FnOnce(&Statement) -> Result<(), Fail>,
     ) -> Result<Signing, Fail> {
         let person = self.person()?;
-        self.confirm().await?;
+        self.confirm(context).await?;
         let fresh = || fresh(people::common(cluster_id, &person.person, &person.credential)?);
-        people::sign(&person, fresh, check)
+        people::sign(context, &person, fresh, check)
     }
 
     /// The reply for [`Signing::Written`].

@@ -19,6 +19,7 @@ use hyper_util::rt::TokioIo;
 use prost::bytes::Bytes;
 use quorate_client::{Options, Prepared, Status};
 use quorate_coordinator::state::State;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     intent::SignedIntent,
     token::{self, Call, Token},
@@ -39,7 +40,6 @@ use tokio_rustls::TlsConnector;
 
 use super::REQUEST_TIMEOUT;
 use crate::{
-    clock::now_ms,
     fail::Fail,
     local::{LocalCluster, free_address},
 };

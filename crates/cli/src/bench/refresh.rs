@@ -18,12 +18,12 @@ use serde_json::json;
 
 use super::rate;
 use crate::{
-    args::{BenchArgs, bench::BenchFlags},
+    args::bench::BenchArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
     local::LocalCluster,
-    output::Reply,
+    output::{Progress, Reply},
     people, sample,
 };
 
@@ -76,9 +76,8 @@ pub(super) async fn measure(
     context: &Context,
     cluster: &mut LocalCluster,
     args: &BenchArgs,
-    flags: &BenchFlags,
 ) -> Result<Reply, Fail> {
-    if flags.no_batches {
+    if args.no_batches {
         cluster.configure_nodes("[limits]\nreshare_batches = false\n")?;
     }
     cluster.start().await?;
@@ -93,7 +92,7 @@ pub(super) async fn measure(
     let (before, size_before) = (used(cluster.node_process(1)), size(&store));
     let mut rounds = Vec::new();
     for fresh_pairs in [true, false] {
-        let bar = context.output.bar(u64::from(args.keys), "replacing shares");
+        let bar = Progress::bar(context.output, u64::from(args.keys), "replacing shares");
         let begun = Instant::now();
         let mut keys = operator.keys().await?;
         keys.sort_by(|left, right| left.name.cmp(&right.name));
@@ -118,7 +117,7 @@ pub(super) async fn measure(
 /// Generates the keys, a few at a time.
 async fn make(context: &Context, operator: &Client, args: &BenchArgs) -> Result<(), Fail> {
     let threshold = operator.cluster_info().await?.threshold;
-    let bar = Arc::new(context.output.bar(u64::from(args.keys), "making keys"));
+    let bar = Arc::new(Progress::bar(context.output, u64::from(args.keys), "making keys"));
     let next = Arc::new(AtomicU32::new(0));
     let workers: Vec<_> = (0..CONCURRENT_KEYGENS)
         .map(|_| {

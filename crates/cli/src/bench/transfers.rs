@@ -12,12 +12,12 @@ use tokio::task::JoinSet;
 
 use super::{Load, rate, run_workers};
 use crate::{
-    args::BenchArgs,
+    args::bench::BenchArgs,
     context::Context,
     demo::chain::ChainCluster,
     fail::{Exit, Fail},
     local::anvil::require_anvil,
-    output::Reply,
+    output::{Progress, Reply},
     sample,
 };
 
@@ -30,7 +30,7 @@ pub(super) async fn measure(
     executable: &Path,
     dir: &Path,
 ) -> Result<Reply, Fail> {
-    let progress = context.output.spinner("starting a cluster, a relayer and a chain");
+    let progress = Progress::spinner(context.output, "starting a cluster, a relayer and a chain");
     // Each transfer counts its fee cap against this limit.
     let unlimited = |text: String| text.replace("max = \"100 ETH\"", "max = \"1000000 ETH\"");
     let cluster = crate::local::LocalCluster::create(executable, dir, false)?;
@@ -71,7 +71,7 @@ async fn pay_all(
     args: &BenchArgs,
     chain: &Arc<ChainCluster>,
 ) -> Result<Duration, Fail> {
-    let bar = context.output.bar(u64::from(args.requests), "paying");
+    let bar = Progress::bar(context.output, u64::from(args.requests), "paying");
     let (started, mut workers) = (Instant::now(), JoinSet::new());
     for worker in 0..args.concurrency {
         let stride = usize::try_from(args.concurrency).unwrap_or(usize::MAX);

@@ -26,14 +26,13 @@ const USER: &str = "carol";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until interrupted or, with `--keep-running`, until the cluster is ready.
-/// `has_chain` adds a local chain, a relayer and a watcher.
+/// `--chain` adds a local chain, a relayer and a watcher.
 pub(super) async fn run(
     args: &DemoArgs,
-    has_chain: bool,
     output: Output,
     mut report: Report,
 ) -> Result<Reply, Fail> {
-    let anvil = has_chain.then(require_anvil).transpose()?;
+    let anvil = args.chain.then(require_anvil).transpose()?;
     let place = DemoDir::new(args)?;
     report.heading("Three nodes and a coordinator with its console");
     let mut cluster = LocalCluster::create(&executable()?, &place.dir(), args.keep_running)?;

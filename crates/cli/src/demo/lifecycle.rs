@@ -14,6 +14,7 @@ use std::{
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Order, ceremony::Change};
 use quorate_core::{id::Params, identity::ExchangeKey};
+use quorate_node_cli::backup::{Problem, compare, file::BackupFile, words};
 use rand_core::UnwrapErr;
 use serde_json::json;
 
@@ -27,7 +28,6 @@ use super::{
 };
 use crate::{
     args::ClusterInitArgs,
-    backup::{Problem, compare, file::BackupFile, words},
     committee::committee,
     fail::{Exit, Fail},
     local::{Key, LocalCluster, free_address},
@@ -50,14 +50,10 @@ pub(super) fn cluster(dir: PathBuf) -> Result<ClusterInitArgs, Fail> {
     #[cfg(debug_assertions)]
     months::wait();
     Ok(ClusterInitArgs {
-        dir,
         nodes: 7,
-        threshold: 2,
         minority_threshold: true,
-        listen: free_address()?,
-        people: Vec::new(),
-        genesis_min: 2,
         days: 90,
+        ..ClusterInitArgs::local(dir, free_address()?)
     })
 }
 

@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// Chain of the demo's first wallet.
-pub const CHAIN: &str = "solana:localnet";
+pub(crate) const CHAIN: &str = "solana:localnet";
 /// Width of the short output, in columns.
 const WIDTH: usize = 100;
 
 /// The checks, requests and wallets of one demo run.
 #[derive(Debug)]
-pub struct Report {
+pub(crate) struct Report {
     output: Output,
     is_verbose: bool,
     /// Whether a check has failed since the last summary.
@@ -64,7 +64,7 @@ struct Check {
 impl Report {
     /// Creates an empty report with verbose output, and starts its timer.
     #[must_use]
-    pub fn new(output: Output) -> Self {
+    pub(crate) fn new(output: Output) -> Self {
         let now = Instant::now();
         Self {
             output,
@@ -98,21 +98,21 @@ impl Report {
     }
 
     /// Prints a heading in the verbose output.
-    pub fn title(&self, text: &str) {
+    pub(crate) fn title(&self, text: &str) {
         if self.is_verbose {
             self.heading(text);
         }
     }
 
     /// Prints an indented line in the verbose output.
-    pub fn say(&self, text: &str) {
+    pub(crate) fn say(&self, text: &str) {
         if self.is_verbose {
             self.output.say(&format!("            {text}"));
         }
     }
 
     /// Records a check. The verbose output shows it with the time since the previous one.
-    pub fn check(&mut self, name: impl Into<String>, ok: bool, detail: impl Into<String>) {
+    pub(crate) fn check(&mut self, name: impl Into<String>, ok: bool, detail: impl Into<String>) {
         let name = name.into();
         let detail = detail.into();
 
@@ -161,7 +161,7 @@ impl Report {
     }
 
     /// Records a wallet.
-    pub fn wallet(&mut self, wallet: &Wallet) {
+    pub(crate) fn wallet(&mut self, wallet: &Wallet) {
         let root = wallet.key.as_ref();
         self.wallets.push(json!({
             "name": wallet.id, "scheme": wallet.scheme, "public_key": hex::encode(&wallet.public_key),
@@ -172,12 +172,12 @@ impl Report {
     }
 
     /// Records the state of the keys after a lifecycle step.
-    pub fn step(&mut self, name: &str, keys: &[Value]) {
+    pub(crate) fn step(&mut self, name: &str, keys: &[Value]) {
         self.steps.push(json!({"step": name, "keys": keys}));
     }
 
     /// Records a signed request.
-    pub fn released(
+    pub(crate) fn released(
         &mut self,
         name: &str,
         chain: &str,
@@ -209,14 +209,14 @@ impl Report {
     }
 
     /// Marks the last request as a fee bump of the request named `earlier`.
-    pub fn replaces(&mut self, earlier: &'static str) {
+    pub(crate) fn replaces(&mut self, earlier: &'static str) {
         if let Some(request) = self.requests.last_mut() {
             request.replaces = Some(earlier);
         }
     }
 
     /// Records a refused request and the reason.
-    pub fn refused(
+    pub(crate) fn refused(
         &mut self,
         name: &str,
         chain: &str,
@@ -244,7 +244,7 @@ impl Report {
 
     /// Returns the result and exit code. A demo that stopped early counts as one more failed check.
     #[must_use]
-    pub fn finish(mut self, nodes: usize, threshold: u16, end: &Result<(), Fail>) -> Reply {
+    pub(crate) fn finish(mut self, nodes: usize, threshold: u16, end: &Result<(), Fail>) -> Reply {
         let detail = match end {
             Ok(()) => "all steps completed".to_owned(),
             Err(fail) => fail.message.clone(),
@@ -303,7 +303,7 @@ fn milliseconds(us: u64) -> f64 {
 
 /// Returns the reasons if the error is a denial.
 #[must_use]
-pub fn denial(error: &Error) -> Option<String> {
+pub(crate) fn denial(error: &Error) -> Option<String> {
     match error {
         Error::Fix(Fix::Denied { .. }) | Error::Ask(_) => Some(error.to_string()),
         _ => None,

@@ -15,29 +15,33 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{id::ClusterId, statement::SignedStatement};
+use quorate_policy::{id::ClusterId, internal::SummaryVersion, statement::SignedStatement};
 use quorate_proto::{
     channel::{
         acceptor::{self, Options},
         config::Files,
     },
+    internal::summary_version,
     v1::{
-        Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, Sign,
+        Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer,
+        ReadingCall, Sign,
         coordinator_frame::Body as Ask,
         node_frame::Body as Answer,
         node_link_server::{NodeLink, NodeLinkServer},
+        node_reader_server::{NodeReader, NodeReaderServer},
     },
+    versions::{GREETING, Versions},
 };
 use tokio::{
     net::TcpListener,
     sync::{mpsc, oneshot},
 };
-use tokio_stream::{Stream, wrappers::ReceiverStream};
+use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{fail::Fail, layout::Layout};
 
-const FRAME_VERSION: u32 = 1;
+const FRAME_VERSION: u32 = Versions::OURS.highest();
 /// Timeout for a node's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time to wait for a killed coordinator's port to become free.
@@ -130,6 +134,7 @@ impl Rogue {
             };
             let served = acceptor::server()
                 .add_service(NodeLinkServer::new(service))
+                .add_service(NodeReaderServer::new(IdleSummaries))
                 .serve_with_incoming_shutdown(incoming, stopped);
             // A transport error ends the server; pending calls then time out and report that.
             let _ended = served.await;
@@ -312,6 +317,26 @@ impl NodeLink for Service {
     }
 }
 
+/// Accepts the nodes' summary streams, which their links need, and asks for no summary.
+#[derive(Debug)]
+struct IdleSummaries;
+
+#[tonic::async_trait]
+impl NodeReader for IdleSummaries {
+    type OfferStream = Pin<Box<dyn Stream<Item = Result<ReadingCall, Status>> + Send>>;
+
+    async fn offer(
+        &self,
+        request: Request<Streaming<ReadingAnswer>>,
+    ) -> Result<Response<Self::OfferStream>, Status> {
+        // The calls stay open, and empty, for as long as the node's answers.
+        let calls: Self::OfferStream = Box::pin(request.into_inner().filter_map(|_| None));
+        let mut response = Response::new(calls);
+        summary_version::set(response.metadata_mut(), SummaryVersion::V2);
+        Ok(response)
+    }
+}
+
 /// Performs the link handshake, then dispatches responses until the link closes.
 async fn serve(
     from_node: &mut Streaming<NodeFrame>,
@@ -323,9 +348,9 @@ async fn serve(
     };
 
     let challenge = CoordinatorFrame {
-        version: FRAME_VERSION,
+        version: GREETING,
         call_id: 0,
-        body: Some(Ask::Challenge(Challenge { nonce: vec![7; 32].into(), ..Challenge::default() })),
+        body: Some(Ask::Challenge(Challenge { nonce: vec![7; 32].into(), version: FRAME_VERSION })),
     };
     frames.send(Ok(challenge)).await.map_err(|_| Status::cancelled("gone"))?;
     let Some(Answer::HelloProof(_)) = from_node.message().await?.and_then(|f| f.body) else {

@@ -40,12 +40,12 @@ impl ServiceRole {
         }
     }
 
-    /// Returns the subcommand of `quorate relayer` that runs the service.
-    pub(crate) const fn subcommand(self) -> &'static str {
+    /// Returns the subcommand of `quorate` that runs the service.
+    pub(crate) const fn command(self) -> [&'static str; 2] {
         match self {
-            Self::Relayer => "run",
-            Self::Watcher => "watch",
-            Self::Sweeper => "sweep",
+            Self::Relayer => ["relayer", "run"],
+            Self::Watcher => ["watcher", "run"],
+            Self::Sweeper => ["relayer", "sweep"],
         }
     }
 

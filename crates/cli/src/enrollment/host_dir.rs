@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_node_cli::interrupt;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::{
     channel::{
@@ -23,7 +24,6 @@ use super::{Party, TlsKey, TrustRoot, read_text, root::certificates};
 use crate::{
     bounded, device_key,
     fail::{Exit, Fail},
-    interrupt,
     layout::Layout,
 };
 

@@ -11,6 +11,7 @@ use std::{
 use ed25519_dalek::SigningKey;
 use quorate_audit::{Party, Proof, Query, Reader, Trust};
 use quorate_client::{Client, RequestId, State, Status, list};
+use quorate_node_cli::interrupt::{self, Unfinished};
 use quorate_policy::{intent::MAX_LIFETIME_MS, time::format_utc};
 use quorate_proto::{settings::sync_folder_of, v1};
 use serde::{Deserialize, Serialize};
@@ -27,7 +28,6 @@ use crate::{
     configuration::Configuration,
     disk,
     fail::{Exit, Fail},
-    interrupt::{self, Unfinished},
     payload::transfer_of,
     receipt::{
         Roster,

@@ -7,6 +7,8 @@ use quorate_client::ceremony::{self, Change};
 use quorate_core::identity::ExchangeKey;
 use quorate_node_cli::{
     args::{RecoverArgs, StoreCommand},
+    backup::file::BackupFile,
+    clock::now_ms,
     commands,
     output::Output,
 };
@@ -18,7 +20,7 @@ use quorate_proto::{
 use quorate_signer_node::{Config, backup::Secrets};
 
 use super::LocalCluster;
-use crate::{backup::file::BackupFile, bounded, clock::now_ms, fail::Fail, people, sample};
+use crate::{bounded, fail::Fail, people, sample};
 
 /// The outcome of a key operation.
 #[derive(Debug)]
@@ -185,7 +187,7 @@ impl LocalCluster {
                 statements: Vec::new(),
             });
             let recovered = commands::store(Output::new(true, true), PathBuf::new(), command);
-            recovered.await.map_err(Fail::from_shared)?;
+            recovered.await?;
         }
         Ok(())
     }

@@ -57,7 +57,7 @@ impl MetricsPorts {
     ///
     /// # Errors
     /// It cannot be written.
-    pub fn write_targets(&self, path: &Path) -> Result<(), Fail> {
+    pub(crate) fn write_targets(&self, path: &Path) -> Result<(), Fail> {
         let coordinators = (1..).map(crate::layout::coordinator_name);
         let nodes = (1_u16..).map(|index| format!("node-{index}"));
         let named =

@@ -11,8 +11,8 @@ const CONFIG: &str = "relayer.toml";
 #[derive(Debug)]
 pub struct LocalRelayer {
     executable: PathBuf,
-    /// `run`, `observe` or `watch`.
-    subcommand: &'static str,
+    /// The subcommand of `quorate` that runs it.
+    command: [&'static str; 2],
     id: String,
     dir: PathBuf,
     public_key: [u8; 32],
@@ -32,7 +32,7 @@ impl LocalRelayer {
         people::write_key(&dir.join("relayer.key"), &key)?;
         Ok(Self {
             executable: executable.to_owned(),
-            subcommand: "run",
+            command: ["relayer", "run"],
             id: id.to_owned(),
             dir,
             public_key: key.verifying_key().to_bytes(),
@@ -46,7 +46,7 @@ impl LocalRelayer {
     /// # Errors
     /// As for [`Self::create`].
     pub fn observer(executable: &Path, cluster: &LocalCluster, id: &str) -> Result<Self, Fail> {
-        Ok(Self { subcommand: "observe", ..Self::create(executable, cluster, id)? })
+        Ok(Self { command: ["relayer", "observe"], ..Self::create(executable, cluster, id)? })
     }
 
     /// Like [`Self::create`], for a watcher.
@@ -54,7 +54,7 @@ impl LocalRelayer {
     /// # Errors
     /// As for [`Self::create`].
     pub fn watcher(executable: &Path, cluster: &LocalCluster, id: &str) -> Result<Self, Fail> {
-        Ok(Self { subcommand: "watch", ..Self::create(executable, cluster, id)? })
+        Ok(Self { command: ["watcher", "run"], ..Self::create(executable, cluster, id)? })
     }
 
     /// Returns its public key as the policy writes it.
@@ -101,9 +101,9 @@ impl LocalRelayer {
     /// The process cannot be started.
     pub fn start(&mut self) -> Result<(), Fail> {
         self.process = None;
-        let (command, config) = (["relayer", self.subcommand], self.config());
+        let config = self.config();
         let started =
-            Process::spawn(&self.executable, command, &config, &self.log(), self.may_outlive);
+            Process::spawn(&self.executable, self.command, &config, &self.log(), self.may_outlive);
         self.process = Some(started?);
         Ok(())
     }

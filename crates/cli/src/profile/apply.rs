@@ -11,11 +11,10 @@ use std::{
 use clap::{Arg, ArgMatches, FromArgMatches as _, error::ErrorKind, parser::ValueSource};
 use quorate_policy::statement::MACHINE_CREDENTIAL;
 
-use super::{DEFAULT, NONE, Person, Profile, path_of, signer};
+use super::{DEFAULT, NONE, Person, Profile, path_of, signer::ProfileSigner};
 use crate::{
     args::{
         self, Common,
-        moved::without_group,
         signer::SignerArgs,
         suggestions,
         tree::{CommandLine, strict_command},
@@ -27,29 +26,25 @@ use crate::{
 };
 
 /// The subcommands that never use a profile. Each entry includes the subcommands below it.
-/// Here and below, a [moved](crate::args::moved) subcommand is named without its group.
 const WITHOUT_PROFILE: &[&str] = &[
+    "audit reserves verify",
+    "cluster drill",
     "cluster run",
-    "completion",
     "coordinator",
     "demo",
-    "drill",
     "help",
     "install",
     "login",
     "logout",
-    "manual",
     "node run",
     "policy test",
     "policy try",
-    "qr",
     "relayer check",
     "relayer init",
     "relayer observe",
     "relayer run",
     "relayer sweep",
-    "relayer watch",
-    "reserves verify",
+    "request qr",
     "setup",
     "watcher",
     "whoami",
@@ -63,16 +58,18 @@ const WITHOUT_CLUSTER: &[&str] = &[
     "audit verify",
     "backup",
     "check-config",
-    "device",
     "incident start",
     "incident timeline",
     "key export-open",
-    "person",
     "policy eval",
     "policy lint",
     "policy sign",
     "receipt verify",
 ];
+
+/// The subcommands that sign as an initiator whenever they have `--initiator-key`.
+const WITH_INITIATOR: &[&str] =
+    &["audit reserves", "request sign-file", "transfer", "wallet allowance", "wallet rpc"];
 
 /// The flags that have the same effect as an entry in [`WITHOUT_CLUSTER`].
 const FLAGS_WITHOUT_CLUSTER: &[&str] = &["config", "local", "log", "previous"];
@@ -92,8 +89,16 @@ impl From<clap::Error> for ParseError {
     }
 }
 
-/// Parses the arguments of a process.
-pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, ParseError> {
+/// A signer from a profile, with the flags that select it.
+struct Supplied {
+    signer: ProfileSigner,
+    flags: Vec<OsString>,
+}
+
+/// Parses the arguments of a process. Also returns the signer, if a profile has supplied it.
+pub(crate) fn parse(
+    mut words: Vec<OsString>,
+) -> Result<(CommandLine, Option<ProfileSigner>), ParseError> {
     let mut tree = strict_command();
     let (matches, incomplete) = match tree.try_get_matches_from_mut(&words) {
         Ok(matches) => (matches, None),
@@ -107,8 +112,12 @@ pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, ParseError>
     let mut common = Common::from_arg_matches(&matches)?;
     let output = Output::new(common.json, common.quiet);
     let invocation = Invocation::new(&tree, &matches, incomplete.is_some());
-    let flags = complete(&invocation, &mut common, output)
+    let supplied = complete(&invocation, &mut common, output)
         .map_err(|fail| ParseError::Profile(fail, output))?;
+    let (signer, flags) = match supplied {
+        Some(Supplied { signer, flags }) => (Some(signer), flags),
+        None => (None, Vec::new()),
+    };
     let matches = match incomplete {
         None if flags.is_empty() => matches,
         Some(error) if flags.is_empty() => return Err(error.into()),
@@ -118,20 +127,19 @@ pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, ParseError>
             tree.try_get_matches_from_mut(words)?
         }
     };
-    let (_, matches) = without_group(&tree, &matches);
-    Ok(CommandLine { common, ..CommandLine::from_arg_matches(matches)? })
+    Ok((CommandLine { common, ..CommandLine::from_arg_matches(&matches)? }, signer))
 }
 
-/// Sets the connection options from the profile, and returns the signer flags to add.
+/// Sets the connection options from the profile, and returns the signer that it supplies.
 fn complete(
     invocation: &Invocation<'_>,
     common: &mut Common,
     output: Output,
-) -> Result<Vec<OsString>, Fail> {
+) -> Result<Option<Supplied>, Fail> {
     let selected = invocation.value("profile").filter(|selector| !selector.is_empty());
     let selected = selected.map(OsStr::to_string_lossy);
     if invocation.is_in(WITHOUT_PROFILE) || selected.as_deref() == Some(NONE) {
-        return Ok(Vec::new());
+        return Ok(None);
     }
 
     let names_cluster = invocation.value("cluster").is_some();
@@ -146,7 +154,7 @@ fn complete(
     let can_connect = has_cluster && has_identity;
     let is_needed = lacks_signer || (invocation.needs_cluster() && !can_connect);
     if !is_needed || !path_of(DEFAULT).is_ok_and(|path| path.exists()) {
-        return Ok(Vec::new());
+        return Ok(None);
     }
 
     // The subcommand reports what it lacks; this only explains why the profile did not supply it.
@@ -154,7 +162,7 @@ fn complete(
     let notes = Output::new(common.json, common.quiet || !explains);
     Ok(apply(DEFAULT, invocation, common, has_cluster, notes).unwrap_or_else(|fail| {
         notes.note(&format!("profile {DEFAULT} is not used: {fail}"));
-        Vec::new()
+        None
     }))
 }
 
@@ -165,7 +173,7 @@ fn apply(
     common: &mut Common,
     keeps_cluster: bool,
     output: Output,
-) -> Result<Vec<OsString>, Fail> {
+) -> Result<Option<Supplied>, Fail> {
     let profile = Profile::read(&path_of(selector)?)?;
     let cluster = profile.cluster_bytes()?;
     if !keeps_cluster {
@@ -177,7 +185,7 @@ fn apply(
             common.cluster.display(),
             profile.cluster.display()
         ));
-        return Ok(Vec::new());
+        return Ok(None);
     }
     common.identity = common.identity.take().or_else(|| profile.identity.clone());
     common.trust = common.trust.take().or_else(|| profile.trust.clone());
@@ -190,11 +198,11 @@ fn apply(
         None
     };
     let Some((signer, flags)) = supplied else {
-        return Ok(Vec::new());
+        return Ok(None);
     };
     let id = profile.cluster_id;
-    signer::set(format!("Signing as {signer} for cluster {id} (profile {selector})"), id);
-    Ok(flags)
+    let description = format!("Signing as {signer} for cluster {id} (profile {selector})");
+    Ok(Some(Supplied { signer: ProfileSigner::new(description, id), flags }))
 }
 
 /// Compares a regular file. Reading a pipe here would leave nothing for the subcommand.
@@ -214,7 +222,7 @@ struct Invocation<'a> {
 
 impl<'a> Invocation<'a> {
     fn new(root: &'a clap::Command, matches: &'a ArgMatches, is_incomplete: bool) -> Self {
-        let (mut command, mut matches) = without_group(root, matches);
+        let (mut command, mut matches) = (root, matches);
         let mut names = Vec::new();
         while let Some((name, inner)) = matches.subcommand()
             && let Some(below) = command.find_subcommand(name)
@@ -269,7 +277,7 @@ impl<'a> Invocation<'a> {
     fn lacks_initiator(&self) -> bool {
         let signs = self.is_incomplete
             || self.has_any(&["blockhash-from"])
-            || self.is_in(&["transfer", "rpc", "allowance", "reserves", "request sign-file"])
+            || self.is_in(WITH_INITIATOR)
             || (self.is_in(&["request submit", "request explain", "request blockhash"])
                 && !self.has_any(&["intent"]));
         let is_complete = self.has_any(&["initiator"]) && self.has_any(&["initiator-key"]);
@@ -327,5 +335,19 @@ impl<'a> Invocation<'a> {
             self.flag("initiator-key").and_then(|_| self.missing("initiator-key", &initiator.key)),
         ];
         Some((format!("initiator {}", initiator.id), flags.into_iter().flatten().collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_listed_subcommand_exists() {
+        let root = strict_command();
+        for entry in [WITHOUT_PROFILE, WITHOUT_CLUSTER, WITH_INITIATOR].concat() {
+            let found = entry.split(' ').try_fold(&root, |group, name| group.find_subcommand(name));
+            assert!(found.is_some(), "`quorate {entry}` does not exist");
+        }
     }
 }

@@ -1,39 +1,36 @@
-//! The signer that a profile supplied for this process.
-//!
-//! The released argument structs cannot say where their values came from, so this is global state.
+//! The signer that a profile has supplied.
 
-use std::sync::{Once, OnceLock};
+use std::sync::Once;
 
 use crate::{fail::Fail, output::Output};
 
-struct ProfileSigner {
+#[derive(Debug)]
+pub(crate) struct ProfileSigner {
     description: String,
     cluster_id: String,
+    announced: Once,
 }
 
-static SIGNER: OnceLock<ProfileSigner> = OnceLock::new();
-
-pub(super) fn set(description: String, cluster_id: String) {
-    SIGNER.get_or_init(|| ProfileSigner { description, cluster_id });
-}
-
-/// Shows the signer once: above the first prompt, or else before the first signature.
-pub(crate) fn announce() {
-    static SHOWN: Once = Once::new();
-    if let Some(signer) = SIGNER.get() {
-        SHOWN.call_once(|| Output::new(false, false).must_see(&signer.description));
+impl ProfileSigner {
+    pub(super) const fn new(description: String, cluster_id: String) -> Self {
+        Self { description, cluster_id, announced: Once::new() }
     }
-}
 
-/// Refuses a statement for any cluster but the profile's. A policy document or an order names its
-/// own cluster, whatever the cluster file says.
-pub(crate) fn check_cluster(cluster_id: &str) -> Result<(), Fail> {
-    match SIGNER.get() {
-        Some(signer) if signer.cluster_id != cluster_id => Err(Fail::invalid(format_args!(
+    /// Shows the signer, unless it has been shown.
+    pub(crate) fn announce(&self, output: Output) {
+        self.announced.call_once(|| output.must_see(&self.description));
+    }
+
+    /// Refuses a statement for any cluster but the profile's. A policy document or an order names
+    /// its own cluster, whatever the cluster file says.
+    pub(crate) fn check_cluster(&self, cluster_id: &str) -> Result<(), Fail> {
+        if self.cluster_id == cluster_id {
+            return Ok(());
+        }
+        Err(Fail::invalid(format_args!(
             "nothing was signed: this is for cluster {cluster_id}, but the profile is for {}",
-            signer.cluster_id
+            self.cluster_id
         ))
-        .hint("select that cluster's profile with --profile")),
-        _ => Ok(()),
+        .hint("select that cluster's profile with --profile"))
     }
 }

@@ -28,7 +28,7 @@ pub fn transfer(
 ///
 /// # Errors
 /// None in practice.
-pub fn durable_transfer(
+pub(crate) fn durable_transfer(
     (from, to): (Address, Address),
     lamports: u64,
     account: Address,

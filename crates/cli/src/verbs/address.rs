@@ -51,7 +51,7 @@ impl Session {
             Fail::invalid(format_args!("failed to parse the active policy: {error}"))
                 .hint("use the build that the coordinator runs")
         })?;
-        let is_offline = matches!(Source::current(), Source::File(_));
+        let is_offline = matches!(context.source, Source::File(_));
         Ok(Self { client, policy, hash: PolicyHash::of(&text), is_offline })
     }
 }
@@ -125,11 +125,8 @@ async fn submit(
         "effective_ms": outcome.effective_ms, "nodes": nodes, "lacking": lacking,
     });
 
-    // An older coordinator does not fail a removal that too many nodes lack.
-    let too_many = match kind {
-        RecordKind::Addition => 1,
-        RecordKind::Removal => usize::from(client.cluster().threshold),
-    };
-    let exit = if lacking.len() < too_many { Exit::Done } else { Exit::CheckFailed };
+    // The coordinator refuses a removal that too many nodes lack.
+    let is_incomplete = kind == RecordKind::Addition && !lacking.is_empty();
+    let exit = if is_incomplete { Exit::CheckFailed } else { Exit::Done };
     Ok(Reply::new(lines.join("\n"), json).exit(exit))
 }

@@ -28,7 +28,7 @@ use crate::{
     context::Context,
     endpoints,
     fail::Fail,
-    output::Reply,
+    output::{Progress, Reply},
 };
 
 pub(super) async fn run(context: &Context, command: AllowanceCommand) -> Result<Reply, Fail> {
@@ -59,7 +59,7 @@ async fn search(
     policy: &Document,
     wallet: &Wallet,
 ) -> Result<AllowanceList, Fail> {
-    let spinner = context.output.spinner(&wallet.id);
+    let spinner = Progress::spinner(context.output, &wallet.id);
     let progress =
         |block, last| spinner.message(&format!("{}: block {block} of {last}", wallet.id));
     source.list(wallet, policy, &progress).await.map_err(endpoints::failure)
@@ -140,7 +140,7 @@ fn address(flag: &str, text: Option<&str>, chain: Chain) -> Result<Option<Addres
 }
 
 async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, Fail> {
-    let (id, key) = open_initiator(&args.initiator)?;
+    let (id, key) = open_initiator(context, &args.initiator)?;
     let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
     let (policy, wallet) = (active_policy(&client).await?, client.wallet(&args.wallet).await?);
     let chain = evm_chain(&wallet)?;
@@ -161,7 +161,7 @@ async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, 
     let (mut objects, patience) = (Vec::new(), Duration::from_secs(args.wait));
     for allowance in selected {
         let (line, object) = describe(&policy, chain, allowance);
-        let spinner = context.output.spinner(&line);
+        let spinner = Progress::spinner(context.output, &line);
         let sent = source.revoke(&client, &policy, &initiator, allowance, patience).await;
         let (request, hash) = sent.map_err(endpoints::failure)?;
         drop(spinner);

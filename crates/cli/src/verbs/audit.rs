@@ -1,4 +1,4 @@
-//! `quorate audit`. Its subcommands only use files, so they work on a copy and while the service
+//! `quorate audit`. Its subcommands for logs only use files, so they work on a copy and while the service
 //! is down.
 
 mod archive;
@@ -10,13 +10,17 @@ mod verify;
 use std::time::Duration;
 
 use quorate_audit::{Error, Kind, Query, Reader, Record};
+use quorate_node_cli::clock::now_ms;
 use serde_json::json;
 
 use self::source::{Source, fail};
-use super::request::{list::parse_time, parse_id};
+use super::{
+    evidence, report,
+    request::{list::parse_time, parse_id},
+    reserves, sink,
+};
 use crate::{
-    args::audit::{AuditCommand, AuditProveArgs, FilterArgs},
-    clock::now_ms,
+    args::audit::{AuditCommand, AuditProveArgs, FilterArgs, LogCommand},
     context::Context,
     disk,
     fail::Fail,
@@ -26,18 +30,28 @@ use crate::{
 /// The polling interval for `--follow`.
 const POLL: Duration = Duration::from_millis(200);
 
+pub(super) async fn run(context: &Context, command: AuditCommand) -> Result<Reply, Fail> {
+    match command {
+        AuditCommand::Log(command) => run_on_log(context.clone(), *command).await,
+        AuditCommand::Sink(command) => sink::run(&command),
+        AuditCommand::Evidence(command) => evidence::run(context, &command),
+        AuditCommand::Reserves(command) => Box::pin(reserves::run(context, command)).await,
+        AuditCommand::Report(command) => Box::pin(report::run(context, command)).await,
+    }
+}
+
 /// Runs the subcommand on a detached thread, so that a signal need not wait for it: a large log
 /// takes minutes.
-pub(super) async fn run(context: Context, command: AuditCommand) -> Result<Reply, Fail> {
+async fn run_on_log(context: Context, command: LogCommand) -> Result<Reply, Fail> {
     let (tell, end) = tokio::sync::oneshot::channel();
     let subcommand = move || {
         let _interrupted = tell.send(match &command {
-            AuditCommand::Tail(args) => show::tail(args, context.output),
-            AuditCommand::Search(args) => show::search(args, context.output),
-            AuditCommand::Export(args) => export::run(args, context.output),
-            AuditCommand::Verify(args) => verify::run(&context, args),
-            AuditCommand::Prove(args) => prove(args),
-            AuditCommand::Archive(args) => archive::run(&context, args),
+            LogCommand::Tail(args) => show::tail(args, context.output),
+            LogCommand::Search(args) => show::search(args, context.output),
+            LogCommand::Export(args) => export::run(args, context.output),
+            LogCommand::Verify(args) => verify::run(&context, args),
+            LogCommand::Prove(args) => prove(args),
+            LogCommand::Archive(args) => archive::run(&context, args),
         });
     };
     let started = std::thread::Builder::new().spawn(subcommand);

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use quorate_client::PublicKey;
 use quorate_core::{id::Params, identity::ExchangeKey, keys::PublicKeyPackage};
 use quorate_node_cli::{
-    args::backup as shared,
-    backup::{pages, words},
+    args::backup::BackupCommand as NodeBackupCommand,
+    backup::{pages, recovery, words},
+    clock::now_ms,
     commands,
 };
 use quorate_policy::time::format_utc;
@@ -16,52 +17,32 @@ use rand_core::UnwrapErr;
 use serde_json::json;
 
 use crate::{
-    args::{Against, BackupCommand, BackupJoinArgs, BackupKeygenArgs, BackupSplitArgs},
-    backup::recovery,
-    clock::now_ms,
+    args::{BackupCommand, BackupJoinArgs, BackupKeygenArgs, BackupSplitArgs},
     context::Context,
     disk,
     fail::{Exit, Fail},
-    output::{self, Output, Reply},
+    output::{Output, Reply},
     people::write_secret,
 };
 
 /// Runs the subcommand.
 ///
 /// # Errors
-/// A file is invalid or cannot be written, or a [`Problem`](crate::backup::Problem) with a backup
-/// or recovery key.
-pub async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fail> {
-    let against = |Against { package, offline }| shared::Against { package, offline };
+/// A file is invalid or cannot be written, or a backup or recovery key is unusable.
+pub(crate) async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fail> {
     let command = match command {
         BackupCommand::Keygen(args) => return keygen(&args),
         BackupCommand::Split(args) => return split(&args),
         BackupCommand::Join(args) => return join(context.output, &args),
-        BackupCommand::Create(args) => shared::BackupCommand::Create(shared::BackupCreateArgs {
-            config: args.config,
-            recipients: args.recipients,
-            keys: args.keys,
-            out: args.out,
-        }),
-        BackupCommand::Verify(args) => shared::BackupCommand::Verify(shared::BackupVerifyArgs {
-            files: args.files,
-            against: against(args.against),
-        }),
-        BackupCommand::Restore(args) => shared::BackupCommand::Restore(shared::BackupRestoreArgs {
-            files: args.files,
-            config: args.config,
-            recovery_key: args.recovery_key,
-            passphrase: args.passphrase,
-            parts: args.parts,
-            against: against(args.against),
-            lost: args.lost,
-            dry_run: args.dry_run,
-        }),
+        BackupCommand::Recover(args) => return recover::run(context.output, &args),
+        BackupCommand::Create(args) => NodeBackupCommand::Create(args),
+        BackupCommand::Verify(args) => NodeBackupCommand::Verify(args),
+        BackupCommand::Restore(args) => NodeBackupCommand::Restore(args),
     };
 
     let (cluster, owned) = (context.common.cluster.clone(), context.clone());
-    let keys = Box::pin(async move { cluster_keys(&owned).await.map_err(Fail::into_shared) });
-    output::from_shared(commands::backup(context.output.shared(), cluster, command, keys).await)
+    let keys = Box::pin(async move { Ok(cluster_keys(&owned).await?) });
+    Ok(commands::backup(context.output, cluster, command, keys).await?)
 }
 
 /// Fetches the public key packages that the cluster reports.
@@ -84,20 +65,27 @@ fn written(path: &Path, key: &ExchangeKey) -> Reply {
 }
 
 fn keygen(args: &BackupKeygenArgs) -> Result<Reply, Fail> {
+    if let (Some(needed), Some(parts)) = (args.needed, args.parts) {
+        return keygen_parts(&args.out, needed, parts);
+    }
     let key = ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng));
     recovery::write(&args.out, &key, args.passphrase.as_deref())?;
     Ok(written(&args.out, &key))
 }
 
 fn join(output: Output, args: &BackupJoinArgs) -> Result<Reply, Fail> {
+    let out = match &args.out {
+        Some(out) if !args.check => out,
+        _ => return check_parts(output, &args.parts),
+    };
     let key = join_pages(output, &args.parts)?;
-    recovery::write(&args.out, &key, args.passphrase.as_deref())?;
-    Ok(written(&args.out, &key))
+    recovery::write(out, &key, args.passphrase.as_deref())?;
+    Ok(written(out, &key))
 }
 
 /// Rebuilds a recovery key from printed pages, and reports those that were skipped.
 fn join_pages(output: Output, files: &[PathBuf]) -> Result<ExchangeKey, Fail> {
-    Ok(pages::join(files).map_err(Fail::from_shared)?.report(output.shared()))
+    Ok(pages::join(files)?.report(output))
 }
 
 fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
@@ -110,7 +98,7 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
 }
 
 /// Generates a recovery key that exists only as printable parts.
-pub(super) fn keygen_parts(out: &Path, needed: u16, parts: u16) -> Result<Reply, Fail> {
+fn keygen_parts(out: &Path, needed: u16, parts: u16) -> Result<Reply, Fail> {
     let key = ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng));
     let written = write_parts(&key, out, needed, parts)?;
     // Last, so that nobody can use a key whose parts are incomplete.
@@ -124,7 +112,7 @@ pub(super) fn keygen_parts(out: &Path, needed: u16, parts: u16) -> Result<Reply,
 }
 
 /// Rebuilds a recovery key in memory, to test its parts.
-pub(super) fn check_parts(output: Output, files: &[PathBuf]) -> Result<Reply, Fail> {
+fn check_parts(output: Output, files: &[PathBuf]) -> Result<Reply, Fail> {
     let public = hex::encode(join_pages(output, files)?.public());
     let human = format!(
         "these parts reconstruct recovery key {public}\n\
@@ -172,8 +160,8 @@ fn write_parts(key: &ExchangeKey, out: &Path, needed: u16, parts: u16) -> Result
 ///
 /// # Errors
 /// The text is neither.
-pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
-    commands::backup::recipient(text).map_err(Fail::from_shared)
+pub(crate) fn recipient(text: &str) -> Result<[u8; 32], Fail> {
+    commands::backup::recipient(text).map_err(Fail::from)
 }
 
 fn offline_hint(fail: Fail) -> Fail {

@@ -8,6 +8,7 @@ pub(super) mod renew;
 pub(super) mod sign;
 mod sync;
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{cluster::ClusterFile, time};
 use quorate_proto::channel::{
     identity::{Leaf, Role, Serial},
@@ -17,11 +18,7 @@ use serde_json::{Value, json};
 
 use self::{files::ClusterDir, holders::Holder};
 use crate::{
-    args::{
-        CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey,
-        setup::CertRequestCommand,
-    },
-    clock::now_ms,
+    args::{CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey},
     context::Context,
     device_key,
     fail::{Exit, Fail},
@@ -40,31 +37,20 @@ const OR_PUBLISH: &str = "or send it through the coordinator with `quorate cert 
 ///
 /// # Errors
 /// A file is missing, invalid or cannot be written.
-pub fn run(context: &Context, command: &CertCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: &CertCommand) -> Result<Reply, Fail> {
     match command {
+        CertCommand::Issue(args) => holders::issue(context, args),
         CertCommand::Status(args) => status(context, args),
         CertCommand::Rotate(args) => rotate(context, args),
         CertCommand::Revoke(args) => revoke(context, args),
-        CertCommand::Crl(args) => {
-            let place = ClusterDir::open(context, &args.place)?;
-            crl(&place, args)
-        }
-    }
-}
-
-/// Runs a subcommand that uses signing requests.
-pub(super) async fn run_request(
-    context: &Context,
-    command: &CertRequestCommand,
-) -> Result<Reply, Fail> {
-    match command {
-        CertRequestCommand::Renew(args) => sync::run(context, args).await,
-        CertRequestCommand::Fetch { out } => exchange::fetch(context, out).await,
-        CertRequestCommand::Publish { file } => exchange::publish(context, file).await,
-        CertRequestCommand::Request(args) => renew::request(args),
-        CertRequestCommand::Sign(args) => sign::run(context, args),
-        CertRequestCommand::Accept { file, dir } => renew::accept(file, dir),
-        CertRequestCommand::Unpin { pin, place } => sign::unpin(context, place, *pin),
+        CertCommand::Crl(args) => crl(&ClusterDir::open(context, &args.place)?, args),
+        CertCommand::Renew(args) => sync::run(context, args).await,
+        CertCommand::Fetch { out } => exchange::fetch(context, out).await,
+        CertCommand::Publish { file } => exchange::publish(context, file).await,
+        CertCommand::Request(args) => renew::request(args),
+        CertCommand::Sign(args) => sign::run(context, args),
+        CertCommand::Accept { file, dir } => renew::accept(file, dir),
+        CertCommand::Unpin { pin, place } => sign::unpin(context, place, *pin),
     }
 }
 

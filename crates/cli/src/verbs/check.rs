@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_node_cli::{
-    args as shared,
+    args::CheckConfigArgs,
     commands::check::{self, ServiceChecks, check_log_filter, error_of, report},
     user::User,
 };
@@ -13,20 +13,15 @@ use quorate_proto::{
 };
 
 use super::relayer::sweeper::SweeperConfig;
-use crate::{
-    args::CheckConfigArgs,
-    fail::Fail,
-    output::{self, Reply},
-};
+use crate::{fail::Fail, output::Reply};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The file is unreadable or has problems; the message lists all of them.
-pub fn run(args: &CheckConfigArgs) -> Result<Reply, Fail> {
-    let args = shared::CheckConfigArgs { file: args.file.clone(), user: args.user.clone() };
+pub(crate) fn run(args: &CheckConfigArgs) -> Result<Reply, Fail> {
     let services = ServiceChecks { coordinator, relayer, sweeper: SweeperConfig::problems };
-    output::from_shared(check::run(&args, Some(services)))
+    Ok(check::run(args, Some(services))?)
 }
 
 fn relayer(path: &Path, user: &User) -> Vec<String> {

@@ -5,6 +5,7 @@ mod former_members;
 pub(crate) mod nagios;
 mod readiness;
 mod upgrade;
+pub(super) mod versions;
 
 use quorate_policy::time::format_utc;
 use quorate_proto::{
@@ -13,22 +14,31 @@ use quorate_proto::{
 };
 use serde_json::{Value, json};
 
-use super::waiting::MAX_IN_STATUS;
-pub use crate::output::printable;
-use crate::{args::ClusterCommand, context::Context, fail::Fail, init, output::Reply};
+use super::{offline, trial, waiting::MAX_IN_STATUS};
+use crate::{
+    args::ClusterCommand,
+    bench,
+    context::Context,
+    drill,
+    fail::Fail,
+    init,
+    output::{Reply, printable},
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The directory cannot be written, or the coordinator is unreachable.
-pub async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fail> {
     match command {
-        ClusterCommand::Init(args) => {
-            let args = crate::args::init::FullInitArgs::of(&args.cluster, &args.coordinators);
-            init::trial(&args, context.output)
-        }
-        ClusterCommand::Status => status(context).await,
-        ClusterCommand::UpgradeCheck => upgrade::check(context).await,
+        ClusterCommand::Init(args) => init::trial(&args, context.output),
+        ClusterCommand::Status { nagios: false } => Box::pin(status(context)).await,
+        ClusterCommand::Status { nagios: true } => Ok(Box::pin(nagios::check(context)).await),
+        ClusterCommand::Run(args) => Box::pin(trial::run(context.output, &args)).await,
+        ClusterCommand::UpgradeCheck => Box::pin(upgrade::check(context)).await,
+        ClusterCommand::SaveState(args) => Box::pin(offline::save_state(context, &args)).await,
+        ClusterCommand::Bench(args) => Box::pin(bench::run(context, &args)).await,
+        ClusterCommand::Drill(command) => Box::pin(drill::run(&command, context.output)).await,
     }
 }
 

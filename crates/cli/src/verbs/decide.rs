@@ -22,7 +22,7 @@ use serde_json::json;
 use self::{names::Names, opaque::ExpectedFile};
 use super::request;
 use crate::{
-    args::{DecideArgs, opaque::FullApproveArgs},
+    args::{DecideArgs, opaque::ApproveArgs},
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable, shell_word},
@@ -37,22 +37,17 @@ use crate::{
 /// # Errors
 /// The request cannot be decoded locally, a node decodes it differently, the approver declines, or
 /// the statement is refused.
-pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
-    decide(context, args, Decision::Approve, None).await
-}
-
-/// Like [`approve`], with the flags that [`DecideArgs`] lacks.
-pub(super) async fn approve_with(context: &Context, args: &FullApproveArgs) -> Result<Reply, Fail> {
+pub(crate) async fn approve(context: &Context, args: &ApproveArgs) -> Result<Reply, Fail> {
     let namespace = &args.namespace;
     let expected = args.compare.as_deref().map(|path| ExpectedFile { path, namespace });
-    decide(context, &args.args, Decision::Approve, expected).await
+    decide(context, &args.decision, Decision::Approve, expected).await
 }
 
 /// `quorate reject`.
 ///
 /// # Errors
 /// As for [`approve`], but the nodes' summaries are not fetched.
-pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
+pub(crate) async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Reject, None).await
 }
 
@@ -93,8 +88,8 @@ async fn decide(
         warnings = found.to_json();
     }
 
-    confirm(args, decision)?;
-    let reply = sign(&client, &review, args, decision).await?;
+    confirm(context, args, decision)?;
+    let reply = sign(context, &client, &review, args, decision).await?;
     let reply = reply.field("readings", json!(review.readings().map(readings::object)));
     Ok(reply.field("recipient_warnings", warnings))
 }
@@ -129,6 +124,7 @@ async fn check_recipients(client: &Client, review: &Review) -> Result<RecipientW
 }
 
 async fn sign(
+    context: &Context,
     client: &Client,
     review: &Review,
     args: &DecideArgs,
@@ -153,7 +149,7 @@ async fn sign(
         ))),
     };
 
-    let signed = match people::sign(&args.person, fresh, check)? {
+    let signed = match people::sign(context, &args.person, fresh, check)? {
         Signing::Done(signed) => signed,
         Signing::Written => return Ok(request::written(args)),
     };
@@ -213,16 +209,7 @@ fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
         "You are about to {} this, as decoded on this machine:",
         decision.as_str()
     ));
-    let rendered = review.rendered().all();
-    output.must_read(rendered);
-
-    if decision == Decision::Approve && !rendered.ends_with(review.lines()) {
-        output.must_see(
-            "Warning: not every node and coordinator is known to be upgraded, so you sign the older \
-             wording below. It can name the wrong coin and omit nested calls; rely on the lines above.",
-        );
-        output.must_read(review.lines());
-    }
+    output.must_read(review.rendered().all());
     output.must_see(&format!("      policy {}", hex::encode(review.policy())));
 
     if !names.lines.is_empty() {
@@ -244,7 +231,7 @@ fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
     }
 }
 
-const UNVERIFIED_RETRY: &str = "Warning: this retry is unverified, because it names no nonce or coin for the nodes to check; if the cluster is upgraded, reject it and have it requested with a current client";
+const UNVERIFIED_RETRY: &str = "Warning: this retry is unverified, because it names no nonce or coin for the nodes to check; check every earlier transaction on the chain before you approve it";
 
 /// Shows the transfer's current state and transactions, and warns about an unverified retry.
 async fn show_retried_transfer(
@@ -271,7 +258,7 @@ async fn show_retried_transfer(
     Ok(())
 }
 
-fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
+fn confirm(context: &Context, args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
     // With --ssh-body the signing happens in ssh-keygen, between two runs of this command.
     if args.yes || args.person.ssh_body.is_some() {
         return Ok(());
@@ -280,6 +267,7 @@ fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
         return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
             .hint("run it on a terminal, or add --yes"));
     }
+    context.announce_signer();
     let asked = format!("Type `{}` to sign it: ", decision.as_str());
     if terminal::ask_blocking(&asked)?.as_deref() == Some(decision.as_str()) {
         Ok(())

@@ -21,7 +21,7 @@ use crate::{
 ///
 /// # Errors
 /// A file cannot be read, or the evidence is invalid.
-pub fn run(context: &Context, command: &EvidenceCommand) -> Result<Reply, Fail> {
+pub(crate) fn run(context: &Context, command: &EvidenceCommand) -> Result<Reply, Fail> {
     let EvidenceCommand::Verify(args) = command;
     let path = &context.common.cluster;
     let cluster = ClusterFile::parse(&bounded::read(path, bounded::CONFIG_FILE)?)

@@ -8,7 +8,7 @@ use quorate_policy::{
     statement::{Common, Freeze, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
     time::format_utc,
 };
-use quorate_proto::v1::{FreezeState, NodeInfo};
+use quorate_proto::v1::FreezeState;
 use serde_json::{Value, json};
 
 use crate::{
@@ -24,10 +24,14 @@ use crate::{
 ///
 /// # Errors
 /// The statement is refused, or the coordinator is unreachable.
-pub async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail> {
-    match sign_freeze(context, &args.person)? {
-        Signing::Done(signed) => send(context, &signed).await,
-        Signing::Written => Ok(written(&args.person)),
+pub(crate) async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail> {
+    let Signing::Done(signed) = sign_freeze(context, &args.person)? else {
+        return Ok(written(&args.person));
+    };
+    match &args.out {
+        Some(out) => Ok(write_order(out, &signed, "freeze")?
+            .line("a key stops signing once the number of unfrozen nodes is below its threshold")),
+        None => send(context, &signed).await,
     }
 }
 
@@ -37,7 +41,7 @@ fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> 
         Statement::Freeze(_) => Ok(()),
         _ => Err(Fail::invalid("the statement is not a freeze")),
     };
-    people::sign(person, fresh, check)
+    people::sign(context, person, fresh, check)
 }
 
 pub(super) async fn send(context: &Context, signed: &SignedStatement) -> Result<Reply, Fail> {
@@ -64,15 +68,6 @@ pub(super) fn hint_bypass(fail: Fail) -> Fail {
         ),
         _ => fail,
     }
-}
-
-/// `quorate freeze --out`.
-pub(super) fn write(context: &Context, args: &FreezeArgs, out: &Path) -> Result<Reply, Fail> {
-    Ok(match sign_freeze(context, &args.person)? {
-        Signing::Done(signed) => write_order(out, &signed, "freeze")?
-            .line("a key stops signing once the number of unfrozen nodes is below its threshold"),
-        Signing::Written => written(&args.person),
-    })
 }
 
 /// Writes a freeze or suspension to a file, and explains how to deliver it.
@@ -102,23 +97,14 @@ fn record_of(signed: &SignedStatement) -> RecordId {
 ///
 /// # Errors
 /// The quorum is incomplete, a statement is refused, or the coordinator is unreachable.
-pub async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, Fail> {
-    lift(context, args, &[]).await
-}
-
-/// `quorate unfreeze`, with the values of `--freeze`.
-pub(super) async fn lift(
-    context: &Context,
-    args: &UnfreezeArgs,
-    named: &[String],
-) -> Result<Reply, Fail> {
+pub(crate) async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, Fail> {
     let mut statements = Vec::new();
     for path in &args.statements {
         statements.push(people::read_statement(path)?);
     }
 
     if let Some(person) = &args.person() {
-        let named = named_freezes(named)?;
+        let named = named_freezes(&args.freezes)?;
         let freezes = match (&named, &person.ssh_signature) {
             (None, None) => freezes_to_lift(context, args).await?,
             _ => named.clone(),
@@ -138,7 +124,7 @@ pub(super) async fn lift(
             (_, None) => Err(Fail::invalid("the statement is not an unfreeze")),
         };
 
-        match people::sign(person, fresh, check)? {
+        match people::sign(context, person, fresh, check)? {
             Signing::Done(signed) => statements.push(*signed),
             Signing::Written => return Ok(written(person)),
         }
@@ -205,21 +191,19 @@ async fn freezes_to_lift(
 ) -> Result<Option<Vec<RecordId>>, Fail> {
     let asked = async { Ok(active_freezes(&context.connect("client").await?).await) };
     let is_sent = args.out.is_none() && args.ssh_body.is_none();
-    if is_sent || matches!(Source::current(), Source::File(_)) {
+    if is_sent || matches!(context.source, Source::File(_)) {
         return asked.await;
     }
     let answer = tokio::time::timeout(COORDINATOR_TIMEOUT, asked).await;
     Ok(answer.ok().and_then(Result::ok).flatten())
 }
 
-/// Returns the active freezes for an unfreeze to list. Returns `None` if a node runs an older build
-/// that would not understand the list, or if there are too many.
+/// Returns the active freezes for an unfreeze to list. Returns `None` if there are none or too
+/// many.
 async fn active_freezes(client: &Client) -> Option<Vec<RecordId>> {
     let info = client.cluster_info().await.ok()?;
-    let mut connected = info.nodes.iter().filter(|node| node.connected);
-    let knows = |node: &NodeInfo| node.status.as_ref().is_some_and(|it| !it.records.is_empty());
     let standing = info.freeze.unwrap_or_default().standing;
-    if !connected.all(knows) || standing.is_empty() || standing.len() > MAX_LIFTED {
+    if standing.is_empty() || standing.len() > MAX_LIFTED {
         return None;
     }
     let names = standing.iter().map(|one| one.record.as_ref().try_into().ok());
@@ -280,7 +264,7 @@ fn state_object(state: &FreezeState) -> Value {
 
 /// Describes whether signing is frozen, by whom, and how the freeze ends.
 #[must_use]
-pub fn words(state: &FreezeState) -> String {
+pub(crate) fn words(state: &FreezeState) -> String {
     match (state.frozen, state.lifts_ms) {
         (true, 0) => format!(
             "frozen by {} since {}, until a quorum lifts it with `quorate unfreeze`",

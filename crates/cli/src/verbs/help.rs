@@ -24,7 +24,7 @@ const TOPICS: [(&str, &str); 2] = [
 ///
 /// # Errors
 /// There is no such topic or subcommand.
-pub fn run(args: &HelpArgs) -> Result<Reply, Fail> {
+pub(crate) fn run(args: &HelpArgs) -> Result<Reply, Fail> {
     let topic = args.topic.join(" ");
     if let Some((_, text)) = TOPICS.into_iter().find(|(name, _)| *name == topic) {
         return Ok(Reply::new(text, json!({"topic": topic, "text": text})));
@@ -53,9 +53,13 @@ fn render(mut command: Command, words: &[String]) -> Result<String, Fail> {
     Ok(found.render_long_help().to_string())
 }
 
+fn has_hidden(command: &Command) -> bool {
+    command.get_subcommands().any(|below| below.is_hide_set() || has_hidden(below))
+}
+
 /// Copies a tree without its hidden subcommands, which a completion script would offer.
 fn without_hidden(command: &'static Command) -> Command {
-    if command.get_subcommands().all(|below| !below.is_hide_set()) {
+    if !has_hidden(command) {
         return command.clone();
     }
     let shown = command.get_subcommands().filter(|below| !below.is_hide_set());
@@ -69,7 +73,7 @@ fn without_hidden(command: &'static Command) -> Command {
 
 /// `quorate setup completion`.
 #[must_use]
-pub fn completion(shell: clap_complete::Shell) -> Reply {
+pub(crate) fn completion(shell: clap_complete::Shell) -> Reply {
     // clap takes only static names.
     static TREE: LazyLock<Command> = LazyLock::new(command);
     let mut script = Vec::new();

@@ -4,6 +4,7 @@ use std::{path::Path, time::Duration};
 
 use quorate_audit::Query;
 use quorate_client::RequestId;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     cluster::ClusterFile,
     credential::CredentialKey,
@@ -14,14 +15,13 @@ use serde_json::{Value, json};
 
 use crate::{
     args::{
-        ClusterCommand, KeyCommand, NodeCommand, NodeStatusArgs, OrderCommand, OrderListArgs,
+        ClusterCommand, KeyCommand, NodeCommand, NodeStatusArgs,
         incident::{
             IncidentBundleArgs, IncidentCommand, IncidentStartArgs, IncidentTimelineArgs,
             IncidentVerifyArgs,
         },
     },
     bounded,
-    clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
     incident::{
@@ -31,7 +31,7 @@ use crate::{
         manifest::{MANIFEST, Manifest, SIGNATURE},
         timeline,
     },
-    output::Reply,
+    output::{Progress, Reply},
     people,
     receipt::{Receipt, Roster, as_text},
 };
@@ -102,7 +102,7 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
     let signer = (args.person.to_string(), args.credential.to_string());
     let about = About::new(&roster, signer, now_ms, (since_ms, until_ms));
 
-    let progress = context.output.spinner("getting the logs cosigned");
+    let progress = Progress::spinner(context.output, "getting the logs cosigned");
     let client = context.connect("operator").await;
     if let Ok(client) = &client {
         // A proof request for any id makes all logs publish and get cosigned now, which the proofs
@@ -153,12 +153,11 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
 /// Adds the `--json` output of the status subcommands to the bundle.
 async fn add_status(context: &Context, bundle: &mut Bundle) -> Result<(), Fail> {
     let nodes = NodeCommand::Status(NodeStatusArgs { index: None });
-    let orders = OrderCommand::List(OrderListArgs { ended: true, limit: 1000 });
     let replies = [
-        ("cluster", super::cluster::run(context, ClusterCommand::Status).await),
+        ("cluster", super::cluster::run(context, ClusterCommand::Status { nagios: false }).await),
         ("nodes", super::node::run(context, nodes).await),
         ("keys", super::key::run(context, KeyCommand::List).await),
-        ("orders", super::order::run(context, orders).await),
+        ("orders", super::order::list(context, true, 1000).await),
     ];
     for (name, reply) in replies {
         bundle.put_json(&format!("status/{name}.json"), reply.map(Reply::into_json))?;

@@ -142,7 +142,7 @@ impl Installation {
 
     fn install(&mut self) -> Result<(), Fail> {
         let owner = User::named(&self.user).map_err(|fail| {
-            Fail::from_shared(fail).hint(
+            Fail::from(fail).hint(
                 "the package creates the users; after installing the tarball, run systemd-sysusers",
             )
         })?;

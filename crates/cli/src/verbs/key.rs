@@ -14,6 +14,7 @@ use quorate_client::{
     Client, PublicKey, ceremony,
     keys::{self, Child},
 };
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{cluster::ClusterFile, document::Wallet, governance::Matter};
 use quorate_proto::{
     internal::states::{KeyStatus, ShareState, Stateful as _},
@@ -29,36 +30,41 @@ use super::{
     transfer::active_policy,
 };
 use crate::{
-    args::{KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyReshareArgs, KeyShowArgs},
-    clock::now_ms,
+    args::{
+        KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyReshareArgs, KeyShowArgs, offline::WithState,
+    },
     context::Context,
     disk,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Progress, Reply},
 };
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The coordinator is unreachable or refuses the request, or key generation fails.
-pub async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> {
     match command {
         KeyCommand::Create(args) => create(context, &args).await,
         KeyCommand::Import(args) => import::run(context, &args).await,
         KeyCommand::List => list(context).await,
         KeyCommand::Show(args) => show(context, &args).await,
-        KeyCommand::Address(args) => address(context, &args).await,
-        KeyCommand::Refresh(args) => {
+        KeyCommand::Address(args) => match &args.key {
+            Some(key) => address(context, key, &args).await,
+            None => deposit::list(context, &args).await,
+        },
+        KeyCommand::Refresh(WithState { args, .. }) => {
             reshare::run(context, &args.keys, &[], None, &args.dealing, &args.order).await
         }
-        KeyCommand::Reshare(KeyReshareArgs { keys, nodes, threshold, dealing, order }) => {
+        KeyCommand::Reshare(WithState { args, .. }) => {
+            let KeyReshareArgs { keys, nodes, threshold, dealing, order } = args;
             reshare::run(context, &keys, &nodes, threshold, &dealing, &order).await
         }
-        KeyCommand::Export(args) => export::begin(context, &args).await,
+        KeyCommand::Export(args) => export::begin(context, &args.args).await,
         KeyCommand::ExportConsent(args) => export::consent(context, &args).await,
         KeyCommand::ExportFetch(args) => export::fetch(context, &args).await,
         KeyCommand::ExportOpen(args) => export::open_file(context, &args),
-        KeyCommand::Retire(args) => {
+        KeyCommand::Retire(WithState { args, .. }) => {
             let client = context.connect("operator").await?;
             let matter = ceremony::draft_retirement(&client.key(&args.key).await?, &args.reason)?;
             order::place(context, &client, &Matter::Retire(matter), &args.order).await
@@ -73,7 +79,7 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
         None => client.cluster_info().await?.threshold,
     };
 
-    let progress = context.output.spinner("generating the key on its nodes");
+    let progress = Progress::spinner(context.output, "generating the key on its nodes");
     let end = client
         .create_key_on(&args.nodes, &args.name, &args.scheme, threshold, |told| {
             progress.message(&format!("key generation: {}", told.stage));
@@ -359,10 +365,10 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(human, json))
 }
 
-async fn address(context: &Context, args: &KeyAddressArgs) -> Result<Reply, Fail> {
+async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result<Reply, Fail> {
     let path = keys::path(&args.path)?;
     let client = context.connect("operator").await?;
-    let info = find(&client, &args.key).await?;
+    let info = find(&client, name).await?;
     let key = public(&info)?.ok_or_else(|| {
         Fail::new(
             Exit::Unavailable,

@@ -1,4 +1,4 @@
-//! `quorate node`: status and administration. [`services`] runs the node.
+//! `quorate node`: status and administration.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -6,7 +6,10 @@ use quorate_client::{
     Client,
     ceremony::{self, Change},
 };
-use quorate_node_cli::commands::init::StoreKind;
+use quorate_node_cli::{
+    clock::now_ms,
+    commands::{self, init::StoreKind},
+};
 use quorate_policy::{
     cluster::{ClusterFile, MAX_NODES, is_majority},
     governance::Matter,
@@ -18,13 +21,16 @@ use quorate_proto::{
 };
 use serde_json::{Value, json};
 
-pub(crate) use self::records::order_despite_suspension;
 pub(super) use self::waits::Waits;
-use super::{cert::files::ClusterDir, order, policy::change::node::replace_quota_holder, services};
-pub use crate::committee::committee;
+use super::{
+    cert::files::ClusterDir,
+    cluster::versions,
+    order, pair,
+    policy::change::node::{replace_quota_holder, retire},
+};
 use crate::{
-    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs, install::NodeEnrollFlags},
-    clock::now_ms,
+    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs},
+    committee::committee,
     context::Context,
     enrollment::{HostRequests, Request},
     fail::{Exit, Fail},
@@ -32,20 +38,20 @@ use crate::{
     output::Reply,
 };
 
-pub mod clock;
+pub(crate) mod clock;
 mod records;
 pub(super) mod waits;
 
 /// A certificate that expires within this many days causes a warning.
-pub const WARN_DAYS: i64 = 14;
+pub(crate) const WARN_DAYS: i64 = 14;
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The service fails, or the coordinator is unreachable or refuses the request.
-pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail> {
     match command {
-        NodeCommand::Run(args) => services::node(&args).await,
+        NodeCommand::Run(args) => Ok(commands::run(args).await?),
         NodeCommand::Status(args) => {
             let client = context.connect("operator").await?;
             let (info, mut waits) = (client.cluster_info().await?, Waits::fetch(&client).await?);
@@ -71,11 +77,23 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail>
             let node = client.drain_node(args.index, false).await?;
             Ok(Reply::new(line(&node), object(&node)))
         }
-        NodeCommand::Enroll(args) => enroll(context, &args, &NodeEnrollFlags::default()),
-        NodeCommand::Replace(args) => replace(context, &args).await,
-        NodeCommand::Order(args) => records::order(context, &args).await,
+        NodeCommand::Enroll(args) => enroll(context, &args),
+        NodeCommand::Replace(args) => replace(context, &args.args).await,
+        NodeCommand::Retire(args) => Box::pin(retire(context, &args)).await,
+        NodeCommand::Order { args, despite_suspension: false } => {
+            records::order(context, &args).await
+        }
+        NodeCommand::Order { args, despite_suspension: true } => {
+            records::order_despite_suspension(context, &args).await
+        }
         NodeCommand::Accept(args) => records::accept(context, &args).await,
-        NodeCommand::Clock(args) => clock::run(context, &args).await,
+        NodeCommand::Clock(args) => {
+            Ok(commands::clock(context.output, args, context.spinner()).await?)
+        }
+        NodeCommand::Store(command) => {
+            Ok(commands::store(context.output, context.common.cluster.clone(), command).await?)
+        }
+        NodeCommand::Pair(command) => Box::pin(pair::run(context, command)).await,
     }
 }
 
@@ -136,7 +154,7 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
 
 /// Formats a node's status as text.
 #[must_use]
-pub fn line(node: &NodeInfo) -> String {
+pub(crate) fn line(node: &NodeInfo) -> String {
     let mut words = vec![if node.connected { "connected" } else { "away" }];
     let status = node.status.clone().unwrap_or_default();
     if node.drained {
@@ -170,8 +188,9 @@ pub fn line(node: &NodeInfo) -> String {
 
 /// Lists the problems at a node that need an operator's attention.
 #[must_use]
-pub fn warnings(node: &NodeInfo) -> Vec<String> {
-    let mut warnings = Vec::new();
+pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
+    let mut warnings =
+        Vec::from_iter(versions::of_node(node).map(|problem| format!("it {problem}")));
     if let [behind @ .., next] = node.behind.as_slice() {
         let said = format!("{}: {next}", behind.join("; "));
         warnings.push(waits::one_line(&said));
@@ -217,7 +236,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
 
 /// Formats a node's status as JSON.
 #[must_use]
-pub fn object(node: &NodeInfo) -> Value {
+pub(crate) fn object(node: &NodeInfo) -> Value {
     let status = node.status.clone().unwrap_or_default();
     let keys: Vec<Value> = status
         .keys
@@ -273,16 +292,12 @@ pub(super) fn prepare_for_node(
 }
 
 /// Writes the directory of a new node and adds the node to the cluster file.
-pub(crate) fn enroll(
-    context: &Context,
-    args: &NodeEnrollArgs,
-    flags: &NodeEnrollFlags,
-) -> Result<Reply, Fail> {
+fn enroll(context: &Context, args: &NodeEnrollArgs) -> Result<Reply, Fail> {
     let place = ClusterDir::open(context, &args.place)?;
-    if let Some(path) = flags.from.as_deref().filter(|path| HostRequests::is_at(path)) {
-        return super::setup::found::enroll(place, path, args, flags);
+    if let Some(path) = args.from.as_deref().filter(|path| HostRequests::is_at(path)) {
+        return super::setup::found::enroll(place, path, args);
     }
-    if flags.recovery_key.is_some() {
+    if args.recovery_key.is_some() {
         return Err(Fail::new(Exit::Usage, "--recovery-key needs a .requests file in --from")
             .hint("nothing was signed; pass the file from `quorate setup host --join`"));
     }
@@ -291,25 +306,25 @@ pub(crate) fn enroll(
 
     let authority: Authority = place.authority()?;
     let validity = Validity::days(now_ms()? / 1000, u32::from(args.days));
-    if let Some(path) = flags.from.as_deref().filter(|path| Request::is_at(path)) {
-        return super::cert::sign::enroll(&place, (cluster, index), (path, flags.code), validity);
+    if let Some(path) = args.from.as_deref().filter(|path| Request::is_at(path)) {
+        return super::cert::sign::enroll(&place, (cluster, index), (path, args.code), validity);
     }
-    if flags.code.is_some() {
+    if args.code.is_some() {
         return Err(Fail::new(Exit::Usage, "--code needs a request file in --from")
             .hint("nothing was signed; pass the file from `quorate setup node --join`"));
     }
 
     let layout = place.layout();
-    let known = flags.from.as_deref().map(|path| init::host::read(path, &cluster, index));
+    let known = args.from.as_deref().map(|path| init::host::read(path, &cluster, index));
     let issuer = (&authority, validity);
-    let kind = StoreKind::Joining(flags.policy);
+    let kind = StoreKind::Joining(args.policy);
     let entry =
         init::enroll(layout, &cluster.cluster_id, issuer, index, (known.transpose()?, kind))?;
     let identity = hex::encode(entry.identity);
     cluster.nodes.push(entry);
     place.write_cluster(&cluster)?;
 
-    let then = if flags.from.is_some() {
+    let then = if args.from.is_some() {
         format!(
             "Its identity must be the one that `node init` printed on its host: {identity}\n\
          Then copy the files of the node's directory into the one that `node init` wrote, and run `quorate install` with that."

@@ -17,7 +17,7 @@ use self::data::Account;
 use crate::{
     args::{
         BuiltArgs, NonceAccountArgs, NonceAccountCommand, NonceAccountShowArgs, NonceSeedArgs,
-        RequestCommand,
+        offline::WithState,
     },
     context::Context,
     disk,
@@ -30,9 +30,9 @@ use crate::{
 ///
 /// # Errors
 /// The wallet is not a Solana wallet, an argument is invalid, or the request fails.
-pub async fn run(context: &Context, command: NonceAccountCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: NonceAccountCommand) -> Result<Reply, Fail> {
     match command {
-        NonceAccountCommand::Create(args) => {
+        NonceAccountCommand::Create(WithState { args, .. }) => {
             let wallet = wallet(context, &args.account.wallet).await?;
             let seed = &args.account.seed;
             let made = Instruction::create_nonce_account(wallet, seed, args.lamports);
@@ -40,13 +40,13 @@ pub async fn run(context: &Context, command: NonceAccountCommand) -> Result<Repl
             finish(context, &args.account, wallet, &made, &args.built).await
         }
         NonceAccountCommand::Show(args) => show(context, &args).await,
-        NonceAccountCommand::Advance(args) => {
+        NonceAccountCommand::Advance(WithState { args, .. }) => {
             let wallet = wallet(context, &args.account.seed.wallet).await?;
             let account = account(&args.account, wallet)?;
             let advance = [Instruction::advance_nonce(account, wallet)];
             finish(context, &args.account.seed, wallet, &advance, &args.built).await
         }
-        NonceAccountCommand::Close(args) => {
+        NonceAccountCommand::Close(WithState { args, .. }) => {
             let wallet = wallet(context, &args.account.seed.wallet).await?;
             let account = account(&args.account, wallet)?;
             let close = [Instruction::withdraw_nonce(account, wallet, wallet, args.lamports)];
@@ -91,8 +91,8 @@ async fn finish(
     let message = message.map_err(Fail::invalid)?;
 
     let Some(path) = &built.out else {
-        let submit = RequestCommand::Submit(built.submit(&account.wallet, message));
-        return request::run(context, submit).await;
+        let submit = built.submit(&account.wallet, message);
+        return request::submit::run(context, &submit).await;
     };
 
     disk::write_new(path, &message)?;

@@ -20,57 +20,51 @@ use quorate_proto::{
 use serde_json::{Value, json};
 
 use crate::{
-    args::{OrderArgs, OrderCommand, OrderSignArgs},
+    args::OrderArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, shell_word},
+    output::{Progress, Reply, shell_word},
     people::{self, Signing},
     terminal,
 };
 
-/// Runs the subcommand.
-///
-/// # Errors
-/// The coordinator is unreachable or refuses the request, or the order fails.
-pub async fn run(context: &Context, command: OrderCommand) -> Result<Reply, Fail> {
-    let client = context.connect("operator").await?;
-    match command {
-        OrderCommand::List(args) => {
-            let orders = client.orders(args.ended, args.limit).await?;
-            let mut human: String = orders.iter().map(line).collect();
-            if orders.is_empty() {
-                human.push_str("no key operations");
-            }
-            let orders: Vec<Value> = orders.iter().map(object).collect();
-            Ok(Reply::new(human, json!({"orders": orders})))
-        }
-        OrderCommand::Show(args) => {
-            let order = find(&client, &args.id).await?;
-            Ok(full_reply(&order, client.cluster_id())?)
-        }
-        OrderCommand::Sign(args) => sign(context, &client, &args).await,
-        OrderCommand::Submit(args) => {
-            let statements = args.statements.iter().map(|path| people::read_statement(path));
-            let statements = statements.collect::<Result<Vec<_>, _>>()?;
-            submit(context, &client, &statements, args.dry_run, args.no_wait).await
-        }
-        OrderCommand::Watch(args) => {
-            let order = find(&client, &args.id).await?;
-            watch(context, &client, order).await
-        }
-        OrderCommand::Cancel(args) => {
-            let order = find(&client, &args.id).await?;
-            Ok(status_reply(&client.cancel_order(id(&order)?).await?))
-        }
+/// `quorate proposal list --key-operations`.
+pub(super) async fn list(context: &Context, ended: bool, limit: u32) -> Result<Reply, Fail> {
+    let orders = context.connect("operator").await?.orders(ended, limit).await?;
+    let mut human: String = orders.iter().map(line).collect();
+    if orders.is_empty() {
+        human.push_str("no key operations");
     }
+    let orders: Vec<Value> = orders.iter().map(object).collect();
+    Ok(Reply::new(human, json!({"orders": orders})))
+}
+
+/// `quorate proposal show` for a key operation.
+pub(super) async fn show(context: &Context, id: &str) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    full_reply(&find(&client, id).await?, client.cluster_id())
+}
+
+/// `quorate proposal watch`.
+pub(super) async fn watch(context: &Context, id: &str) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    let order = find(&client, id).await?;
+    report_progress(context, &client, order).await
+}
+
+/// `quorate proposal cancel`.
+pub(super) async fn cancel(context: &Context, prefix: &str) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    let order = find(&client, prefix).await?;
+    Ok(status_reply(&client.cancel_order(id(&order)?).await?))
 }
 
 /// Finds the single order whose id has this prefix.
 ///
 /// # Errors
 /// No order or several match, or the coordinator is unreachable.
-pub async fn find(client: &Client, wanted: &str) -> Result<OrderStatus, Fail> {
+pub(crate) async fn find(client: &Client, wanted: &str) -> Result<OrderStatus, Fail> {
     let orders = client.orders(true, 1000).await?;
     let prefix = wanted.to_ascii_lowercase();
     let mut found =
@@ -89,7 +83,7 @@ fn id(order: &OrderStatus) -> Result<[u8; 32], Fail> {
 }
 
 /// Shows the summary of an order.
-pub fn read_out(context: &Context, matter: &Matter) {
+pub(crate) fn read_out(context: &Context, matter: &Matter) {
     context.output.must_see(&format!("Summary of this {} operation:", matter.word()));
     for (number, line) in (1_u32..).zip(matter.lines()) {
         context.output.must_see(&format!("{number:>4}  {line}"));
@@ -100,7 +94,7 @@ pub fn read_out(context: &Context, matter: &Matter) {
 ///
 /// # Errors
 /// No signer is given, or the coordinator or a node refuses the order.
-pub async fn place(
+pub(crate) async fn place(
     context: &Context,
     client: &Client,
     matter: &Matter,
@@ -160,7 +154,7 @@ async fn show_and_sign(
             read_out(context, matter);
             context.output.note("--dry-run shows the full text that is signed");
         }
-        None => show(context, matter, &text),
+        None => show_full_text(context, matter, &text),
     }
     if let Matter::Retire(matter) = matter {
         retirement::warn(context, client, matter).await;
@@ -181,9 +175,10 @@ async fn show_and_sign(
             Fail::new(Exit::Usage, "no signer given").hint("pass --person and --credential")
         );
     };
+    context.announce_signer();
     confirm(args, matter)?;
 
-    let signed = match people::sign(&person, || Ok(statement), check)? {
+    let signed = match people::sign(context, &person, || Ok(statement), check)? {
         Signing::Done(signed) => *signed,
         Signing::Written => {
             let body = person.ssh_body.clone().unwrap_or_default();
@@ -217,7 +212,7 @@ async fn show_and_sign(
 
 /// Shows the full text on standard error, so that it is visible with `--json` too. Lines are
 /// numbered so that two people can compare them by phone.
-fn show(context: &Context, matter: &Matter, text: &[String]) {
+fn show_full_text(context: &Context, matter: &Matter, text: &[String]) {
     let output = context.output;
     output.must_see(&format!("Full text to sign for this {} operation:", matter.word()));
     for (number, line) in (1_u32..).zip(text) {
@@ -231,22 +226,15 @@ fn confirm(args: &OrderArgs, matter: &Matter) -> Result<(), Fail> {
     let asks_before_body = matches!(matter, Matter::Retire(_))
         && args.ssh_signature.is_none()
         && terminal::is_attended();
-    ask(args.yes || (args.ssh_body.is_some() && !asks_before_body), matter.word())
+    let is_confirmed = args.yes || (args.ssh_body.is_some() && !asks_before_body);
+    Ok(terminal::confirm(is_confirmed, matter.word())?)
 }
 
-/// Asks the user to type `word`, unless `certain` is set.
-///
-/// # Errors
-/// There is no terminal, or the user types something else.
-pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
-    crate::profile::signer::announce();
-    quorate_node_cli::terminal::confirm(certain, word).map_err(Fail::from_shared)
-}
-
-async fn sign(context: &Context, client: &Client, args: &OrderSignArgs) -> Result<Reply, Fail> {
-    let order = find(client, &args.id.id).await?;
-    let matter = ceremony::matter(&order)?;
-    show_and_sign(context, client, &matter, &args.order, Matter::eq).await
+/// `quorate proposal sign` for a key operation that another approver has started.
+pub(super) async fn sign(context: &Context, args: &OrderArgs, id: &str) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    let matter = ceremony::matter(&find(&client, id).await?)?;
+    show_and_sign(context, &client, &matter, args, Matter::eq).await
 }
 
 /// Signs the order in another approver's statement.
@@ -291,14 +279,18 @@ async fn follow(
     if !wait || !order.is(OperationState::Running) {
         return Ok(status_reply(&order));
     }
-    watch(context, client, order).await
+    report_progress(context, client, order).await
 }
 
 /// Reports every change of an order until it finishes: as one updating line on a terminal,
 /// otherwise one line per change.
-async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result<Reply, Fail> {
+async fn report_progress(
+    context: &Context,
+    client: &Client,
+    order: OrderStatus,
+) -> Result<Reply, Fail> {
     let live = io::stderr().is_terminal();
-    let progress = context.output.spinner("starting");
+    let progress = Progress::spinner(context.output, "starting");
     let mut keys: Vec<OrderKey> = Vec::new();
     let mut last = String::new();
     let mut tell = |text: String| {

@@ -15,10 +15,11 @@ use quorate_proto::{
 };
 use serde_json::{Value, json};
 
-use super::{node, order};
+use super::order;
 use crate::{
     args::{PairCommand, PairRenewArgs},
     bounded,
+    committee::committee,
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
@@ -28,10 +29,10 @@ use crate::{
 ///
 /// # Errors
 /// The coordinator is unreachable or refuses the request, or the pair cannot be renewed.
-pub async fn run(context: &Context, command: PairCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: PairCommand) -> Result<Reply, Fail> {
     match command {
         PairCommand::List => list(context).await,
-        PairCommand::Renew(args) => renew(context, &args).await,
+        PairCommand::Renew(args) => renew(context, &args.args).await,
     }
 }
 
@@ -170,7 +171,7 @@ fn choose<'a>(
         if !needs_pairs || key.is(KeyStatus::Retired) {
             continue;
         }
-        let held: BTreeSet<u16> = node::committee(cluster, key)?;
+        let held: BTreeSet<u16> = committee(cluster, key)?;
         if held.contains(&args.one) && held.contains(&args.other) {
             fitting.push((held.len(), key));
         }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use self::review::Baseline;
 use super::waiting::{MAX_IN_STATUS, Waiting};
 use crate::{
-    args::{PolicyCommand, PolicyInstallArgs, people::PolicySignFlags},
+    args::{PolicyActivateArgs, PolicyCommand},
     bounded,
     context::Context,
     fail::{Exit, Fail},
@@ -51,24 +51,21 @@ mod warnings;
 ///
 /// # Errors
 /// The document is invalid, a signature is refused, or the coordinator is unreachable.
-pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
-        PolicyCommand::Lint(args) => {
-            check::run(context, &args, &crate::args::books::PriceArgs::default()).await
-        }
-        PolicyCommand::Eval(args) => {
-            eval::run(context, &args, &crate::args::eval::EvalSources::default()).await
-        }
-        PolicyCommand::Propose(args) => install(context, &args, false).await,
-        PolicyCommand::Sign(args) => {
-            // A program that calls this handles confirmation itself.
-            let flags = PolicySignFlags { previous: None, yes: true };
-            sign::run(context, &args, &flags).await
-        }
-        PolicyCommand::Activate(args) => install(context, &args, true).await,
+        PolicyCommand::Edit(args) => Box::pin(edit::run(context, &args)).await,
+        PolicyCommand::ImportAbi(args) => Box::pin(change::import_abi::run(context, &args)).await,
+        PolicyCommand::Lint(args) => check::run(context, &args).await,
+        PolicyCommand::Explain(args) => explain::run(context, &args),
+        PolicyCommand::Try(args) => trial::try_payment(context, &args),
+        PolicyCommand::Test(args) => trial::test(context, &args),
+        PolicyCommand::Eval(args) => eval::run(context, &args).await,
+        PolicyCommand::Sign(args) => sign::run(context, &args).await,
+        PolicyCommand::Activate(args) => activate(context, &args).await,
         PolicyCommand::Export(args) => records::export(context, &args).await,
         PolicyCommand::Import(args) => records::import(context, &args).await,
         PolicyCommand::Show => show(context).await,
+        PolicyCommand::Blocklist(command) => Box::pin(blocklist::run(context, &command)).await,
     }
 }
 
@@ -104,11 +101,7 @@ fn document_errors(path: &Path, error: &DocumentError) -> Fail {
         .hint("all problems are listed above; fix them and check again")
 }
 
-async fn install(
-    context: &Context,
-    args: &PolicyInstallArgs,
-    activate: bool,
-) -> Result<Reply, Fail> {
+async fn activate(context: &Context, args: &PolicyActivateArgs) -> Result<Reply, Fail> {
     let statements = args
         .statements
         .iter()
@@ -116,7 +109,7 @@ async fn install(
         .collect::<Result<Vec<SignedStatement>, Fail>>()?;
 
     if let Some(text) = restriction::RestrictionDocument::read(&args.document)? {
-        if !activate {
+        if args.dry_run {
             let message = "a restriction has no dry run; submit it with `quorate policy activate`, without --dry-run";
             return Err(Fail::new(Exit::Usage, message));
         }
@@ -136,13 +129,13 @@ async fn install(
         lines.fold(reply, |reply, line| reply.line(&line)).field("cancels", json!(cancels))
     };
 
-    let answer = if activate {
-        client.install_policy(&bytes, &statements).await
-    } else {
+    let answer = if args.dry_run {
         client.propose_policy(&bytes, &statements).await
+    } else {
+        client.install_policy(&bytes, &statements).await
     };
     match answer {
-        Ok(info) if activate => Ok(with_cancels(policy_reply(&info))),
+        Ok(info) if !args.dry_run => Ok(with_cancels(policy_reply(&info))),
         Ok(info) => Ok(with_cancels(policy_reply(&info))
             .line("nothing was installed: `quorate policy activate` without --dry-run does that")),
         Err(error) => match installed(&client, &document, &bytes, &error).await {

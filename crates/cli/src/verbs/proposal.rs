@@ -16,7 +16,6 @@ use super::{
 };
 use crate::{
     args::{
-        OrderCommand, OrderIdArgs, OrderListArgs,
         proposal::{
             ProposalCommand, ProposalDiscardArgs, ProposalListArgs, ProposalOpenArgs,
             ProposalSendArgs, ProposalShowArgs, ProposalSignArgs,
@@ -42,8 +41,8 @@ pub(super) async fn run(context: &Context, command: ProposalCommand) -> Result<R
         ProposalCommand::Sign(args) => sign(context, &args).await,
         ProposalCommand::Send(args) => send(context, &args).await,
         ProposalCommand::Discard(args) => discard(context, &args).await,
-        ProposalCommand::Watch(args) => order::run(context, OrderCommand::Watch(args)).await,
-        ProposalCommand::Cancel(args) => order::run(context, OrderCommand::Cancel(args)).await,
+        ProposalCommand::Watch(args) => order::watch(context, &args.id).await,
+        ProposalCommand::Cancel(args) => order::cancel(context, &args.id).await,
     }
 }
 
@@ -118,12 +117,12 @@ async fn confirm_and_sign(
     for review in reviews {
         review.show(context);
     }
-    signer.confirm().await?;
+    signer.confirm(context).await?;
     let mut consents = Vec::new();
     for review in reviews {
         let common = || people::common(client.cluster_id(), &person.person, &person.credential);
         let fresh = || common().map(|common| review.consent(common));
-        match people::sign(&person, fresh, |statement| review.check(statement))? {
+        match people::sign(context, &person, fresh, |statement| review.check(statement))? {
             Signing::Done(signed) => consents.push(*signed),
             Signing::Written => return Ok(None),
         }
@@ -152,8 +151,7 @@ async fn open(context: &Context, args: &ProposalOpenArgs) -> Result<Reply, Fail>
 
 async fn list(context: &Context, args: &ProposalListArgs) -> Result<Reply, Fail> {
     if args.key_operations || args.ended {
-        let args = OrderListArgs { ended: args.ended, limit: args.limit };
-        return order::run(context, OrderCommand::List(args)).await;
+        return order::list(context, args.ended, args.limit).await;
     }
     let waiting = Waiting::fetch(&context.connect("client").await?).await?;
     let text = Some(waiting.lines(MAX_CHANGES)).filter(|text| !text.is_empty());
@@ -183,7 +181,7 @@ async fn show(context: &Context, args: &ProposalShowArgs) -> Result<Reply, Fail>
             let fail = Fail::new(Exit::Usage, "a key operation has no document");
             return Err(fail.hint("sign it into a file with `quorate proposal sign ID --out FILE`"));
         }
-        return order::run(context, OrderCommand::Show(OrderIdArgs { id: args.id.clone() })).await;
+        return order::show(context, &args.id).await;
     }
 
     let baseline = Baseline::fetch(&client).await?;
@@ -218,8 +216,7 @@ async fn show(context: &Context, args: &ProposalShowArgs) -> Result<Reply, Fail>
 /// else waits.
 async fn only_proposal_for(client: &Client, person: &str) -> Result<String, Fail> {
     let list = client.waiting_changes(Some(person)).await?.ok_or_else(|| {
-        Fail::invalid("the coordinator runs an older build that does not collect signatures")
-            .hint("upgrade it, or use `quorate policy sign` and `quorate policy activate`")
+        Fail::invalid("proposals cannot be listed offline").hint("pass the proposal's id")
     })?;
     if list.store_unavailable {
         let fail = Fail::new(Exit::Unavailable, "the coordinator's store is unavailable");
@@ -325,7 +322,7 @@ async fn discard(context: &Context, args: &ProposalDiscardArgs) -> Result<Reply,
         Statement::Cancel(cancel) if cancel.request == request => Ok(()),
         _ => Err(Fail::invalid("the signed body does not discard this proposal")),
     };
-    match args.signer.sign(client.cluster_id(), fresh, check).await? {
+    match args.signer.sign(context, client.cluster_id(), fresh, check).await? {
         Signing::Done(signed) => client.discard_proposal(&signed).await?,
         Signing::Written => return Ok(args.signer.written()),
     }

@@ -32,7 +32,7 @@ use crate::{
     disk,
     fail::Fail,
     offline,
-    output::{Reply, shell_word},
+    output::{Progress, Reply, shell_word},
     terminal,
 };
 
@@ -181,7 +181,7 @@ fn scan(context: &Context, args: &QrScanArgs) -> Result<Reply, Fail> {
             .hint("choose another file with --out"));
     }
 
-    let progress = context.output.spinner("waiting for the first frame");
+    let progress = Progress::spinner(context.output, "waiting for the first frame");
     let report = |known, total| progress.message(&format!("read {known} of {total} fragments"));
     let resource = if args.frames == Path::new("-") {
         frames::read(io::stdin().lock(), report)

@@ -1,4 +1,4 @@
-//! `quorate relayer`: sets up, runs or checks a relayer, an observer, a watcher or a sweeper.
+//! `quorate relayer` and `watcher`: set up, run or check a relayer, an observer, a watcher or a sweeper.
 
 mod endpoints;
 pub(super) mod init;
@@ -6,7 +6,7 @@ pub(super) mod sweeper;
 
 use std::path::Path;
 
-use quorate_node_cli::{config::ConfigFile, service};
+use quorate_node_cli::{args::RunArgs, clock::now_ms, config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
 use quorate_relayer::{self as relayer, Config, Initiator, RunError};
 use quorate_service::systemd::Supervision;
@@ -15,8 +15,7 @@ use serde_json::json;
 use self::sweeper::SweeperConfig;
 use super::policy;
 use crate::{
-    args::relayer::RelayerCommand,
-    clock::now_ms,
+    args::relayer::{RelayerCommand, WatcherCommand},
     context::Context,
     device_key,
     fail::{Exit, Fail},
@@ -30,39 +29,64 @@ const EVIDENCE_MS: u64 = 7 * 86_400_000;
 
 type Key = Box<dyn InitiatorKey>;
 
-pub(crate) async fn run(context: &Context, command: RelayerCommand) -> Result<Reply, Fail> {
-    let args = match &command {
-        RelayerCommand::Run(args) | RelayerCommand::Observe(args) | RelayerCommand::Watch(args) => {
-            args
-        }
-        RelayerCommand::Init(args) => return init::run(context, args),
-        RelayerCommand::Add(args) => return policy::change::service::add(context, args).await,
-        RelayerCommand::Sweep(args) => return sweeper::run(context.output, args).await,
-        RelayerCommand::Check { config } if SweeperConfig::is_at(config) => {
-            return sweeper::check(context.output, config).await;
-        }
-        RelayerCommand::Check { config } => return check(config).await,
-    };
+/// A service that reads a relayer's configuration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Service {
+    Relayer,
+    Observer,
+    Watcher,
+}
 
+/// `quorate relayer`.
+pub(super) async fn run(context: &Context, command: RelayerCommand) -> Result<Reply, Fail> {
+    match command {
+        RelayerCommand::Init(args) => init::run(context, &args),
+        RelayerCommand::Add(args) => policy::change::service::add(context, &args).await,
+        RelayerCommand::Run(args) => serve(Service::Relayer, &args).await,
+        RelayerCommand::Observe(args) => serve(Service::Observer, &args).await,
+        RelayerCommand::Sweep(args) => sweeper::run(context.output, &args).await,
+        RelayerCommand::Check { config } => check_any(context, &config).await,
+    }
+}
+
+/// `quorate watcher`.
+pub(super) async fn run_watcher(context: &Context, command: WatcherCommand) -> Result<Reply, Fail> {
+    match command {
+        WatcherCommand::Init(args) => init::run(context, &args),
+        WatcherCommand::Run(args) => serve(Service::Watcher, &args).await,
+        WatcherCommand::Check { config } => check_any(context, &config).await,
+    }
+}
+
+/// Checks the service whose configuration is at `path`, of whichever kind.
+async fn check_any(context: &Context, path: &Path) -> Result<Reply, Fail> {
+    if SweeperConfig::is_at(path) {
+        sweeper::check(context.output, path).await
+    } else {
+        check(path).await
+    }
+}
+
+async fn serve(kind: Service, args: &RunArgs) -> Result<Reply, Fail> {
     let (config, key, top_up_key) = load(&args.config)?;
-    if config.watch.is_some() && !matches!(command, RelayerCommand::Watch(_)) {
+    if config.watch.is_some() && kind != Service::Watcher {
         let fail = Fail::invalid("the configuration has a [watch] table, so it is a watcher's");
         return Err(fail.hint("run `quorate watcher run`, or remove the table"));
     }
     let revoker = revoker(&config)?;
 
-    service::start_logging(&config.log).map_err(Fail::from_shared)?;
+    service::start_logging(&config.log)?;
     let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
-    let stop = Box::pin(stop.map_err(Fail::from_shared)?);
+    let stop = Box::pin(stop?);
     let _supervision = Supervision::begin();
 
-    let ended = match command {
-        RelayerCommand::Observe(_) => relayer::observe(config, key, stop).await,
-        RelayerCommand::Watch(_) => relayer::watch(config, key, revoker, open_incident, stop).await,
-        _ => relayer::run(config, key, top_up_key, stop).await,
+    let ended = match kind {
+        Service::Observer => relayer::observe(config, key, stop).await,
+        Service::Watcher => relayer::watch(config, key, revoker, open_incident, stop).await,
+        Service::Relayer => relayer::run(config, key, top_up_key, stop).await,
     };
     ended.map_err(|error| failure(&error))?;
-    output::from_shared(Ok(service::stopped()))
+    Ok(service::stopped())
 }
 
 fn revoker(config: &Config) -> Result<Option<Initiator>, Fail> {
@@ -73,7 +97,7 @@ fn revoker(config: &Config) -> Result<Option<Initiator>, Fail> {
 }
 
 fn open_incident(dir: &Path, by: &str, reason: String) -> Result<(), String> {
-    let written = now_ms().and_then(|now_ms| {
+    let written = now_ms().map_err(Fail::from).and_then(|now_ms| {
         let period = (now_ms.saturating_sub(EVIDENCE_MS), now_ms);
         Incident::new(by.to_owned(), reason, Vec::new(), period).write(dir)
     });
@@ -83,8 +107,8 @@ fn open_incident(dir: &Path, by: &str, reason: String) -> Result<(), String> {
 fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
     device_key::forbid_core_files()?;
     let config = ConfigFile::trusted(path).and_then(|file| file.strict(Config::examine_text));
-    let config = config.map_err(|fail| Fail::from_shared(fail).hint("correct the file"))?;
-    service::log_filter(&config.log).map_err(Fail::from_shared)?;
+    let config = config.map_err(|fail| Fail::from(fail).hint("correct the file"))?;
+    service::log_filter(&config.log)?;
     let key = device_key::initiator(&config.key)?;
     let top_up_key = config.top_up.as_ref().map(|(_, key)| device_key::initiator(key));
     let top_up_key = top_up_key.transpose()?;

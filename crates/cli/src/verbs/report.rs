@@ -1,5 +1,6 @@
 //! `quorate audit report`.
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{document::Document, time::format_utc};
 use quorate_proto::internal::states::{KeyStatus, Stateful as _};
 use serde_json::json;
@@ -7,7 +8,6 @@ use serde_json::json;
 use crate::{
     args::incident::ReportCommand,
     ccss::{self, Facts, Row, STANDARD},
-    clock::now_ms,
     configuration::Configuration,
     context::Context,
     fail::Fail,

@@ -4,7 +4,7 @@ mod blockhash;
 pub(super) mod list;
 mod message;
 pub(super) mod sign_file;
-mod submit;
+pub(super) mod submit;
 
 use std::{path::Path, time::Duration};
 
@@ -27,38 +27,50 @@ use quorate_policy::{
 use serde_json::{Value, json};
 
 use super::{
-    budgets,
+    budgets, offline, qr,
     transfer::{active_policy, cancellation_outcome, report, unproven},
 };
-pub use crate::transactions::solana::transfer;
 use crate::{
     args::{
-        DecideArgs, InitiatorArgs, RequestCommand, RequestStatusArgs, SubmitArgs,
+        DecideArgs, InitiatorArgs, RequestCommand, RequestStatusArgs, RequestSubmitArgs,
+        SubmitArgs,
+        offline::{Expected, SignOrSend, WithState},
         transfer::TargetState,
     },
     bounded,
     context::Context,
     fail::{Exit, Fail},
     lifetime::Lifetime,
-    output::Reply,
+    output::{Progress, Reply},
     payload::transfer_of,
     people::{self, Signing},
     recipient::read_recipient,
-    transactions::solana::durable_transfer,
+    transactions::solana::{durable_transfer, transfer},
 };
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The request is invalid, the policy denies it, or the coordinator is unreachable.
-pub async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fail> {
     match command {
-        RequestCommand::Submit(args) => submit::run(context, &args).await,
+        RequestCommand::Submit(WithState { args: RequestSubmitArgs { request, out }, .. }) => {
+            match out {
+                Some(out) => offline::write_intent(context, &request, &out).await,
+                None => submit::run(context, &request).await,
+            }
+        }
         RequestCommand::Status(args) => status(context, &args).await,
         RequestCommand::Explain(args) => submit::explain(context, &args).await,
-        RequestCommand::Cancel(args) => cancel(context, &args).await,
+        RequestCommand::Cancel(SignOrSend::Sign(args)) => cancel(context, &args).await,
+        RequestCommand::Cancel(SignOrSend::Send(file)) => {
+            offline::send(context, &Expected::Cancel(file.request), &file.path).await
+        }
         RequestCommand::Blockhash(args) => blockhash::put(context, &args).await,
         RequestCommand::List(args) => list::run(context, &args).await,
+        RequestCommand::Export(args) => qr::export(context, &args).await,
+        RequestCommand::SignFile(args) => sign_file::run(context, &args).await,
+        RequestCommand::Qr(command) => qr::run(context, command).await,
     }
 }
 
@@ -66,7 +78,7 @@ pub async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fa
 ///
 /// # Errors
 /// The text is not a request id.
-pub fn parse_id(text: &str) -> Result<RequestId, Fail> {
+pub(crate) fn parse_id(text: &str) -> Result<RequestId, Fail> {
     text.parse().map_err(|e| {
         Fail::invalid(format_args!("{text}: {e}")).hint("`quorate request list` shows ids")
     })
@@ -151,6 +163,7 @@ pub(super) async fn prepared(
 
     let missing = |what: &str| Fail::new(Exit::Usage, format_args!("{what} is missing"));
     let wallet = args.wallet.as_deref().ok_or_else(|| missing("--wallet"))?;
+    let wallet = &args.children.selector(wallet);
     let text = message::raw(context, client, wallet, &args.text).await?;
     let raw_tx = match (&args.tx, &args.to) {
         (None, None) if text.is_some() => text.unwrap_or_default(),
@@ -164,7 +177,7 @@ pub(super) async fn prepared(
             let blockhash = args.blockhash.as_deref();
             let blockhash = blockhash.map(|text| address("--blockhash", text));
             let blockhash = blockhash.transpose()?.unwrap_or(OPEN);
-            let lamports = args.lamports.ok_or_else(|| missing("--lamports"))?;
+            let lamports = args.lamports().ok_or_else(|| missing("--lamports"))?;
             let to = solana_recipient(client, wallet, to, lamports).await?;
             transfer(from, to, lamports, blockhash)?
         }
@@ -178,6 +191,7 @@ pub(super) async fn prepared(
     let seed = args.initiator.initiator_key.as_deref().ok_or_else(|| missing("--initiator-key"))?;
     let lifetime = Lifetime::new(client, args.valid_for).await?;
     order.lifetime = lifetime.of(order.lifetime, wallet, initiator);
+    context.announce_signer();
     Ok(client.prepare_with(&order, &*crate::device_key::initiator(seed)?).await?)
 }
 
@@ -194,7 +208,7 @@ async fn built(client: &Client, wallet: &str, args: &SubmitArgs) -> Result<Vec<u
         return Ok(message.clone());
     }
     let (Some(to), Some(lamports), Some(account), Some(value)) =
-        (&args.to, args.lamports, &args.nonce_account, &args.nonce)
+        (&args.to, args.lamports(), &args.nonce_account, &args.nonce)
     else {
         let message = "--nonce-account requires --nonce, --to and --lamports";
         return Err(Fail::new(Exit::Usage, message));
@@ -221,7 +235,7 @@ async fn solana_recipient(
 ///
 /// # Errors
 /// The text is anything else.
-pub fn address(what: &str, text: &str) -> Result<[u8; 32], Fail> {
+pub(crate) fn address(what: &str, text: &str) -> Result<[u8; 32], Fail> {
     Address::parse(text)
         .ok()
         .and_then(|address| address.solana().copied())
@@ -275,7 +289,7 @@ async fn wait(
         return blockhash::wait(context, client, id, seconds, late).await;
     }
 
-    let progress = context.output.spinner("waiting");
+    let progress = Progress::spinner(context.output, "waiting");
     let mut is_transfer = false;
     let on_status = |status: &Status| {
         is_transfer |= transfer_of(status).is_some();
@@ -312,7 +326,7 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
         _ => Err(Fail::invalid("the statement does not cancel this request")),
     };
 
-    match people::sign(&args.person, fresh, check)? {
+    match people::sign(context, &args.person, fresh, check)? {
         Signing::Done(signed) => {
             if let Some(path) = &args.out {
                 let wrote = people::write_statement(path, &signed)?;
@@ -340,7 +354,7 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
 
 /// Explains the next step after a body was written for `ssh-keygen`.
 #[must_use]
-pub fn written(args: &DecideArgs) -> Reply {
+pub(crate) fn written(args: &DecideArgs) -> Reply {
     let body = args.person.ssh_body.clone().unwrap_or_default();
     let command = people::ssh_command(&body);
     Reply::new(
@@ -355,7 +369,7 @@ pub fn written(args: &DecideArgs) -> Reply {
 
 /// Describes a request that has no signature, with the exit code for its state.
 #[must_use]
-pub fn shown(status: &Status) -> Reply {
+pub(crate) fn shown(status: &Status) -> Reply {
     shown_under(None, status)
 }
 
@@ -425,7 +439,7 @@ const fn exit_of(state: State) -> Exit {
 
 /// Describes a released request and its verified signature.
 #[must_use]
-pub fn released(end: &Released) -> Reply {
+pub(crate) fn released(end: &Released) -> Reply {
     let status = end.status();
     let result = match end.message_signature() {
         Some(signature) => format!("message    signed: {signature}"),
@@ -457,7 +471,7 @@ fn selector(status: &Status) -> String {
 
 /// A request's status as JSON.
 #[must_use]
-pub fn object(status: &Status) -> Value {
+pub(crate) fn object(status: &Status) -> Value {
     let (reasons, needs) =
         (reason_objects(&status.reasons), status.needs.as_ref().map(needs_object));
     let decisions: Vec<_> = status

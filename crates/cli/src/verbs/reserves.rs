@@ -25,7 +25,7 @@ use crate::{
     context::Context,
     disk, endpoints,
     fail::{Exit, Fail},
-    output::{Reply, printable},
+    output::{Progress, Reply, printable},
 };
 
 /// The size limit of a proof.
@@ -45,12 +45,12 @@ async fn prove(context: &Context, args: &ReservesProveArgs) -> Result<Reply, Fai
         return Err(Fail::write(&args.out, &io::ErrorKind::AlreadyExists.into()));
     }
 
-    let (id, key) = open_initiator(&args.initiator)?;
+    let (id, key) = open_initiator(context, &args.initiator)?;
     let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
     let funded = find_funded(context, &client, args).await?;
 
     let steps = u64::try_from(funded.count()).unwrap_or(u64::MAX).saturating_mul(2);
-    let bar = context.output.bar(steps, "signing");
+    let bar = Progress::bar(context.output, steps, "signing");
     let request = (args.challenge.as_str(), Duration::from_secs(args.wait));
     let outcome = funded.sign(&client, &initiator, request, &|| bar.step()).await?;
     drop(bar);
@@ -96,7 +96,7 @@ async fn find_funded(
     let chains = wallets.iter().filter_map(|wallet| Chain::parse(&wallet.chain).ok());
     let access = endpoints::open(&args.endpoints, &chains.filter(|it| is_provable(*it)).collect())?;
 
-    let spinner = context.output.spinner("deriving addresses");
+    let spinner = Progress::spinner(context.output, "deriving addresses");
     let on_chain = |chain, count| spinner.message(&format!("reading {count} addresses on {chain}"));
     let selection =
         (wallets.as_slice(), usize::try_from(args.deposit_addresses).unwrap_or(usize::MAX));
@@ -169,7 +169,7 @@ async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, F
     })?;
     let policy = args.policy.as_deref().map(read_policy).transpose()?;
 
-    let spinner = context.output.spinner("verifying signatures");
+    let spinner = Progress::spinner(context.output, "verifying signatures");
     let mut report = ReserveReport::offline(&proof, args.challenge.as_deref());
     let checks_balances = report.problems.is_empty() && !args.signatures_only;
     if checks_balances {

@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use quorate_client::TransferState;
-use quorate_node_cli::{config::ConfigFile, service};
+use quorate_node_cli::{clock::now_ms, config::ConfigFile, service};
 use quorate_policy::time::format_utc;
 use quorate_relayer::{
     AnomalyRule, FlaggedRequest, RiskGate, RiskGateError, RiskGateSettings, RiskReplay,
@@ -11,14 +11,13 @@ use quorate_relayer::{
 };
 use serde_json::{Map, Value, json};
 
-use super::now_ms;
 use crate::{
     args::risk::{RiskCommand, RiskReplayArgs, RiskServeArgs},
     certificate_metrics,
     context::Context,
     device_key,
     fail::Fail,
-    output::{self, Reply},
+    output::{Progress, Reply},
     people,
 };
 
@@ -38,12 +37,12 @@ pub(super) async fn run(context: &Context, command: RiskCommand) -> Result<Reply
 }
 
 async fn serve_until_stopped(context: &Context, args: RiskServeArgs) -> Result<Reply, Fail> {
-    let stop = service::shutdown_signal(false, Duration::ZERO).map_err(Fail::from_shared)?;
+    let stop = service::shutdown_signal(false, Duration::ZERO)?;
     tokio::select! {
         served = serve(context, args) => served?,
         () = stop => {}
     }
-    output::from_shared(Ok(service::stopped()))
+    Ok(service::stopped())
 }
 
 fn read_rules(path: Option<&Path>) -> Result<RiskRules, Fail> {
@@ -52,7 +51,7 @@ fn read_rules(path: Option<&Path>) -> Result<RiskRules, Fail> {
         return defaults.ok_or_else(|| Fail::failed("the default rules are invalid"));
     };
     let rules = ConfigFile::trusted(path).and_then(|file| file.strict(RiskRules::examine_text));
-    rules.map_err(Fail::from_shared)
+    rules.map_err(Fail::from)
 }
 
 async fn serve(context: &Context, args: RiskServeArgs) -> Result<(), Fail> {
@@ -63,9 +62,8 @@ async fn serve(context: &Context, args: RiskServeArgs) -> Result<(), Fail> {
     let settings =
         RiskGateSettings { listen: args.listen, key, rules, history_ms: args.rules.history_ms };
     let client = context.connect("client").await?;
-    service::start_logging(if context.common.quiet { "warn" } else { "info" })
-        .map_err(Fail::from_shared)?;
-    let spinner = context.output.spinner(LOADING);
+    service::start_logging(if context.common.quiet { "warn" } else { "info" })?;
+    let spinner = Progress::spinner(context.output, LOADING);
     let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
     let gate = RiskGate::bind(client, settings, &progress).await.map_err(failure)?;
     drop(spinner);
@@ -93,7 +91,7 @@ async fn replay(context: &Context, args: RiskReplayArgs) -> Result<Reply, Fail> 
     let query =
         RiskReplayQuery { since_ms, history_ms: args.rules.history_ms, wallet: args.wallet };
     let client = context.connect("client").await?;
-    let spinner = context.output.spinner(LOADING);
+    let spinner = Progress::spinner(context.output, LOADING);
     let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
     let replay = RiskReplay::run(&client, &rules, &query, &progress).await?;
     drop(spinner);

@@ -21,7 +21,7 @@ use crate::{
     device_key,
     fail::{Exit, Fail},
     lifetime::Lifetime,
-    output::{self, Reply},
+    output::Reply,
     people,
 };
 
@@ -30,10 +30,10 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
     let is_interactive = io::stdin().is_terminal() || io::stderr().is_terminal();
     let signals =
         if is_interactive { StopSignals::for_command() } else { StopSignals::for_service() };
-    let signals = signals.map_err(Fail::from_shared)?;
+    let signals = signals?;
     device_key::forbid_core_files()?;
 
-    let (initiator, key) = open_initiator(&args.initiator)?;
+    let (initiator, key) = open_initiator(context, &args.initiator)?;
     let token = read_or_create_token(&args.token_file)?;
     let client = context.connect("client").await?;
     let lifetime = Lifetime::new(&client, args.valid_for).await?;
@@ -53,8 +53,7 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
     };
 
     let server = RpcServer::bind(client, settings).await.map_err(failure)?;
-    service::start_logging(if context.common.quiet { "warn" } else { "info" })
-        .map_err(Fail::from_shared)?;
+    service::start_logging(if context.common.quiet { "warn" } else { "info" })?;
 
     for (wallet, address, journal) in server.accounts() {
         context.output.note(&format!("account {address} is wallet {wallet}"));
@@ -67,7 +66,7 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
         () = server.serve() => {}
         _ = signals.wait() => {}
     }
-    output::from_shared(Ok(service::stopped()))
+    Ok(service::stopped())
 }
 
 /// Returns the directories for journals, in order. A token file may be on a read-only mount.

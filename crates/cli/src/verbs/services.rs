@@ -1,4 +1,4 @@
-//! Both services as subcommands.
+//! `quorate coordinator`.
 
 use std::io;
 
@@ -6,41 +6,29 @@ use quorate_coordinator::{
     Config, RunError,
     store::{Sqlite, StoreError},
 };
-use quorate_node_cli::{
-    Outcome, args::RunArgs, commands, config::ConfigFile, service, signals::StopSignals,
-};
+use quorate_node_cli::{Outcome, args::RunArgs, config::ConfigFile, service, signals::StopSignals};
 use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
-use tracing_subscriber::filter::Targets;
 
 use crate::{
-    args::{CoordinatorCopyArgs, ServiceCommand, ServiceRunArgs},
+    args::{CoordinatorCopyArgs, ServiceCommand},
     fail::Fail,
-    output::{self, Reply},
+    output::Reply,
 };
-
-/// `quorate node run`, which is the same as `quorate-node run`.
-///
-/// # Errors
-/// The configuration is invalid, or the service failed.
-pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
-    let args = RunArgs { config: args.config.clone(), stop_on_eof: args.stop_on_eof };
-    output::from_shared(commands::run(args).await)
-}
 
 /// `quorate coordinator`.
 ///
 /// # Errors
 /// The configuration is invalid, the service failed, or a file cannot be written.
-pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
+pub(crate) async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
     match command {
-        ServiceCommand::Run(args) => output::from_shared(run_coordinator(&args).await),
+        ServiceCommand::Run(args) => Ok(run_coordinator(&args).await?),
         ServiceCommand::Copy(args) => copy(&args),
     }
 }
 
-async fn run_coordinator(args: &ServiceRunArgs) -> Outcome {
+async fn run_coordinator(args: &RunArgs) -> Outcome {
     let config = ConfigFile::trusted(&args.config)?.strict(Config::examine_text)?;
     service::start_logging(&config.log)?;
     let timeout = service::SHUTDOWN_TIMEOUT.saturating_add(config.limits.drain);
@@ -73,7 +61,7 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     // Only the store's path is needed, and the user may have no access to the keys.
     let config =
         ConfigFile::trusted(&args.config).and_then(|file| file.lenient(Config::examine_text));
-    let config = config.map_err(Fail::from_shared)?;
+    let config = config?;
     if !config.postgres.is_empty() {
         return Err(Fail::invalid("this coordinator uses a PostgreSQL database")
             .hint("copy it with pg_dump"));
@@ -96,19 +84,10 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     ))
 }
 
-/// Parses a log filter.
-///
-/// # Errors
-/// The filter is invalid, or is a single word that is not a level and would suppress all of the
-/// services' logs.
-pub fn log_filter(text: &str) -> Result<Targets, Fail> {
-    service::log_filter(text).map_err(Fail::from_shared)
-}
-
 /// Waits for SIGINT, SIGTERM or SIGHUP and returns the signal's name.
 ///
 /// # Errors
 /// The handlers cannot be installed.
-pub async fn stop_signal() -> Result<&'static str, Fail> {
-    Ok(StopSignals::for_command().map_err(Fail::from_shared)?.wait().await)
+pub(crate) async fn stop_signal() -> Result<&'static str, Fail> {
+    Ok(StopSignals::for_command()?.wait().await)
 }

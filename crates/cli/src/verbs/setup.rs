@@ -9,6 +9,7 @@ pub(super) mod keys;
 
 use quorate_node_cli::commands::init::StoreKind;
 
+use super::{device, help};
 use crate::{
     args::setup::SetupCommand,
     fail::Fail,
@@ -35,5 +36,8 @@ pub(super) async fn run(output: Output, command: &SetupCommand) -> Result<Reply,
         SetupCommand::Accept { file, dir, answers, allowed } => {
             accept::accept(output, file, dir, answers, *allowed).await
         }
+        SetupCommand::Completion(args) => Ok(help::completion(args.shell)),
+        SetupCommand::Device(command) => device::run(command),
+        SetupCommand::Manual(args) => help::manual::run(args),
     }
 }

@@ -3,8 +3,6 @@
 mod additions;
 mod vetoes;
 
-use std::path::Path;
-
 use quorate_client::internal::{DeliveredStop, deliver_suspension};
 use quorate_policy::{
     statement::{SignedStatement, Statement, Suspend},
@@ -25,23 +23,16 @@ use crate::{
 ///
 /// # Errors
 /// The statement is refused, or the coordinator is unreachable.
-pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
-    match sign(context, args)? {
-        Signing::Done(signed) => {
-            send(context, &signed, (&args.holder, &args.suspended), Some(&args.person)).await
-        }
-        Signing::Written => Ok(freeze::written(&args.person)),
-    }
-}
-
-/// `quorate suspend --out`.
-pub(super) fn write(context: &Context, args: &SuspendArgs, out: &Path) -> Result<Reply, Fail> {
-    Ok(match sign(context, args)? {
-        Signing::Done(signed) => freeze::write_order(out, &signed, "suspend")?.line(
+pub(crate) async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
+    let Signing::Done(signed) = sign(context, args)? else {
+        return Ok(freeze::written(&args.person));
+    };
+    match &args.out {
+        Some(out) => Ok(freeze::write_order(out, &signed, "suspend")?.line(
             "waiting changes that this credential signed will still take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
-        ),
-        Signing::Written => freeze::written(&args.person),
-    })
+        )),
+        None => send(context, &signed, (&args.holder, &args.suspended), Some(&args.person)).await,
+    }
 }
 
 fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
@@ -57,7 +48,7 @@ fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
         Statement::Suspend(it) if is_about(it) => Ok(()),
         _ => Err(Fail::invalid("the statement does not suspend this credential")),
     };
-    people::sign(&args.person, fresh, check)
+    people::sign(context, &args.person, fresh, check)
 }
 
 /// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they

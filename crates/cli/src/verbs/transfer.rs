@@ -15,6 +15,7 @@ use quorate_client::{
     internal::unit_of_all, transfer::TransferQuery,
 };
 use quorate_coordinator::internal::read_address;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::{Document, PolicyHash},
     initiator::InitiatorKey,
@@ -36,7 +37,6 @@ use crate::{
         },
     },
     certificate_metrics,
-    clock::now_ms,
     context::Context,
     disk,
     fail::{Exit, Fail},
@@ -84,7 +84,8 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
             balances::run(context, &args.wallet.unwrap_or_default()).await
         }
         TransferCommand::Cancel(args) => {
-            let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
+            let (id, (initiator, key)) =
+                (parse_id(&args.id)?, open_initiator(context, &args.initiator)?);
             let client = context.connect("client").await?;
             let status = match client.cancel_transfer(id, &initiator, &*key).await {
                 Err(Error::Fix(Fix::Conflict { message })) => {
@@ -97,7 +98,8 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
             Ok(report::reply(&client, &status).await.line(outcome).exit(exit))
         }
         TransferCommand::Retry(args) => {
-            let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
+            let (id, (initiator, key)) =
+                (parse_id(&args.id)?, open_initiator(context, &args.initiator)?);
             let client = context.connect("client").await?;
             let status = client.retry_transfer(id, &initiator, &args.note, &*key).await?;
             Ok(report::reply(&client, &status).await.exit(exit_of(&status, TargetState::Final)))
@@ -121,10 +123,12 @@ pub(super) const fn cancellation_outcome(status: &TransferStatus) -> (Exit, &'st
 
 /// Returns the initiator's id and opens its key.
 pub(super) fn open_initiator(
+    context: &Context,
     args: &InitiatorArgs,
 ) -> Result<(String, Box<dyn InitiatorKey>), Fail> {
     let (id, key) =
         args.initiator.as_ref().zip(args.initiator_key.as_ref()).ok_or_else(no_initiator)?;
+    context.announce_signer();
     Ok((id.clone(), crate::device_key::initiator(key)?))
 }
 
@@ -152,7 +156,7 @@ pub(super) async fn active_policy_and_hash(
 
 async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> {
     let options = &args.options;
-    let (initiator, key) = open_initiator(&options.initiator)?;
+    let (initiator, key) = open_initiator(context, &options.initiator)?;
     let (wallet, amount) = (args.wallet.unwrap_or_default(), args.amount.unwrap_or_default());
     let mut transfer = Transfer::new(wallet, amount, args.to.unwrap_or_default(), "", initiator);
     transfer.memo = args.memo.unwrap_or_default();

@@ -77,7 +77,7 @@ pub(super) fn object(change: &WaitingItem) -> Value {
 }
 
 impl Waiting {
-    /// Asks the coordinator. One of an older build reports only part of the list.
+    /// Asks the coordinator. An offline client derives a part of the list from its saved state.
     pub(super) async fn fetch(client: &Client) -> Result<Self, Fail> {
         if let Some(mut list) = client.waiting_changes(None).await? {
             list.changes.truncate(MAX_CHANGES);
@@ -128,7 +128,7 @@ impl Waiting {
             ),
             (
                 self.is_derived,
-                "proposals and key operations are not shown: the coordinator runs an older build"
+                "proposals and key operations are not shown: the saved state does not have them"
                     .to_owned(),
             ),
         ];

@@ -135,7 +135,7 @@ async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
 async fn a_removal_that_leaves_a_recipient_listed_still_reaches_the_nodes() {
     let (mut cluster, _dir) = start_cluster().await;
     let text = cluster.made().sample.render() + LIST;
-    cli::internal::install_policy(&cluster, &text).await.expect("installed");
+    cluster.install_text(&cluster.made().sample, &text).await.expect("installed");
     let document = Document::parse(text.as_bytes()).expect("a policy");
     let header = Header::new(&document, "payees".parse().expect("a name"), 0);
     let operator = cluster.client("operator").await.expect("a client");

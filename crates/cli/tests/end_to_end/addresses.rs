@@ -1,6 +1,6 @@
 //! `quorate address`, from a spreadsheet's file to a payment and a removal.
 
-use cli::{sample, verbs::request::transfer};
+use cli::{sample, transactions::solana::transfer};
 use quorate_client::{Error, Fix, Order};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};

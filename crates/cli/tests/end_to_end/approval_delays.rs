@@ -75,7 +75,7 @@ impl DelayFixture {
     }
 
     fn approve_with_key(&self, request: &Prepared, person: &str) {
-        self.approve(request, person, &format!("--key people/{person}.key"));
+        self.approve(request, person, &format!("--signing-key people/{person}.key"));
     }
 
     /// Returns the end of the delay that the coordinator reports.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cli::{internal::install_policy, people};
+use cli::people;
 use quorate_client::{Client, Error, Fix, Options, ceremony};
 use quorate_policy::{document::PolicyHash, governance::Matter, statement::SignedStatement};
 use quorate_testkit::edit::EditText as _;
@@ -123,7 +123,7 @@ async fn a_replaced_keys_statement_does_not_displace_that_of_the_new_key() {
     let (cluster, dir) = start_cluster().await;
     let key = cluster.create_key("hot").await.expect("a key");
     let first = cluster.made().sample.render().replace("\"24h\"", "\"0s\"");
-    install_policy(&cluster, &first).await.expect("installed");
+    cluster.install_text(&cluster.made().sample, &first).await.expect("installed");
     let world = TestCluster::around(cluster, dir, key).await;
     let operator = world.cluster.client("operator").await.expect("a client");
     let key = operator.key("hot").await.expect("the key");
@@ -142,7 +142,7 @@ async fn a_replaced_keys_statement_does_not_displace_that_of_the_new_key() {
     });
     let head = format!("version = 2\nprev_hash = \"{}\"\n", PolicyHash::of(first.as_bytes()));
     let second = first.edit("version = 1\n", &head).replace(&old, &new);
-    install_policy(&world.cluster, &second).await.expect("installed");
+    world.cluster.install_text(&world.cluster.made().sample, &second).await.expect("installed");
     submit(("carol", "new"), HOUR_MS, false).await;
     assert_eq!(submit(("alice", "alice"), HOUR_MS, true).await, "running");
 }

@@ -266,7 +266,10 @@ async fn archiving_waits_for_cosignatures_and_sinks() {
     fs::write(home.join("node.db.sinks/siem.position"), position.to_string()).expect("written");
     let resume = |from| {
         let config = "made/node-1/node.toml";
-        quorate(place.dir.path(), &["sink", "resume", "siem", "--config", config, "--from", from])
+        quorate(
+            place.dir.path(),
+            &["audit", "sink", "resume", "siem", "--config", config, "--from", from],
+        )
     };
     assert_eq!([resume("255"), resume("600")].map(|it| it.status.code()), [Some(3), Some(0)]);
     assert_eq!(first("--keep 0"), 512);

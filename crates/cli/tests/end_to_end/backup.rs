@@ -66,7 +66,7 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
         let told = run_ok(&dir, &format!("backup keygen {flags}"));
         told["recovery_key"].as_str().expect("hex").to_owned()
     };
-    let mine = keygen("--out mine.key --passphrase pass");
+    let mine = keygen("--out mine.key --passphrase-file pass");
     let second = keygen("--out second.key");
     keygen("--out strange.key");
     run_ok(&dir, "backup split --recovery-key second.key --parts 3 --needed 2 --out parts");
@@ -138,7 +138,7 @@ async fn a83_a_backup_verifies_without_decryption_and_needs_its_recovery_key() {
     // Decryption fails with a wrong key, a wrong passphrase, too few parts or a mistyped part.
     let fails = |file: &Path, flags: &str| refused(&dir, &restore_line(file, flags));
     assert_eq!(fails(&hot, "--recovery-key strange.key").0, "not-authorised");
-    let (code, message) = fails(&hot, "--recovery-key mine.key --passphrase wrong");
+    let (code, message) = fails(&hot, "--recovery-key mine.key --passphrase-file wrong");
     assert_eq!(code, "not-authorised");
     assert!(message.contains("passphrase"), "{message}");
     assert_eq!(fails(&hot, "--recovery-key mine.key").0, "not-authorised");

@@ -1,4 +1,4 @@
-//! `blocklist import` with lists as they are published. With `--out` it needs no running cluster.
+//! `policy blocklist import` with lists as they are published. With `--out` it needs no running cluster.
 
 use std::fs;
 
@@ -37,7 +37,7 @@ impl Importer {
             fs::remove_file(root.join("out.toml")).expect("removed");
         }
         let line = format!(
-            "blocklist import list --name l --source s --date 2026-12-01 --state policy.toml --out out.toml {flags}"
+            "policy blocklist import list --name l --source s --date 2026-12-01 --state policy.toml --out out.toml {flags}"
         );
         run(&root, &line)
     }

@@ -4,7 +4,6 @@ pub(crate) mod bursts;
 
 use cli::{
     demo::rogue::Reaction,
-    internal::install_policy,
     people,
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TRANSFER_GAS, ethereum},
@@ -39,7 +38,7 @@ async fn solana_world(window: &str) -> TestCluster {
     let limits = (1_000 * SOL, 1_000 * SOL);
     sample.wallets.push(SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), limits, "1s"));
     let policy = sample.render() + &budget("3 SOL", window);
-    install_policy(&cluster, &policy).await.expect("the policy");
+    cluster.install_text(&cluster.made().sample, &policy).await.expect("the policy");
     TestCluster::around(cluster, dir, key).await
 }
 
@@ -203,7 +202,7 @@ async fn a_fee_bump_is_charged_once() {
         ..SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), (0, 0), "1s")
     });
     let policy = sample.render() + &budget("3 ETH", "24h");
-    install_policy(&cluster, &policy).await.expect("the policy");
+    cluster.install_text(&cluster.made().sample, &policy).await.expect("the policy");
     let world = TestCluster::around(cluster, dir, key).await;
     let payment = async |nonce: u64, gas: u64, wei: u64| {
         let raw = ethereum(1, nonce, gas, RECIPIENT, wei, Vec::new());

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use cli::{people, sample, verbs::request::transfer};
+use cli::{people, sample, transactions::solana::transfer};
 use quorate_client::{Client, Error, Options, Order};
 use quorate_testkit::wait::eventually;
 

@@ -8,8 +8,12 @@ use std::{
 };
 
 use cli::{
-    internal::{Anvil, ChainCluster, LocalRelayer, find_anvil, install_policy},
-    local::LocalCluster,
+    demo::chain::ChainCluster,
+    local::{
+        LocalCluster,
+        anvil::{Anvil, find_anvil},
+        relayer::LocalRelayer,
+    },
     people,
 };
 use quorate_policy::document::PolicyHash;
@@ -55,7 +59,7 @@ pub(crate) async fn install_second_policy(
     let first = fs::read_to_string(cluster.layout().policy()).expect("the policy");
     let hash = hex::encode(PolicyHash::of(first.as_bytes()).as_bytes());
     let second = first.edit("version = 1\n", &format!("version = 2\nprev_hash = \"{hash}\"\n"));
-    install_policy(cluster, &edit(second)).await.expect("the second policy");
+    cluster.install_text(&cluster.made().sample, &edit(second)).await.expect("the second policy");
 }
 
 /// Creates the files of the relayer `relayer-1`.
@@ -92,7 +96,7 @@ pub(crate) fn chain_tables(chain: &str, url: &str, settings: &str) -> String {
 pub(crate) fn block_address(cluster: &LocalCluster, address: &str) {
     let root = cluster.layout().root();
     fs::write(root.join("list.txt"), address).expect("written");
-    let import = "blocklist import list.txt --name sanctions --source test --date 2026-11-30 \
-        --guardian watcher-1 --key watcher-1/relayer.key";
+    let import = "policy blocklist import list.txt --name sanctions --source test --date 2026-11-30 \
+        --person watcher-1 --signing-key watcher-1/relayer.key";
     run_ok(root, import);
 }

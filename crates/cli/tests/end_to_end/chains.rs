@@ -8,8 +8,7 @@ use bitcoin::{
     transaction::Version,
 };
 use cli::{
-    internal::Anvil,
-    local::{Key, LocalCluster},
+    local::{Key, LocalCluster, anvil::Anvil},
     people,
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum, ethereum_at},

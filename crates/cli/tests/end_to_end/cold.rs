@@ -11,14 +11,14 @@ use crate::end_to_end::{
 };
 
 /// Carries a file to another directory as frames in reverse order, and returns the command that
-/// `qr scan` suggests.
+/// `request qr scan` suggests.
 fn carry(from: &Path, to: &Path, name: &str) -> String {
-    let shown = run(from, &format!("qr show {name}"));
+    let shown = run(from, &format!("request qr show {name}"));
     expect_exit(&shown, 0);
     let frames = String::from_utf8(shown.stdout).expect("text");
     let reversed: Vec<&str> = frames.lines().rev().collect();
     fs::write(to.join("frames"), reversed.join("\r\n")).expect("a file");
-    let reply = text_of(to, &format!("qr scan frames --out {name}"), 0);
+    let reply = text_of(to, &format!("request qr scan frames --out {name}"), 0);
     assert_eq!(
         fs::read(to.join(name)).expect("a copy"),
         fs::read(from.join(name)).expect("a file")
@@ -39,7 +39,7 @@ fn approve_offline(root: &Path, person: &str) {
         .replace("--credential ID", "--credential key")
         .replace("FILE", "key");
     text_of(offline, &format!("{approve} --yes"), 0);
-    let refused = run(offline, "qr show key");
+    let refused = run(offline, "request qr show key");
     assert_eq!((refused.status.code(), refused.stdout.len()), (Some(3), 0), "{refused:?}");
     text_of(root, &carry(offline, root, "approval.statement"), 0);
     fs::remove_file(root.join("approval.statement")).expect("the approval");
@@ -53,20 +53,20 @@ async fn a_request_is_approved_offline_through_qr_frames() {
     let id = world.client.submit(&request).await.expect("it waits").id;
     text_of(root, &format!("request export {id} --out request.state"), 0);
 
-    let shown = run_ok(root, "qr show request.state --svg codes");
+    let shown = run_ok(root, "request qr show request.state --svg codes");
     let frames: Vec<&str> = shown["frames"].as_array().expect("frames").iter().map(text).collect();
     assert_eq!(fs::read_dir(root.join("codes")).expect("images").count(), frames.len());
-    text_of(root, "qr show request.state --svg codes", 3);
+    text_of(root, "request qr show request.state --svg codes", 3);
     let whole = frames.join("\n");
     for refused in [frames[1..].join("\n"), whole.replace("-STATE/", "-STATEMENT/")] {
         fs::write(root.join("frames"), refused).expect("a file");
-        text_of(root, "qr scan frames --out copy", 3);
+        text_of(root, "request qr scan frames --out copy", 3);
         assert!(!root.join("copy").exists());
     }
     fs::write(root.join("frames"), whole).expect("a file");
-    let scanned = run_ok(root, "qr scan frames --out copy");
+    let scanned = run_ok(root, "request qr scan frames --out copy");
     assert_eq!(scanned["request_ids"], json!([id.to_string()]));
-    text_of(root, "qr scan frames --out copy", 3);
+    text_of(root, "request qr scan frames --out copy", 3);
 
     for person in ["alice", "bob"] {
         approve_offline(root, person);
@@ -79,7 +79,7 @@ async fn a_transfer_is_approved_offline_through_qr_frames() {
     let Some(backend) = Backend::start().await else { return };
     let command = backend.command("");
     let root = command.get_current_dir().expect("the cluster's directory");
-    let to = cli::internal::ChainCluster::customer(2);
+    let to = cli::demo::chain::ChainCluster::customer(2);
     let send = format!("transfer --wallet eth-hot --amount 15,000_USDC --to {to} --wait 0");
     let waiting = backend.run(&send, 5);
     let id = text(&waiting["transfer_id"]);

@@ -181,18 +181,11 @@ async fn shared(server: &Server) -> (TestCluster, [DatabaseProxy; 2]) {
     let proxies = [DatabaseProxy::before(address), DatabaseProxy::before(address)];
     let url = |proxy: &DatabaseProxy| format!("{before}@127.0.0.1:{}/{name}", proxy.port);
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = ClusterInitArgs {
-        dir: dir.path().join("c"),
-        nodes: 3,
-        threshold: 2,
-        minority_threshold: false,
-        listen: free_addresses(2).expect("two ports"),
-        people: Vec::new(),
-        genesis_min: 2,
-        days: 7,
-    };
+    let cluster =
+        ClusterInitArgs::local(dir.path().join("c"), free_addresses(2).expect("two ports"));
     let coordinators = CoordinatorsArgs { count: 2, postgres: Some(url(&proxies[0])) };
-    let made = LocalCluster::create_with(QUORATE.as_ref(), &cluster, &coordinators, false);
+    let args = ClusterInitArgs { coordinators, ..cluster };
+    let made = LocalCluster::create_as(QUORATE.as_ref(), &args, false);
     let mut cluster = made.expect("a cluster");
     let path = cluster.layout().coordinator_config_at(2);
     let config = std::fs::read_to_string(&path).expect("a configuration");

@@ -8,7 +8,7 @@ use std::{
 };
 
 use cli::local::free_address;
-use cli::{people, sample, verbs::request::transfer};
+use cli::{people, sample, transactions::solana::transfer};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Prepared, State};
 use quorate_policy::{
@@ -30,7 +30,7 @@ use crate::end_to_end::{
     world::{PAYEE, TestCluster, WALLET, start_cluster_with, until_nodes},
 };
 
-const SIEM: &str = "--guardian siem --key siem.key";
+const SIEM: &str = "--person siem --signing-key siem.key";
 const ANYWHERE: &str =
     "[[rule]]\nid = \"anywhere\"\neffect = \"allow\"\nmatch = { wallet = \"hot\" }\n";
 
@@ -44,7 +44,7 @@ fn json(world: &TestCluster, line: &str) -> Value {
 
 fn person(world: &TestCluster, name: &str) -> String {
     let key = world.cluster.layout().person_key(name);
-    format!("--person {name} --credential key --key {}", key.display())
+    format!("--person {name} --credential key --signing-key {}", key.display())
 }
 
 /// Has two approvers sign a document, and activates it.
@@ -142,7 +142,7 @@ fn restrict_over_http(
     measure: &str,
 ) -> String {
     let cluster = world.cluster.id();
-    let now_ms = cli::verbs::now_ms().expect("a clock");
+    let now_ms = quorate_node_cli::clock::now_ms().expect("a clock");
     let [issued, expires] = [now_ms, now_ms + 3_600_000].map(quorate_policy::time::format_utc);
     let document = format!(
         "restriction = 1\npolicy_id = \"treasury\"\ncluster_id = \"{cluster}\"\nissued = \"{issued}\"\n{measure}\n"
@@ -191,12 +191,13 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     let others: String = (0..20).map(|n| format!("0x{n:040x};x\r\n")).collect();
     let list = format!("\u{feff}address;note\r\n{owner};mixer\r\nTBD;later\r\n{others}");
     std::fs::write(file(&world, "list.csv"), list).expect("written");
-    let import =
-        format!("blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}");
+    let import = format!(
+        "policy blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}"
+    );
     assert!(text_of(world.root(), &import, 3).contains("list.csv:3: TBD;later"));
     let import = import + " --skip-invalid";
     assert!(text_of(world.root(), &import, 6).contains("at node 1, but 2 nodes lack it"));
-    let first = json(&world, "blocklist list");
+    let first = json(&world, "policy blocklist list");
     assert_eq!(first["lists"][0]["addresses"], 21);
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(2).await.expect("two nodes");
@@ -229,7 +230,7 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     let long: String = (0..10_001).map(|n| format!("0x{n:040}\n")).collect();
     std::fs::write(file(&world, "long.txt"), long).expect("written");
     let parts =
-        "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
+        "policy blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
     assert!(text_of(world.root(), parts, 0).contains("wrote long-2.toml: 1 addresses"));
     // Approvers can add restrictions too, also with several signatures.
     text_of(world.root(), "tighten deny --kind stake --out stake.toml", 0);
@@ -265,7 +266,7 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     is_signed(&world, &submit(&world, "d", PAYEE, 1).await).await;
 
     // The guardian's key is stolen.
-    let thief = "--person siem --credential key --key siem.key";
+    let thief = "--person siem --credential key --signing-key siem.key";
     text_of(world.root(), &format!("suspend alice key {thief}"), 7);
     text_of(world.root(), &format!("suspend siem key {}", person(&world, "alice")), 0);
     assert!(text_of(world.root(), &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
@@ -278,14 +279,14 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     assert!(!text("three.toml").contains(sdn));
     let lifted = json(&world, "tighten lift --by siem --block-lists --draft all.toml");
     assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));
-    text_of(world.root(), "blocklist remove sdn --draft three.toml", 0);
+    text_of(world.root(), "policy blocklist remove sdn --draft three.toml", 0);
     let lift = |record: &str| format!("tighten lift {record} --draft three.toml");
     text_of(world.root(), &lift(&"ab".repeat(31)), 3);
     let of_a_node = "ab".repeat(32);
     assert_eq!(json(&world, &lift(&of_a_node))["unknown"], json!([of_a_node]));
     assert!(text("three.toml").contains(&of_a_node));
     activate(&world, "three");
-    assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
+    assert_eq!(json(&world, "policy blocklist list")["lists"], json!([]));
     assert!(text_of(world.root(), "tighten list", 0).contains("deny; kind stake; by approvers"));
     is_signed(&world, &submit(&world, "f", listed, 70_000).await).await;
 }

@@ -210,7 +210,7 @@ fn check_command_line(cluster: &LocalCluster, deposits: &DepositAddresses, sweep
     assert_eq!(verdict["debits"][0]["amount"], verdict["fee_max"]);
     fs::write(dir.join("blocked.txt"), &child).expect("a file");
     ok(&run(
-        "--json blocklist import blocked.txt --name test --source test --date 2026-01-01 --out blocked.toml",
+        "--json policy blocklist import blocked.txt --name test --source test --date 2026-01-01 --out blocked.toml",
     ));
     let denied = run(&format!("{eval} --restriction blocked.toml"));
     let denied: Value = serde_json::from_slice(&denied.stdout).expect("JSON");

@@ -77,7 +77,7 @@ impl DraftFile {
 
 fn add_usdc(wallet: &str) -> String {
     format!(
-        "asset add USDC --wallet {wallet} --token {USDC} --decimals 6 --daily-limit 80,000~USDC --approve-above 10,000~USDC"
+        "wallet asset add USDC --wallet {wallet} --token {USDC} --decimals 6 --daily-limit 80,000~USDC --approve-above 10,000~USDC"
     )
 }
 
@@ -110,13 +110,13 @@ fn an_opaque_wallet_gets_approvals_and_a_count_but_no_amount() {
     let rule = draft.rule("release-messages");
     assert_eq!((rule.require[0].min, rule.limits[0].count), (2, Some(9)));
 
-    draft.refuses("limit set 5 --wallet release", 3, "is opaque");
+    draft.refuses("wallet limit set 5 --wallet release", 3, "is opaque");
     draft.refuses(&add_usdc("release"), 3, "is opaque");
     draft.change(&add_wallet("second", 7));
 }
 
 #[test]
-fn a_bitcoin_wallet_gets_a_change_bound_only_where_no_backend_can_break() {
+fn a_bitcoin_wallet_always_gets_a_change_bound() {
     let add = |name: &str, path| {
         add_wallet(name, path).replace("solana:mainnet", "bitcoin:mainnet").replace("SOL", "BTC")
     };
@@ -129,16 +129,16 @@ fn a_bitcoin_wallet_gets_a_change_bound_only_where_no_backend_can_break() {
     assert_eq!(bound(&first, "a"), Some(19_999));
 
     let later = DraftFile::new(&successor(policy(SECTIONS).as_bytes()).expect("a successor"));
-    let notes = later.change(&add("a", 1))["notes"].to_string();
-    assert!(notes.contains("--max-change-index"), "{notes}");
-    assert_eq!(bound(&later, "a"), None);
+    later.change(&add("a", 1));
 
     later.refuses(&format!("{} --max-change-index 18", add("b", 2)), 2, "from 19 to 999999");
     later.refuses(&format!("{} --max-change-index 19", add_wallet("b", 2)), 2, "only for Bitcoin");
-    let reply = later.change(&format!("{} --max-change-index 19", add("b", 2)));
-    assert!(reply["warnings"].to_string().contains("older backends"), "{reply}");
+    later.change(&format!("{} --max-change-index 19", add("b", 2)));
     later.change(&add("c", 3));
-    assert_eq!(["a", "b", "c"].map(|name| bound(&later, name)), [None, Some(19), Some(19_999)]);
+    assert_eq!(
+        ["a", "b", "c"].map(|name| bound(&later, name)),
+        [Some(19_999), Some(19), Some(19_999)]
+    );
 
     let reply = later.change(&format!("{} --max-change-index 100000", add("d", 4)));
     assert!(reply["warnings"].to_string().contains("up to index 100000"), "{reply}");
@@ -157,8 +157,8 @@ fn every_spelling_gives_the_same_policy_and_keeps_comments_and_line_endings() {
             "approver add bob bob.pub",
             "approver remove bob --credential-name key",
             "approver remove carol",
-            "limit set 80~SOL --wallet hot",
-            "limit set 10~SOL --wallet hot --per-payment",
+            "wallet limit set 80~SOL --wallet hot",
+            "wallet limit set 10~SOL --wallet hot --per-payment",
             &add_usdc("hot"),
             &add_wallet("warm", 1),
             &add_usdc("warm"),
@@ -195,15 +195,22 @@ fn a_change_touches_nothing_else_and_can_be_undone() {
     draft.change("approver add dave dave.pub --group treasury");
     draft.change("approver remove dave");
     assert_eq!(draft.text(), original);
-    draft.change("limit set 80~SOL --wallet hot");
+    draft.change("wallet limit set 80~SOL --wallet hot");
     assert_eq!(draft.text(), original.replace("\"50000000000\"", "\"80000000000\""));
-    assert_eq!(draft.change("limit set 80~SOL --wallet hot")["changed"], false);
+    assert_eq!(draft.change("wallet limit set 80~SOL --wallet hot")["changed"], false);
 
     // A missing draft is the successor of --previous.
     draft.write("active.toml", &original);
-    draft.refuses("limit set 1~SOL --wallet hot --previous active.toml", 8, "does not follow");
+    draft.refuses(
+        "wallet limit set 1~SOL --wallet hot --previous active.toml",
+        8,
+        "does not follow",
+    );
     fs::remove_file(draft.0.path().join("draft.toml")).expect("removed");
-    assert_eq!(draft.change("limit set 1~SOL --wallet hot --previous active.toml")["version"], 2);
+    assert_eq!(
+        draft.change("wallet limit set 1~SOL --wallet hot --previous active.toml")["version"],
+        2
+    );
     assert_eq!(draft.document().prev_hash(), Some(&PolicyHash::of(original.as_bytes())));
 }
 
@@ -251,7 +258,7 @@ fn a_wallet_has_safe_defaults_and_a_token_inherits_its_conditions() {
     );
     draft.refuses(&add_usdc("hot"), 8, "already pays USDC");
     draft.refuses(&add_usdc("warm").replace("decimals 6", "decimals 9"), 8, "with 6 decimals");
-    draft.change("limit set 5~USDC --wallet hot");
+    draft.change("wallet limit set 5~USDC --wallet hot");
     assert_eq!(maxima(&draft.rule("hot-usdc-payouts")), [5_000_000, 50_000_000_000]);
 }
 
@@ -268,13 +275,13 @@ fn no_change_widens_another_rule_or_wallet() {
 
     let any_wallet = with(&format!("match = {{ kind = 'transfer' }}\n{}", limit(1)));
     any_wallet.refuses(&add_wallet("warm", 1), 8, "rule other would let wallet warm pay native");
-    any_wallet.refuses("limit set 80~SOL --wallet hot", 8, "not only for wallet hot");
+    any_wallet.refuses("wallet limit set 80~SOL --wallet hot", 8, "not only for wallet hot");
     any_wallet.change(&format!("{} --widen-existing-rules", add_wallet("warm", 1)));
 
     let any_kind = with("match = { wallet = 'hot', initiator = 'alice' }");
     any_kind.refuses(&add_usdc("hot"), 2, "--like");
     any_kind.refuses(&format!("{} --like payouts", add_usdc("hot")), 8, "hot pay any token");
-    let lowered = any_kind.change("limit set 1~SOL --wallet hot");
+    let lowered = any_kind.change("wallet limit set 1~SOL --wallet hot");
     assert!(lowered["notes"].to_string().contains("rule other are not bound"), "{lowered}");
 
     let stricter = with(
@@ -291,8 +298,8 @@ fn no_change_widens_another_rule_or_wallet() {
     neighbour.refuses(&add_usdc("hot"), 8, "rule other would let wallet warm pay spl:");
 
     let tiers = with(&format!("match = {{ wallet = 'hot', initiator = 'alice' }}\n{}", limit(7)));
-    tiers.refuses("limit set 80~SOL --wallet hot", 8, "different values");
-    tiers.change("limit set 80~SOL --wallet hot --rule payouts");
+    tiers.refuses("wallet limit set 80~SOL --wallet hot", 8, "different values");
+    tiers.change("wallet limit set 80~SOL --wallet hot --rule payouts");
     assert_eq!(
         (maxima(&tiers.rule("payouts")), maxima(&tiers.rule("other"))),
         (vec![80_000_000_000], vec![7])
@@ -324,7 +331,7 @@ fn a_removal_leaves_every_quorum_reachable() {
 fn an_approver_is_added_from_a_public_file_only() {
     let draft = DraftFile::new(&policy(SECTIONS));
     let dir = draft.0.path();
-    let erin = run_ok(dir, "person keygen erin");
+    let erin = run_ok(dir, "approver keygen erin");
     let secret = fs::read_to_string(dir.join("erin.key")).expect("the secret");
     let said = draft.refuses("approver add erin erin.key --group treasury", 3, "secret key");
     assert!(!said.contains(secret.trim()));
@@ -339,8 +346,8 @@ fn an_approver_is_added_from_a_public_file_only() {
     draft.refuses("approver add erin erin.key.pub --credential-name spare", 3, "must be unique");
 
     draft.write("ssh.pub", "ssh-ed25519 AAAA");
-    assert_eq!(quorate(dir, &["person", "keygen", "x", "--out", "ssh"]).status.code(), Some(3));
-    run_ok(dir, "person keygen payroll --machine");
+    assert_eq!(quorate(dir, &["approver", "keygen", "x", "--out", "ssh"]).status.code(), Some(3));
+    run_ok(dir, "approver keygen payroll --machine");
     draft.refuses("approver add payroll payroll.key.pub --group treasury", 2, "backend's key");
     draft.change("approver add payroll payroll.key.pub --machine");
     assert_eq!(draft.document().machines().len(), 2);

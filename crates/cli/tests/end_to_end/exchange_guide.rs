@@ -11,9 +11,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::{
-    internal::{Anvil, find_anvil},
-    local::free_address,
+use cli::local::{
+    anvil::{Anvil, find_anvil},
+    free_address,
 };
 use quorate_testkit::skip;
 use serde_json::{Value, json};
@@ -152,7 +152,7 @@ impl Exchange {
             &json!([TOKEN, slot(empty), format!("0x{:064x}", 7_000_000)]),
         );
         for command in [
-            format!("asset add USDC --wallet exchange --token {TOKEN} --decimals 6 --daily-limit '2 USDC' --approve-above '1 USDC' --draft next.toml {ALICE}"),
+            format!("wallet asset add USDC --wallet exchange --token {TOKEN} --decimals 6 --daily-limit '2 USDC' --approve-above '1 USDC' --draft next.toml {ALICE}"),
             format!("relayer add custody/clients/*/policy-fragment.toml --draft next.toml {ALICE}"),
             format!("proposal open next.toml {ALICE}"),
             "proposal sign --profile custody/profiles/bob.toml".to_owned(),

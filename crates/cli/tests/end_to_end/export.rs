@@ -89,7 +89,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
         args.extend(more.iter().map(String::as_str));
         quorate(&root, &args)
     };
-    let export = ["key", "export", "eth", "--to", &recipient, "--reason", "exit"];
+    let export = ["key", "export", "eth", "--recipient", &recipient, "--reason", "exit"];
     let shown = run(&export, &["--dry-run".to_owned()]);
     assert!(printed(&shown).contains("WARNING"), "{}", printed(&shown));
     let begun = run(&export, &signing(&people[0]));
@@ -114,7 +114,7 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
         |file: &str| quorate(&root, &["key", "export-fetch", &order, "--out", file, "--json"]);
     assert!(printed(&fetch("none")).contains("no node has released"));
 
-    let sign = run(&["order", "sign", &order], &signing(&people[1]));
+    let sign = run(&["proposal", "sign", "--key-operation", &order], &signing(&people[1]));
     assert_eq!(ok(&sign)["state"], "running");
     poll(async || fetch("one.export"), |fetched| fetched.status.success()).await;
     let open = |file: &str, out: &str| {
@@ -127,10 +127,10 @@ async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
     fs::copy(root.join("operator-1-2.key"), root.join("operator-2-9.key")).expect("copied");
     assert!(printed(&consent(2, 9, &[])).contains("is not one of the operators"));
     tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-    let still = run_ok(&root, &format!("order show {order}"));
+    let still = run_ok(&root, &format!("proposal show {order}"));
     assert_eq!(still["state"], "running");
     ok(&consent(2, 2, &[]));
-    let end = run_ok(&root, &format!("order watch {order}"));
+    let end = run_ok(&root, &format!("proposal watch {order}"));
     assert_eq!(end["state"], "done");
     ok(&fetch("all.export"));
 

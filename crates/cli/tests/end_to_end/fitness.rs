@@ -6,6 +6,7 @@ mod rules;
 use std::{
     convert::Infallible,
     fs,
+    marker::PhantomData,
     path::Path,
     sync::{Arc, Mutex},
     task::{Context, Poll},
@@ -30,8 +31,12 @@ use quorate_proto::{
             fitness_server::{Fitness, FitnessServer},
         },
         link::BackupReport,
+        members::members_server::MembersServer,
     },
-    v1::PolicyInfo,
+    v1::{
+        PolicyInfo, operator_server::OperatorServer, proposals_server::ProposalsServer,
+        readiness_server::ReadinessServer, recovery_server::RecoveryServer,
+    },
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -53,14 +58,8 @@ use crate::end_to_end::{
 fn long_lived_cluster() -> (LocalCluster, TempDir) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let args = ClusterInitArgs {
-        dir: dir.path().join("c"),
-        nodes: 3,
-        threshold: 2,
-        minority_threshold: false,
-        listen: free_address().expect("a port"),
-        people: Vec::new(),
-        genesis_min: 2,
         days: 90,
+        ..ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"))
     };
     (LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster"), dir)
 }
@@ -220,15 +219,15 @@ impl Service<http::Request<Body>> for LyingCoordinator {
     }
 }
 
-/// The coordinator's service for operators, which lists the keys.
+/// Forwards the calls of the service that `S` names to the real coordinator.
 #[derive(Clone)]
-struct OperatorService(LyingCoordinator);
+struct Forwarded<S>(LyingCoordinator, PhantomData<S>);
 
-impl NamedService for OperatorService {
-    const NAME: &'static str = "quorate.v1.Operator";
+impl<S: NamedService> NamedService for Forwarded<S> {
+    const NAME: &'static str = S::NAME;
 }
 
-impl Service<http::Request<Body>> for OperatorService {
+impl<S> Service<http::Request<Body>> for Forwarded<S> {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<Self::Response, Infallible>;
@@ -281,10 +280,18 @@ impl LyingCoordinator {
         let (incoming, _monitor) = acceptor::accept(listener, options).expect("a listener");
         let router = acceptor::server()
             .add_service(coordinator.clone())
-            .add_service(OperatorService(coordinator.clone()))
+            .add_service(coordinator.forward::<MembersServer<()>>())
+            .add_service(coordinator.forward::<OperatorServer<()>>())
+            .add_service(coordinator.forward::<ProposalsServer<()>>())
+            .add_service(coordinator.forward::<ReadinessServer<()>>())
+            .add_service(coordinator.forward::<RecoveryServer<()>>())
             .add_service(FitnessServer::new(coordinator.clone()));
         tokio::spawn(router.serve_with_incoming(incoming));
         coordinator
+    }
+
+    fn forward<S>(&self) -> Forwarded<S> {
+        Forwarded(self.clone(), PhantomData)
     }
 
     /// Returns the status that the CLI shows after this lie.

@@ -136,7 +136,8 @@ async fn payments_are_blocked_while_administration_stays_reachable() {
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(3).await.expect("all nodes reconnect");
 
-    let signed_by = |name| format!("--person {name} --credential key --key people/{name}.key");
+    let signed_by =
+        |name| format!("--person {name} --credential key --signing-key people/{name}.key");
     checks.run(&format!("freeze {}", signed_by("alice")));
     checks.until_blocked_by(Some("frozen")).await;
     for name in ["alice", "bob"] {
@@ -211,22 +212,14 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
 /// A cluster on two servers. The standby comes first in the URL.
 async fn on_postgres(primary: &Instance, standby: &Instance) -> (TestCluster, Checks) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = ClusterInitArgs {
-        dir: dir.path().join("c"),
-        nodes: 3,
-        threshold: 2,
-        minority_threshold: false,
-        listen: free_address().expect("a port"),
-        people: Vec::new(),
-        genesis_min: 2,
-        days: 7,
-    };
+    let cluster = ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"));
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port, primary.port);
     let coordinators = CoordinatorsArgs {
         count: 1,
         postgres: Some(format!("postgres://quorate@{hosts}/postgres")),
     };
-    let cluster = LocalCluster::create_with(QUORATE.as_ref(), &cluster, &coordinators, false);
+    let args = ClusterInitArgs { coordinators, ..cluster };
+    let cluster = LocalCluster::create_as(QUORATE.as_ref(), &args, false);
     let mut cluster = cluster.expect("a cluster");
     let checks = Checks::enable(&cluster);
     cluster.start().await.expect("all services come up");

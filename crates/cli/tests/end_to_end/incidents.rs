@@ -12,7 +12,8 @@ use crate::end_to_end::{
 
 const CONFIGS: [&str; 4] =
     ["--config", "coordinator/coordinator.toml", "--config", "node-1/node.toml"];
-const ALICE: [&str; 6] = ["--person", "alice", "--credential", "key", "--key", "people/alice.key"];
+const ALICE: [&str; 6] =
+    ["--person", "alice", "--credential", "key", "--signing-key", "people/alice.key"];
 
 /// Reads all files below a directory, optionally only those with this extension.
 fn texts(dir: &Path, ending: Option<&str>) -> Vec<String> {
@@ -115,7 +116,7 @@ async fn a_bundle_collects_evidence_lists_gaps_and_is_tamper_evident() {
         "{told}"
     );
 
-    let report = ok(&run(&[&["report", "ccss", "--json"], &CONFIGS]));
+    let report = ok(&run(&[&["audit", "report", "ccss", "--json"], &CONFIGS]));
     let about = |id: &str, field: &str| {
         let mut rows = report["requirements"].as_array().expect("a list").iter();
         rows.find(|row| row["id"] == id).expect(id)[field].to_string()

@@ -273,7 +273,7 @@ fn every_subcommand_has_a_manual_page_with_its_examples() {
             .sum::<usize>()
     }
     let home = tempfile::tempdir().expect("a temporary directory");
-    run_ok(home.path(), "manual --out man1");
+    run_ok(home.path(), "setup manual --out man1");
     let pages = home.path().join("man1");
     let written = pages.read_dir().expect("a folder").count();
     assert_eq!(written, count(&cli::args::command()));

@@ -16,7 +16,7 @@ fn refresh(dir: &Path) {
     if reply["state"] == "waiting" {
         let id = reply["order"].as_str().expect("the order's id");
         let line = format!(
-            "order sign {id} --person bob --credential key --signing-key people/bob.key --yes"
+            "proposal sign --key-operation {id} --person bob --credential key --signing-key people/bob.key --yes"
         );
         reply = run_documented(dir, &line).1;
     }

@@ -2,7 +2,7 @@
 
 use std::{os::unix::fs::PermissionsExt as _, path::PathBuf};
 
-use cli::{people, sample, verbs::request::transfer};
+use cli::{people, sample, transactions::solana::transfer};
 use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
 use quorate_policy::{approval::Decision, solana};
 

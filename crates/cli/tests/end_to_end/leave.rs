@@ -7,7 +7,7 @@ mod wallets;
 use std::{env, ffi::OsString, fs, path::Path, process::Command};
 
 use bip39::Language;
-use cli::internal::{Anvil, find_anvil};
+use cli::local::anvil::{Anvil, find_anvil};
 use quorate_client::ceremony::Change;
 use quorate_testkit::{archives, skip};
 use serde_json::{Value, json};

@@ -107,7 +107,7 @@ fn root_checks_the_whole_path_of_a_configuration_or_device_file() {
     };
     let refuses = |file: &str, message: &str| {
         assert_fails(root, &format!("node seal list --config {file}"), message);
-        let keygen = format!("device keygen --device {file} --out new.key");
+        let keygen = format!("setup device keygen --device {file} --out new.key");
         assert_fails(root, &keygen, message);
     };
     link("own", "node-2/../node-1", 0);

@@ -63,7 +63,7 @@ async fn approval_screen(backend: &Backend, root: &Path) {
 }
 
 fn waiting_transfer(backend: &Backend, root: &Path) {
-    let to = cli::internal::ChainCluster::customer(2);
+    let to = cli::demo::chain::ChainCluster::customer(2);
     let send = format!("transfer --wallet eth-hot --amount 15,000_USDC --to {to} --wait 0");
     let waiting = backend.run(&send, 5);
     assert!(text(&waiting["detail"]).starts_with("Not ready to sign: "), "{waiting}");
@@ -77,7 +77,7 @@ fn waiting_transfer(backend: &Backend, root: &Path) {
 fn reserves(backend: &Backend, root: &Path) {
     let (url, token) = (backend.chain.anvil.url(), &backend.chain.token);
     let prove = format!(
-        "reserves prove --challenge audit-7 --wallet eth-hot --rpc {url} --initiator backend --initiator-key client/initiator.key"
+        "audit reserves prove --challenge audit-7 --wallet eth-hot --rpc {url} --initiator backend --initiator-key client/initiator.key"
     );
     let hurried = run(root, &format!("{prove} --out hurried.json --wait 0"));
     assert!(matches!(hurried.status.code(), Some(0 | 5)), "{hurried:?}");
@@ -85,7 +85,7 @@ fn reserves(backend: &Backend, root: &Path) {
         |said: &str| said.contains(" ETH\n") && said.contains(&format!(" USDC (erc20:{token})"));
     let said = text_of(root, &format!("{prove} --out proof.json"), 0);
     assert!(is_named(&said), "{said}");
-    let verify = "reserves verify proof.json --signatures-only";
+    let verify = "audit reserves verify proof.json --signatures-only";
     assert!(text_of(root, verify, 0).contains("base units of erc20:"));
     fs::write(root.join("own.toml"), text(&backend.run("policy show", 0)["document"]))
         .expect("a file");

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use cli::verbs::request::transfer;
+use cli::transactions::solana::transfer;
 use ed25519_dalek::SigningKey;
 use quorate_testkit::edit::EditText as _;
 

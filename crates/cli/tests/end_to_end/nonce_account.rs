@@ -53,21 +53,21 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
             "30",
         ];
         let hash: &[&str] = match words {
-            ["nonce-account", ..] => &["--blockhash", hash],
+            ["wallet", "nonce-account", ..] => &["--blockhash", hash],
             _ => &[],
         };
         run(&[words, hash, &rest].concat())
     };
 
-    let made = signed(&ok(&submit(&["nonce-account", "create"], "create")), &wallet);
+    let made = signed(&ok(&submit(&["wallet", "nonce-account", "create"], "create")), &wallet);
     let account = build::nonce_account(Address::from_bytes(wallet), "quorate").expect("short");
     let [created] = made.transfers.as_slice() else { panic!("one movement: {:?}", made.transfers) };
     assert_eq!((created.kind, created.to), (Kind::OwnAccount, account));
     assert_eq!(created.asset, Asset::Native);
 
-    // `nonce-account show`, without and with the on-chain account data.
+    // `wallet nonce-account show`, without and with the on-chain account data.
     let account = account.to_string();
-    let told = ok(&run(&["nonce-account", "show", "--wallet", WALLET]));
+    let told = ok(&run(&["wallet", "nonce-account", "show", "--wallet", WALLET]));
     assert_eq!(told["account"], account.as_str());
     let value = bs58::encode([6; 32]).into_string();
     let answer = |authority: &[u8; 32]| {
@@ -77,7 +77,7 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
         let text = json!({"pubkey": account, "account": {"data": data, "lamports": 1_447_680}});
         std::fs::write(dir.join("nonce.json"), text.to_string()).expect("written");
         let from = ["--data", "nonce.json"];
-        run(&[&["nonce-account", "show", "--wallet", WALLET], &from[..]].concat())
+        run(&[&["wallet", "nonce-account", "show", "--wallet", WALLET], &from[..]].concat())
     };
     let told = ok(&answer(&wallet));
     let shown = (&told["nonce"], &told["is_wallets"], &told["lamports"]);
@@ -112,12 +112,12 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     assert_eq!(second.status.code(), Some(4), "{second:?}");
 
     // A message written to a file can be submitted like one that is sent directly.
-    let words = ["nonce-account", "close", "--wallet", WALLET];
+    let words = ["wallet", "nonce-account", "close", "--wallet", WALLET];
     let out = ["--blockhash", &blockhash, "--out", "close.bin"];
     ok(&run(&[&words[..], &out].concat()));
     let closed = submit(&["request", "submit", "--tx", "close.bin"], "close");
     let closed = signed(&ok(&closed), &wallet);
     assert_eq!(closed.transfers[0].to, Address::from_bytes(wallet));
-    let voided = signed(&ok(&submit(&["nonce-account", "advance"], "advance")), &wallet);
+    let voided = signed(&ok(&submit(&["wallet", "nonce-account", "advance"], "advance")), &wallet);
     assert_eq!(voided.nonce_account.map(|it| it.to_string()), Some(account));
 }

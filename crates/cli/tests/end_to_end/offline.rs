@@ -21,7 +21,7 @@ use crate::end_to_end::{
 };
 
 pub(crate) fn by(name: &str) -> String {
-    format!("--person {name} --credential key --key people/{name}.key")
+    format!("--person {name} --credential key --signing-key people/{name}.key")
 }
 
 #[test]
@@ -64,7 +64,7 @@ async fn every_signer_of_a_retirement_sees_its_wallets_and_that_it_is_final() {
     const WALLET_LINE: &str = "wallet hot on solana:localnet uses this key";
     let mut world = TestCluster::new(1_000_000_000, 1).await;
     let root = &world.cluster.layout().root().to_owned();
-    let signer = |name: &str| by(name).replace("--key", "--signing-key") + " --yes";
+    let signer = |name: &str| by(name) + " --yes";
     let assert_shows = |line: &str, code: i32, words: &str| {
         let shown = text_of(root, line, code);
         assert!(shown.contains(words) && shown.contains("retirement is final"), "{line}: {shown}");
@@ -124,7 +124,7 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
     let unnamed = run_ok(root, &format!("unfreeze {bob} --out bob.lift"));
     assert_eq!(unnamed["freezes"], json!([]));
     fs::write(root.join("list.txt"), format!("0x{}\n", "ab".repeat(20))).expect("a list");
-    let order = |name: &str| by(name).replace("--key", "--signing-key") + " --yes";
+    let order = |name: &str| by(name) + " --yes";
     let (to, blockhash) = (bs58::encode(PAYEE).into_string(), bs58::encode([5; 32]).into_string());
     for line in [
         format!("unfreeze {bob} --freeze {record} --out bob.lift"),
@@ -133,7 +133,7 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
         format!("approve {approved} {alice} --yes --state state --out approval"),
         format!("reject {rejected} {bob} --yes --state state --out rejection"),
         format!(
-            "request cancel {cancelled} --person backend --credential key --key client/initiator.key --out cancellation"
+            "request cancel {cancelled} --person backend --credential key --signing-key client/initiator.key --out cancellation"
         ),
         format!(
             "request submit --wallet hot --to {to} --lamports 7 --blockhash {blockhash} --idempotency-key offline \
@@ -141,16 +141,16 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
         ),
         format!("tighten deny --kind stake {alice} --out deny.toml"),
         format!(
-            "blocklist import list.txt --name l --source s --date 2026-12-01 {alice} --state records --out list.toml"
+            "policy blocklist import list.txt --name l --source s --date 2026-12-01 {alice} --state records --out list.toml"
         ),
         format!("key retire hot --reason unused {} --state state --out retirement", order("alice")),
         format!("key refresh hot {} --state state --out alice.order", order("alice")),
-        format!("order sign --statement alice.order {} --out bob.order", order("bob")),
+        format!("proposal sign --statement alice.order {} --out bob.order", order("bob")),
     ] {
         run_ok(root, &line);
     }
     // These load the saved state, which rules the key operation out.
-    json_of(root, &format!("pair renew 1 2 {} --state state --out x", order("alice")), 3);
+    json_of(root, &format!("node pair renew 1 2 {} --state state --out x", order("alice")), 3);
     json_of(root, &format!("node replace 3 --with 2 {} --state state --out x", order("alice")), 2);
 
     world.cluster.start_coordinator_at(1).expect("it starts");
@@ -165,7 +165,7 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
     json_of(root, "request submit --intent intent", 5);
     run_ok(root, "policy activate deny.toml --statement deny.alice.statement");
     run_ok(root, "policy activate list.toml --statement list.alice.statement");
-    run_ok(root, "order submit alice.order bob.order");
+    run_ok(root, "proposal send alice.order bob.order");
     assert_eq!(run_ok(root, "suspend --statement suspension")["waiting"], json!([]));
     assert_eq!(run_ok(root, "freeze --statement freeze")["frozen"], true);
 }

@@ -10,7 +10,7 @@ use bitcoin::secp256k1::{Message, PublicKey, Secp256k1, ecdsa};
 use cli::{
     local::{Key, LocalCluster, free_address},
     sample::SampleWallet,
-    verbs::request::transfer,
+    transactions::solana::transfer,
 };
 use ed25519_dalek::{Signature, VerifyingKey};
 use hex::FromHex as _;

@@ -35,7 +35,7 @@ fn suggestions_name_only_shown_subcommands() {
         (&["version"][..], "'--version'", "'person'"),
         (&["init"], "'cluster init'", "'limit'"),
         (&["limt"], "'wallet limit'", "'limit'"),
-        (&["--quiet", "relayer", "watchh"], "unrecognized", "'watch'"),
+        (&["--quiet", "node", "initt"], "unrecognized", "'init'"),
     ] {
         let said = expect_exit(&quorate(dir.path(), words), 2);
         assert!(said.contains(shown) && !said.contains(hidden), "{said}");

@@ -119,22 +119,22 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
     assert_eq!(code, 5, "{waiting}");
     assert!(whole(&said), "{said}");
     let order = waiting["order"].as_str().expect("hex").to_owned();
-    let shown = quorate(&dir, &["order", "show", &order]);
+    let shown = quorate(&dir, &["proposal", "show", &order]);
     assert_eq!(shown.status.code(), Some(5));
     assert!(whole(&String::from_utf8_lossy(&shown.stdout)), "{shown:?}");
-    let (_, told, _) = run_documented(&dir, &format!("order show {order}"));
+    let (_, told, _) = run_documented(&dir, &format!("proposal show {order}"));
     let text = told["text"].as_array().expect("lines");
     let text: Vec<&str> = text.iter().filter_map(Value::as_str).collect();
     assert!(whole(&text.join("\n")), "{told}");
     assert_eq!(told["ordered"]["keys"].as_array().map(Vec::len), Some(KEYS));
 
-    let list = quorate(&dir, &["order", "list"]);
+    let list = quorate(&dir, &["proposal", "list", "--key-operations"]);
     let list = String::from_utf8_lossy(&list.stdout).into_owned();
     assert!(list.contains("waiting   0 of 10 keys, missing: "), "{list}");
 
     // The second approver cannot sign with a cluster file that maps these indexes to other nodes.
     let bob = person("bob");
-    let sign = format!("order sign {order}");
+    let sign = format!("proposal sign --key-operation {order}");
     let other = swapped_cluster_file(&dir);
     let (code, reply, _) =
         run_documented(&dir, &format!("{sign} {bob} --cluster {}", other.display()));
@@ -171,7 +171,7 @@ async fn approvers_of_a_key_operation_see_every_key_attempt_and_node() {
         listed["keys"].as_array().expect("a list").iter().all(|key| key["epoch"] == 1),
         "{listed}"
     );
-    let (code, watched, _) = run_documented(&dir, &format!("order watch {order}"));
+    let (code, watched, _) = run_documented(&dir, &format!("proposal watch {order}"));
     assert_eq!((code, &watched["finished"]), (0, &Value::from(KEYS)));
 }
 
@@ -218,7 +218,7 @@ async fn an_operator_sees_the_effect_of_draining_and_the_age_of_keys() {
         assert_eq!((code, &told["dry_run"]), (0, &Value::from(true)), "{told}");
         assert!(said.contains(&hex::encode(key.id)), "{said}");
     }
-    let (_, orders, _) = run_documented(&dir, "order list --ended");
+    let (_, orders, _) = run_documented(&dir, "proposal list --ended");
     assert_eq!(orders["orders"].as_array().map(Vec::len), Some(0), "none was sent");
 }
 

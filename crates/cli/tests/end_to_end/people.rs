@@ -11,7 +11,7 @@ use crate::end_to_end::{
 };
 
 const SIGN: &str =
-    "policy sign policy-2.toml --person alice --credential key --key people/alice.key";
+    "policy sign policy-2.toml --person alice --credential key --signing-key people/alice.key";
 
 fn edit(dir: &Path, editor: &str, file: &str) -> Output {
     let mut command = crate::end_to_end::world::command();
@@ -36,18 +36,18 @@ async fn an_approver_joins_and_leaves() {
         assert_output(&run_json(dir, &format!("cert issue --client {name}")), 3, name);
     }
 
-    let key = run_ok(&laptop, "person keygen dora");
-    assert_output(&run_json(&laptop, "person keygen dora"), 3, "already exists");
+    let key = run_ok(&laptop, "approver keygen dora");
+    assert_output(&run_json(&laptop, "approver keygen dora"), 3, "already exists");
     let secret = cli::people::read_key(&laptop.join("dora.key")).expect("a private file");
     assert_eq!(key["public_key"], hex::encode(secret.verifying_key()));
-    let machine = run_ok(&laptop, "person keygen payroll --machine");
+    let machine = run_ok(&laptop, "approver keygen payroll --machine");
     let entries = [&key, &machine].map(|made| made["policy"].as_str().expect("lines"));
     fs::write(dir.join("entries"), entries.concat()).expect("written");
     the_policy_is_edited(dir);
     for made in [&key, &machine] {
         let code = made["check_code"].as_str().expect("a code");
         let file = made["file"].as_str().expect("a name");
-        assert_output(&quorate(&laptop, &["person", "code", file]), 0, code);
+        assert_output(&quorate(&laptop, &["approver", "code", file]), 0, code);
         assert_output(&quorate(dir, &["policy", "edit", "--no-editor"]), 0, code);
         assert_output(&run_on_terminal(dir, SIGN, "no\n"), 130, code);
     }
@@ -101,8 +101,10 @@ fn the_policy_is_edited(dir: &Path) {
 }
 
 fn signers_are_warned(dir: &Path) {
-    let stopped =
-        run_ok(dir, "suspend carol key --person alice --credential key --key people/alice.key");
+    let stopped = run_ok(
+        dir,
+        "suspend carol key --person alice --credential key --signing-key people/alice.key",
+    );
     let record = &stopped["suspended"][0]["record"];
     let draft = fs::read_to_string(dir.join("policy-2.toml")).expect("a draft");
     fs::write(dir.join("back.toml"), format!("reinstate = [{record}]\n{draft}")).expect("written");
@@ -133,10 +135,10 @@ fn signers_are_warned(dir: &Path) {
 
     let line = draft.split('"').find(|text| text.starts_with("ssh-ed25519 ")).expect("alice's");
     fs::write(dir.join("id.pub"), format!("\u{feff}{line}\r\n")).expect("written");
-    let code = &run_ok(dir, "person code id.pub")["check_code"];
+    let code = &run_ok(dir, "approver code id.pub")["check_code"];
     let code = format!("alice/yubikey for its check code: {}", code.as_str().expect("a code"));
     assert_output(&run_json(dir, &SIGN.replace("policy-2", "full")), 0, &code);
-    assert_output(&run_json(dir, "person code full.toml"), 3, "the .pub file");
+    assert_output(&run_json(dir, "approver code full.toml"), 3, "the .pub file");
 }
 
 fn signing_shows_and_asks(dir: &Path) {

@@ -80,7 +80,7 @@ async fn a_profile_replaces_the_cluster_and_signer_flags() {
     let user = User::new();
     std::os::unix::fs::symlink(world.cluster.layout().root(), user.path("c")).expect("a link");
     let login = "login --cluster c/cluster.toml";
-    user.json("person keygen mallory", 0);
+    user.json("approver keygen mallory", 0);
     user.says(&format!("{login} --signing-key mallory.key"), 7, "has no key");
     user.says(&format!("{login} bob --signing-key c/people/alice.key"), 7, "the key of alice");
     let keys = "--signing-key c/people/alice.key --initiator-key c/client/initiator.key";
@@ -130,7 +130,7 @@ fn a_profile_is_never_combined_with_another_person_or_cluster() {
 
     // Without a coordinator, the genesis governors are checked.
     user.says("login --cluster a/cluster.toml --signing-key b/people/alice.key", 6, "holder");
-    user.json("login --cluster a/cluster.toml --key a/people/alice.key", 0);
+    user.json("login --cluster a/cluster.toml --signing-key a/people/alice.key", 0);
     let file = user.path(".config/quorate/profiles/default.toml");
     let seed = fs::read_to_string(user.path("a/people/alice.key")).expect("a key");
     assert!(!fs::read_to_string(&file).expect("a profile").contains(seed.trim()));
@@ -144,7 +144,7 @@ fn a_profile_is_never_combined_with_another_person_or_cluster() {
         user.says(&format!("freeze --out f {flags}"), 0, "Signing as alice");
         assert_eq!(user.signer_of("f"), "alice");
     }
-    user.json("freeze --out f --person bob --credential key --key a/people/bob.key", 0);
+    user.json("freeze --out f --person bob --credential key --signing-key a/people/bob.key", 0);
     assert_eq!(user.signer_of("f"), "bob");
     user.says("policy sign a/policy.toml --out f", 0, "Signing as alice");
     assert_eq!(user.signer_of("f"), "alice");
@@ -168,7 +168,7 @@ fn a_profile_is_never_combined_with_another_person_or_cluster() {
 
     // A damaged profile affects no command that does not need it, and no service.
     fs::write(&file, "damaged").expect("written");
-    user.json("freeze --out f --person bob --credential key --key a/people/bob.key", 0);
+    user.json("freeze --out f --person bob --credential key --signing-key a/people/bob.key", 0);
     user.says("freeze --out g", 2, "is not a profile");
     user.says("node run --config absent.toml --profile default", 3, "absent.toml");
     assert_eq!(user.json("logout", 0)["removed"], true);

@@ -83,7 +83,8 @@ fn the_first_policy_needs_no_activation(dir: &Path) {
 
 /// Returns the time at which the loosening takes effect.
 fn a_loosening_is_signed_partly_offline(dir: &Path) -> String {
-    let unattended = format!("limit set 9 --asset native --wallet {WALLET} {}", signer("alice"));
+    let unattended =
+        format!("wallet limit set 9 --asset native --wallet {WALLET} {}", signer("alice"));
     let before = run_ok(dir, "policy show");
     let follows = format!("follows    {}", before["hash"].as_str().expect("a hash"));
     assert_says(&run(dir, &unattended), 2, &[&follows, "no terminal", "--yes"]);

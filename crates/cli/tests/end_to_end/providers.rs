@@ -8,7 +8,7 @@ mod workload;
 
 use std::{fs, process::Output};
 
-use cli::{internal::LocalRelayer, sample::INITIATOR, transactions::erc20_approve_all};
+use cli::{local::relayer::LocalRelayer, sample::INITIATOR, transactions::erc20_approve_all};
 use quorate_client::{Transfer, TransferState, TransferStatus};
 use quorate_testkit::edit::EditText as _;
 use serde_json::json;
@@ -95,7 +95,7 @@ async fn grant_old_allowance(deployment: &Deployment) -> u64 {
 
 fn list_allowances(deployment: &Deployment, from_block: u64) -> Output {
     let url = &deployment.providers[0].watcher.url;
-    let line = format!("allowance list --wallet hot --rpc {url} --from-block {from_block}");
+    let line = format!("wallet allowance list --wallet hot --rpc {url} --from-block {from_block}");
     run_json(deployment.cluster.layout().root(), &line)
 }
 

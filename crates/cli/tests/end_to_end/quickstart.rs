@@ -289,7 +289,7 @@ fn the_quick_start_works_as_written() {
     let refused = user.run(ether, 3);
     assert!(refused.contains("cannot sign for ethereum:1"), "{refused}");
     // One approver can lower a limit, and it applies at once.
-    user.run("quorate limit set '14 SOL' --wallet hot", 0);
+    user.run("quorate wallet limit set '14 SOL' --wallet hot", 0);
     let pay = commands(FIRST_PAYMENT)[0].replace("6 SOL", "2 SOL").replace("payout-1", "payout-3");
     user.run(&pay, 4);
 

@@ -19,14 +19,9 @@ use crate::end_to_end::{
 async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let args = ClusterInitArgs {
-        dir: dir.path().join("c"),
         nodes: 4,
-        threshold: 2,
         minority_threshold: true,
-        listen: free_address().expect("a port"),
-        people: Vec::new(),
-        genesis_min: 2,
-        days: 7,
+        ..ClusterInitArgs::local(dir.path().join("c"), free_address().expect("a port"))
     };
     let mut cluster = LocalCluster::create_as(Path::new(QUORATE), &args, false).expect("a cluster");
     cluster.start().await.expect("all services come up");

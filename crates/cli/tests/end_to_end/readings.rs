@@ -27,8 +27,6 @@ use crate::end_to_end::{
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, poll, start_cluster},
 };
 
-const OLDER_WORDING: &str = "you sign the older wording";
-
 async fn cluster_with_schema_1() -> TestCluster {
     let (cluster, dir) = start_cluster().await;
     let key = cluster.create_key(WALLET).await.expect("a key");
@@ -81,7 +79,6 @@ async fn all_agree(world: &mut TestCluster) {
     assert_eq!(json["readings"]["summary"], summary);
     assert_eq!(json["readings"]["nodes"][2]["verdict"], "agrees");
     assert_eq!(json["readings"]["version"], 2);
-    assert!(!shown.contains(OLDER_WORDING), "{shown}");
     // The second approver signs only the details.
     let review = world.client.review(request.id()).await.expect("a review");
     assert!(review.lines()[0].ends_with("on Solana localnet"), "{:?}", review.lines());
@@ -123,7 +120,7 @@ async fn one_is_offline(world: &mut TestCluster) {
     world.cluster.crash_node(3).expect("the process was running");
     let request = waiting(world, 6_000).await;
     let review = reviewed(world, &request, Silent).await;
-    assert_eq!(review.lines(), review.rendered().all(), "the offline node was upgraded");
+    assert_eq!(review.lines(), review.rendered().all());
     let (code, _, shown) = decide(world, "approve", &request, "alice");
     assert!(code == 0 && shown.contains("2 of 3 nodes read: "), "{shown}");
     assert!(shown.contains("node 3 sent no summary"), "{shown}");
@@ -138,10 +135,11 @@ async fn one_differs(world: &mut TestCluster) -> (Prepared, usize) {
         let (code, json, shown) = decide(world, "approve", &request, person);
         assert_eq!(code, 0, "{shown}");
         assert_eq!(json["readings"]["nodes"][2]["verdict"], "differs");
-        // The faulty node has frame version 1, so the approval covers version 1 and shows both.
-        assert_eq!(json["readings"]["version"], 1);
-        let expected = ["on Solana localnet", OLDER_WORDING, "on solana:localnet"];
-        assert!(expected.iter().all(|text| shown.contains(text)), "{shown}");
+        assert_eq!(json["readings"]["version"], 2);
+        assert!(
+            shown.contains("on Solana localnet") && !shown.contains("on solana:localnet"),
+            "{shown}"
+        );
         assert!(
             shown.contains("node 3 DIFFERS from this machine and is outvoted")
                 && shown.contains("its line 1: 0.000007001 SOL to another"),
@@ -227,8 +225,7 @@ async fn inconclusive_faults_do_not_block_approval(world: &mut TestCluster) {
     }
 }
 
-/// The hostile coordinator, like an older build, has no summary service. The nodes still connect to
-/// it.
+/// The hostile coordinator asks for no summaries.
 async fn approvals_of_a_false_summary_are_refused(
     world: &mut TestCluster,
     request: &Prepared,
@@ -332,7 +329,17 @@ fn decide(
     let key = key.to_str().expect("a path");
     run(
         world,
-        &[verb, &id, "--person", person, "--credential", sample::CREDENTIAL, "--key", key, "--yes"],
+        &[
+            verb,
+            &id,
+            "--person",
+            person,
+            "--credential",
+            sample::CREDENTIAL,
+            "--signing-key",
+            key,
+            "--yes",
+        ],
     )
 }
 

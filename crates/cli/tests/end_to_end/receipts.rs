@@ -16,8 +16,7 @@ use cli::{
     local::{Key, LocalCluster},
     people,
     sample::{self, SampleAsset, SampleWallet},
-    transactions::{TRANSFER_GAS, Withdrawal, ethereum},
-    verbs::request::transfer,
+    transactions::{TRANSFER_GAS, Withdrawal, ethereum, solana::transfer},
 };
 use quorate_client::{Client, Order, RequestId, keys};
 use quorate_policy::{

@@ -12,8 +12,7 @@ mod watcher;
 use std::{fmt::Write as _, fs, path::PathBuf};
 
 use cli::{
-    internal::{LocalRelayer, install_policy},
-    local::LocalCluster,
+    local::{LocalCluster, relayer::LocalRelayer},
     people, sample,
 };
 use ed25519_dalek::SigningKey;
@@ -63,7 +62,7 @@ impl Backend {
             cluster.made().sample.render(),
             relayer.public_key()
         );
-        install_policy(cluster, &policy).await.expect("the policy");
+        cluster.install_text(&cluster.made().sample, &policy).await.expect("the policy");
 
         let client = cluster.client("client").await.expect("a client");
         let key = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");

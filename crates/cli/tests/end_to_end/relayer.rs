@@ -6,8 +6,8 @@ mod watcher;
 use std::{fs, net::SocketAddr, path::Path, time::Duration};
 
 use cli::{
-    internal::{ChainCluster, LocalRelayer},
-    local::{free_address, scrape},
+    demo::chain::ChainCluster,
+    local::{free_address, relayer::LocalRelayer, scrape},
     sample::INITIATOR,
     transactions::{TRANSFER_GAS, ethereum},
 };

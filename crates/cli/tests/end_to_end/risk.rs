@@ -57,7 +57,7 @@ fn write(world: &TestCluster, name: &str, text: &str) {
 
 fn signer(world: &TestCluster, name: &str) -> String {
     let key = world.cluster.layout().person_key(name);
-    format!("--person {name} --credential key --key {}", key.display())
+    format!("--person {name} --credential key --signing-key {}", key.display())
 }
 
 /// Starts a cluster whose policy has a gate at `address`, and an approval threshold of 0.001 SOL.

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cli::internal::ChainCluster;
+use cli::demo::chain::ChainCluster;
 use quorate_service::outbound::{Caller, Target};
 use serde_json::{Value, json};
 
@@ -36,7 +36,7 @@ impl Drop for Endpoint {
 impl Endpoint {
     fn command(backend: &Backend, upstream: &str, listen: &str, wait: u64) -> Command {
         let line = format!(
-            "rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen {listen} --wait {wait}"
+            "wallet rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen {listen} --wait {wait}"
         );
         backend.command(&line)
     }

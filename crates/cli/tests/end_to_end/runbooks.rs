@@ -8,7 +8,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use cli::{internal::find_anvil, local::free_address};
+use cli::local::{anvil::find_anvil, free_address};
 use quorate_testkit::skip;
 
 use crate::end_to_end::world::QUORATE;

@@ -314,14 +314,15 @@ fn a_transit_engine_protects_a_seal_and_a_key() {
     rig.replace("c/node-1/node.toml", &format!("[seal.old]\n{keys}"), "");
 
     rig.write("c/bao.toml", format!("[device]\n{keys}"));
-    let plain: Value = rig.ok("person code client/initiator.key");
-    let wrapped = rig.ok("device import client/initiator.key --device bao.toml --out wrapped.key");
+    let plain: Value = rig.ok("approver code client/initiator.key");
+    let wrapped =
+        rig.ok("setup device import client/initiator.key --device bao.toml --out wrapped.key");
     assert_eq!(wrapped["public_key"], plain["public_key"]);
     assert!(!rig.text("c/wrapped.key").contains(rig.text("c/client/initiator.key").trim()));
 
     assert!(ask("write -f transit/keys/node-1/rotate").status.success());
     rig.ok(&format!("node seal test {NODE}"));
-    rig.ok("device test wrapped.key");
+    rig.ok("setup device test wrapped.key");
     assert!(ask("write transit/keys/node-1/config min_decryption_version=2").status.success());
     assert_eq!(rig.cause("bao"), "wrong-key");
     rig.write("bao.token", "another");
@@ -330,5 +331,5 @@ fn a_transit_engine_protects_a_seal_and_a_key() {
     assert_eq!(rig.cause("bao"), "locked");
     drop(server);
     assert_eq!(rig.cause("bao"), "unreachable");
-    rig.fails("device test wrapped.key", 6, "cannot connect");
+    rig.fails("setup device test wrapped.key", 6, "cannot connect");
 }

@@ -16,7 +16,7 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
         let output = quorate(own.path(), &[words, &["--json"]].concat());
         serde_json::from_slice(&output.stdout).expect("JSON")
     };
-    let made = json(&["sink", "keygen", "--out", "hook.key"]);
+    let made = json(&["audit", "sink", "keygen", "--out", "hook.key"]);
     assert!(made["public_key"].as_str().is_some_and(|key| key.starts_with("whpk_")));
     // Connections succeed but are never read.
     let deaf = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -39,12 +39,13 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
 
     let config = world.cluster.layout().coordinator().join("coordinator.toml");
     let config = config.to_str().expect("a path");
-    let list = json(&["sink", "list", "--config", config]);
+    let list = json(&["audit", "sink", "list", "--config", config]);
     assert_eq!(
         (&list["sinks"][0]["name"], &list["sinks"][0]["lag"]),
         (&"deaf".into(), &list["size"])
     );
-    let resume = |name, from| json(&["sink", "resume", name, "--config", config, "--from", from]);
+    let resume =
+        |name, from| json(&["audit", "sink", "resume", name, "--config", config, "--from", from]);
     assert_eq!(resume("other", "0")["error"]["code"], "invalid");
     assert_eq!(resume("paid", "1000000")["error"]["code"], "invalid");
     assert_eq!(resume("paid", "0")["from"], 0);

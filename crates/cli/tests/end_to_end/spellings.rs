@@ -1,67 +1,45 @@
-//! The shown spellings of subcommands, and the older ones that the help hides.
+//! The use of profiles by the subcommands in groups, and key operations as proposals.
 
 use std::{fs, process::Stdio};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::end_to_end::{
     orders::run_documented,
     world::{self, start_cluster},
 };
 
-/// Each older spelling, the shown one, and arguments that need no cluster to be answered.
-const SPELLINGS: [(&str, &str, &str); 26] = [
-    ("allowance list", "wallet allowance list", "--endpoints none"),
-    ("asset add", "wallet asset add", "USDC --wallet hot --daily-limit 8 --approve-above 1"),
-    ("bench", "cluster bench", "--wallet hot"),
-    ("blocklist list", "policy blocklist list", ""),
-    ("device test", "setup device test", "none"),
-    ("drill run", "cluster drill run", "none"),
-    ("evidence verify", "audit evidence verify", "none"),
-    ("limit set", "wallet limit set", "5 --wallet hot"),
-    ("manual", "setup manual", "--out file/man1"),
-    ("nonce-account show", "wallet nonce-account show", "--wallet hot"),
-    ("order cancel", "proposal cancel", "41d9"),
-    ("order list", "proposal list --key-operations", ""),
-    ("order show", "proposal show", "41d9"),
-    ("order sign", "proposal sign --key-operation", "41d9 --dry-run"),
-    ("order watch", "proposal watch", "41d9"),
-    ("pair list", "node pair list", ""),
-    ("person code", "approver code", "none"),
-    ("person keygen", "approver keygen", "dave --out file/dave.key"),
-    ("qr show", "request qr show", "none"),
-    ("relayer check", "watcher check", "--config none"),
-    ("relayer watch", "watcher run", "--config none"),
-    ("report ccss", "audit report ccss", ""),
-    ("reserves prove", "audit reserves prove", "--challenge c --endpoints none --out o"),
-    ("reserves verify", "audit reserves verify", "none --signatures-only"),
-    ("rpc serve", "wallet rpc serve", "--wallet hot --upstream none --token-file none"),
-    ("sink list", "audit sink list", "--config none"),
+/// Command lines that need no cluster to be answered, and whether they read a selected profile.
+const READS_PROFILE: [(&str, bool); 12] = [
+    ("audit evidence verify none", true),
+    ("audit reserves prove --challenge c --endpoints none --out o", true),
+    ("audit reserves verify none --signatures-only", false),
+    ("cluster bench --wallet hot --to none", true),
+    ("node pair list", true),
+    ("policy blocklist list", true),
+    ("request qr show none", false),
+    ("setup completion bash", false),
+    ("setup manual --out file/man1", false),
+    ("wallet allowance list --endpoints none", true),
+    ("wallet rpc serve --wallet hot --upstream none --token-file none", true),
+    ("watcher run --config none", false),
 ];
 
 /// A damaged profile makes visible whether a subcommand reads it.
 #[test]
-#[ignore = "slow: starts the CLI a hundred times"]
-fn both_spellings_give_the_same_reply_and_use_the_same_profile() {
+fn a_subcommand_in_a_group_reads_a_profile_only_if_it_can_use_one() {
     let home = tempfile::tempdir().expect("a directory");
     let profiles = home.path().join("quorate/profiles");
     fs::create_dir_all(&profiles).expect("a directory");
     fs::write(profiles.join("default.toml"), "damaged").expect("a profile");
     fs::write(home.path().join("file"), "").expect("a file");
-    let reply = |line: String| {
+
+    for (line, reads_profile) in READS_PROFILE {
         let mut command = world::command();
-        command.env_remove("QUORATE_PROFILE").env("XDG_CONFIG_HOME", home.path());
-        command.args(line.split_whitespace()).current_dir(home.path()).stdin(Stdio::null());
-        let output = command.output().expect("it runs");
-        let json: Value = serde_json::from_slice(&output.stdout).expect(&line);
-        (output.status.code(), json, String::from_utf8(output.stderr).expect("text"))
-    };
-    for (old, shown, arguments) in SPELLINGS {
-        for global in ["--json", "--json --profile default"] {
-            let [before, after] =
-                [old, shown].map(|it| reply(format!("{global} {it} {arguments}")));
-            assert_eq!(before, after, "{shown}");
-        }
+        command.env("QUORATE_PROFILE", "default").env("XDG_CONFIG_HOME", home.path());
+        command.args(line.split(' ')).current_dir(home.path()).stdin(Stdio::null());
+        let said = String::from_utf8(command.output().expect("it runs").stderr).expect("text");
+        assert_eq!(said.contains("is not a profile"), reads_profile, "{line}: {said}");
     }
 }
 
@@ -96,11 +74,8 @@ async fn key_operations_are_listed_and_signed_as_proposals() {
     let id = open();
     let short = &id[..8];
     assert_eq!(check("proposal list", 0).0["waiting"][0]["id"], id);
-    assert_eq!(check("proposal list --key-operations", 0).0, check("order list", 0).0);
-    assert_eq!(
-        check(&format!("proposal show {short}"), 5).0,
-        check(&format!("order show {id}"), 5).0
-    );
+    assert_eq!(check("proposal list --key-operations", 0).0["orders"][0]["order"], id);
+    assert_eq!(check(&format!("proposal show {short}"), 5).0["order"], id);
     for selector in [String::new(), format!("{short} ")] {
         let (_, said) = check(&format!("proposal sign {selector}{bob}"), 2);
         for text in ["refresh the shares of key hot", "not a change of the policy", id.as_str()] {

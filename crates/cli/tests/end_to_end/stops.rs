@@ -35,10 +35,12 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     let failure = json_of(root, &format!("freeze {}", by("alice")), 6).to_string();
     assert!(failure.contains("at node 1,") && failure.contains("node 2 lacks it"), "{failure}");
 
-    let signer = |name| by(name).replace("--key", "--signing-key") + " --yes";
+    let signer = |name| by(name) + " --yes";
     let order = json_of(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
     let order = order["order"].as_str().expect("an id");
-    let failure = json_of(root, &format!("order sign {order} {}", signer("bob")), 9).to_string();
+    let failure =
+        json_of(root, &format!("proposal sign --key-operation {order} {}", signer("bob")), 9)
+            .to_string();
     assert!(failure.contains("nodes 2, 3 lack the retirement"), "{failure}");
     assert_eq!(run_ok(root, "key show hot")["state"], "retired");
 
@@ -50,7 +52,7 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     cluster.connected(3).await.expect("all nodes reconnect");
     let order = json_of(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
     let order = order["order"].as_str().expect("an id");
-    run_ok(root, &format!("order sign {order} {}", signer("bob")));
+    run_ok(root, &format!("proposal sign --key-operation {order} {}", signer("bob")));
     cluster.crash_coordinator().expect("the process was running");
     cluster.lose_coordinator_store().expect("deleted");
     cluster.start_coordinator().expect("it starts");

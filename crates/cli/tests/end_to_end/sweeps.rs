@@ -10,8 +10,7 @@ mod tron;
 use std::{fs, process::Output, time::Duration};
 
 use cli::{
-    internal::{LocalRelayer, install_policy},
-    local::LocalCluster,
+    local::{LocalCluster, relayer::LocalRelayer},
     sample::INITIATOR,
 };
 use quorate_client::{Client, RequestId, TransferState, TransferStatus, transfer::TransferQuery};
@@ -90,7 +89,7 @@ impl Fixture {
         policy += more_tables;
         let policy =
             cluster.made().sample.render() + &watcher.guardian() + &policy.replace('\'', "\"");
-        install_policy(&cluster, &policy).await.expect("the policy");
+        cluster.install_text(&cluster.made().sample, &policy).await.expect("the policy");
         let client = cluster.client("client").await.expect("a client");
         Self { relayer, watcher, cluster, client, main, _dir: dir }
     }

@@ -16,7 +16,7 @@ use crate::end_to_end::verbs::{ok, quorate, run_ok};
 #[test]
 fn bench_measures_a_cluster_of_its_own() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let told = run_ok(home.path(), "bench --local --requests 20 --concurrency 4");
+    let told = run_ok(home.path(), "cluster bench --local --requests 20 --concurrency 4");
     assert_eq!((&told["signed"], &told["failed"]), (&20.into(), &0.into()));
     assert!(told["latency_ms"]["p50"].as_f64().is_some_and(|ms| ms > 0.0));
     assert!(told["mean_ms"]["total"].as_f64().is_some_and(|ms| ms > 0.0));
@@ -25,7 +25,7 @@ fn bench_measures_a_cluster_of_its_own() {
 #[test]
 fn bench_pays_over_http() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let line = ["bench", "--http", "--tokens", "--json", "--requests", "10"];
+    let line = ["cluster", "bench", "--http", "--tokens", "--json", "--requests", "10"];
     let told = ok(&quorate(home.path(), &line));
     assert_eq!(told["transport"], "http-tokens");
     assert_eq!(told["signed"], 10);
@@ -68,7 +68,7 @@ fn evidence_blames_only_a_node_that_equivocated() {
     let evidence = Evidence::equivocation(&said(b"one"), &said(b"two")).encode();
     let verify = |bytes: &[u8]| {
         std::fs::write(home.path().join("evidence.bin"), bytes).expect("written");
-        quorate(home.path(), &["evidence", "verify", "evidence.bin", "--json"])
+        quorate(home.path(), &["audit", "evidence", "verify", "evidence.bin", "--json"])
     };
     let told = ok(&verify(&evidence));
     assert_eq!((&told["holds"], &told["node"]), (&Value::Bool(true), &2.into()));

@@ -5,7 +5,7 @@ use std::{
     process::{Command, Output},
 };
 
-use cli::internal::ChainCluster;
+use cli::demo::chain::ChainCluster;
 use ed25519_dalek::SigningKey;
 use quorate_client::TransferState;
 use quorate_policy::{

@@ -154,14 +154,14 @@ async fn a_payment_from_the_command_line() {
         )
     };
     // Pair setups exist only once there is an ECDSA key, so there is nothing to renew.
-    let pairs = run_ok(&dir, "pair list");
+    let pairs = run_ok(&dir, "node pair list");
     assert_eq!(pairs["pairs"].as_array().map(Vec::len), Some(0));
     // A running node accepts its operator's confirmation that the clock is right.
     let clock = ["node", "clock", "--config", "node-1/node.toml", "--json"];
     assert_eq!(ok(&quorate(&dir, &clock))["fault"], Value::Null);
     let settled = quorate(&dir, &[&clock[..], &["--settle", "--yes"]].concat());
     assert_eq!(ok(&settled)["settled"], true);
-    let renew = quorate(&dir, &["pair", "renew", "1", "2", "--dry-run"]);
+    let renew = quorate(&dir, &["node", "pair", "renew", "1", "2", "--dry-run"]);
     assert_eq!(renew.status.code(), Some(3), "{renew:?}");
     let output = submit("5000", "payout-7");
     assert_eq!(output.status.code(), Some(5), "it waits: {output:?}");
@@ -180,7 +180,7 @@ async fn a_payment_from_the_command_line() {
             person,
             "--credential",
             "key",
-            "--key",
+            "--signing-key",
             &key,
         ];
         args.extend(rest);
@@ -227,7 +227,7 @@ async fn a_payment_from_the_command_line() {
                 person,
                 "--credential",
                 "key",
-                "--key",
+                "--signing-key",
                 key,
             ],
         )
@@ -247,7 +247,7 @@ async fn a_payment_from_the_command_line() {
             "alice",
             "--credential",
             "key",
-            "--key",
+            "--signing-key",
             "people/alice.key",
         ],
     );
@@ -275,7 +275,7 @@ async fn a_payment_from_the_command_line() {
             "bob",
             "--credential",
             "key",
-            "--key",
+            "--signing-key",
             "people/bob.key",
         ],
     );
@@ -285,7 +285,7 @@ async fn a_payment_from_the_command_line() {
         let (key, out) = (format!("people/{person}.key"), format!("{person}.unfreeze"));
         run_ok(
             &dir,
-            &format!("unfreeze --person {person} --credential key --key {key} --out {out}"),
+            &format!("unfreeze --person {person} --credential key --signing-key {key} --out {out}"),
         );
     }
     let alone = quorate(&dir, &["unfreeze", "--statement", "alice.unfreeze"]);
@@ -300,7 +300,7 @@ async fn a_payment_from_the_command_line() {
         "alice",
         "--credential",
         "key",
-        "--key",
+        "--signing-key",
         "people/alice.key",
         "--out",
         "alice.unfreeze",
@@ -520,5 +520,5 @@ fn an_unreachable_coordinator_and_usage_errors_have_their_exit_codes() {
     }
     let lost = expect_exit(&quorate(home.path(), &["cluster", "status"]), 3);
     assert!(lost.contains("pass the cluster file with --cluster"), "{lost}");
-    assert!(quorate(home.path(), &["completion", "bash"]).status.success());
+    assert!(quorate(home.path(), &["setup", "completion", "bash"]).status.success());
 }

@@ -8,8 +8,7 @@ use std::{
 };
 
 use cli::{
-    internal::LocalRelayer,
-    local::{LocalCluster, free_address, scrape},
+    local::{LocalCluster, free_address, relayer::LocalRelayer, scrape},
     people, sample,
 };
 use quorate_client::Client;

@@ -11,7 +11,7 @@ use cli::{
     local::{Key, LocalCluster},
     people,
     sample::{self, SampleWallet},
-    verbs::request::transfer,
+    transactions::solana::transfer,
 };
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use quorate_client::{Client, Order, Prepared, Released, Status, keys::confirmed_by};

@@ -63,21 +63,14 @@ impl Client {
         self.with_timeout(self.address_book().submit_address_record(signed)).await
     }
 
-    /// Lists the additions that a person signed and that still wait for their delay. An older
-    /// coordinator yields an empty list.
+    /// Lists the additions that a person signed and that still wait for their delay.
     ///
     /// # Errors
     /// The coordinator is unavailable.
     pub async fn waiting_additions(&self, signer: &str) -> Result<Vec<v1::WaitingAddition>, Error> {
         let query = v1::WaitingAdditionsQuery { signer: signer.to_owned() };
-        let call = async {
-            match self.address_book().list_waiting_additions(query).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Ok(tonic::Response::new(v1::WaitingAdditions::default()))
-                }
-                other => other,
-            }
-        };
+        let mut service = self.address_book();
+        let call = service.list_waiting_additions(query);
         Ok(self.with_timeout(call).await?.additions)
     }
 }

@@ -3,7 +3,7 @@
 
 use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
 use quorate_proto::v1::{self, audit_client::AuditClient};
-use tonic::{Code, Status, transport::Channel};
+use tonic::transport::Channel;
 
 use super::{Client, MAX_RESPONSE_BYTES};
 use crate::{error::Error, requests::query, status::RequestId};
@@ -13,11 +13,9 @@ impl Client {
     /// cosignatures.
     ///
     /// # Errors
-    /// The coordinator is unavailable, or its version has no audit log.
+    /// The coordinator is unavailable.
     pub async fn logs(&self) -> Result<v1::LogList, Error> {
-        let call =
-            async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explain_unimplemented) };
-        self.with_timeout(call).await
+        self.with_timeout(self.audit().list_logs(v1::LogsQuery {})).await
     }
 
     /// Returns inclusion proofs for all entries about a request, and the statements signed about
@@ -26,9 +24,7 @@ impl Client {
     /// # Errors
     /// As [`Self::logs`].
     pub async fn prove_request(&self, id: RequestId) -> Result<v1::RequestProof, Error> {
-        let call =
-            async { self.audit().prove_request(query(id)).await.map_err(explain_unimplemented) };
-        self.with_timeout(call).await
+        self.with_timeout(self.audit().prove_request(query(id))).await
     }
 
     pub(crate) fn receipts_api(&self) -> ReceiptsClient<Channel> {
@@ -37,15 +33,5 @@ impl Client {
 
     fn audit(&self) -> AuditClient<Channel> {
         AuditClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
-    }
-}
-
-/// Adds a message to the empty `Unimplemented` status of an older coordinator.
-fn explain_unimplemented(status: Status) -> Status {
-    match status.code() {
-        Code::Unimplemented => {
-            Status::unimplemented("this coordinator version has no audit log; upgrade it")
-        }
-        _ => status,
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::{SummaryVersion, deposit::wallet_id};
+use quorate_policy::internal::deposit::wallet_id;
 use quorate_proto::{channel::dial, v1};
 
 use super::{Client, DEFAULT_TIMEOUT};
@@ -181,9 +181,6 @@ impl Client {
 
     async fn saved_request(&self, id: RequestId) -> Result<SavedRequest, Error> {
         let status = self.call_status(query(id)).await?;
-        Ok(SavedRequest {
-            status,
-            readings: self.call_readings(query(id), SummaryVersion::V2).await?,
-        })
+        Ok(SavedRequest { status, readings: self.call_readings(query(id)).await? })
     }
 }

@@ -2,12 +2,10 @@
 
 use quorate_policy::{document::PolicyHash, statement::SignedStatement};
 use quorate_proto::v1::{self, proposals_client::ProposalsClient};
-use tonic::{Code, Response, Status, transport::Channel};
+use tonic::{Response, Status, transport::Channel};
 
 use super::{Client, MAX_RESPONSE_BYTES};
 use crate::{admin::encode, error::Error};
-
-const OLDER_BUILD: &str = "the coordinator runs an older build that does not collect signatures; upgrade it, or sign the document and activate it with all statements together";
 
 impl Client {
     fn proposals_service(&self) -> ProposalsClient<Channel> {
@@ -21,14 +19,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let answer = call(self.proposals_service());
-        self.with_timeout(async move {
-            answer.await.map_err(|status| match status.code() {
-                Code::Unimplemented => Status::unimplemented(OLDER_BUILD),
-                _ => status,
-            })
-        })
-        .await
+        self.with_timeout(call(self.proposals_service())).await
     }
 
     /// Proposes a policy version or an address-book addition, with one or more consents. The
@@ -95,8 +86,8 @@ impl Client {
     }
 
     /// Lists the changes that wait for signatures or for their delay, or only the proposals that
-    /// `signer` can still sign. Returns `None` from a coordinator of an older build, and from an
-    /// offline client. The list is the coordinator's claim and is not verified.
+    /// `signer` can still sign. Returns `None` from an offline client. The list is the
+    /// coordinator's claim and is not verified.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unreachable.
@@ -108,13 +99,6 @@ impl Client {
             return Ok(None);
         }
         let query = v1::WaitingQuery { signer: signer.unwrap_or_default().to_owned() };
-        let mut service = self.proposals_service();
-        self.with_timeout(async move {
-            match service.list_waiting(query).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                answer => answer.map(|response| response.map(Some)),
-            }
-        })
-        .await
+        self.call_proposals(|mut api| async move { api.list_waiting(query).await }).await.map(Some)
     }
 }

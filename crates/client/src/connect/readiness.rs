@@ -11,7 +11,7 @@ use quorate_proto::internal::members::{
 };
 use quorate_proto::internal::{SNAPSHOT_TIMEOUT, STALLED_WALLET};
 use quorate_proto::v1::{self, readiness_client::ReadinessClient, recovery_client::RecoveryClient};
-use tonic::{Code, Response, metadata::MetadataMap};
+use tonic::metadata::MetadataMap;
 
 use super::Client;
 use crate::{error::Error, internal::ReadinessWarnings};
@@ -22,50 +22,37 @@ fn parse_all<T: FromStr>(metadata: &MetadataMap, key: &'static str) -> Vec<T> {
 }
 
 impl Client {
-    /// Whether a payment could be signed now, and what blocks it otherwise. `None` from a
-    /// coordinator of an older build. The report is the coordinator's claim and is not verified.
+    /// Whether a payment could be signed now, and what blocks it otherwise. The report is the
+    /// coordinator's claim and is not verified.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unreachable.
-    pub async fn readiness(&self) -> Result<Option<v1::ReadinessReport>, Error> {
-        Ok(self.readiness_and_warnings().await?.map(|(report, _)| report))
+    pub async fn readiness(&self) -> Result<v1::ReadinessReport, Error> {
+        Ok(self.readiness_and_warnings().await?.0)
     }
 
     pub(crate) async fn readiness_and_warnings(
         &self,
-    ) -> Result<Option<(v1::ReadinessReport, ReadinessWarnings)>, Error> {
+    ) -> Result<(v1::ReadinessReport, ReadinessWarnings), Error> {
         let mut service = ReadinessClient::new(self.channel.clone());
         self.with_timeout(async move {
-            match service.get_readiness(v1::ReadinessQuery {}).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                answer => answer.map(|response| {
-                    let warnings = ReadinessWarnings {
-                        stalled_wallets: parse_all(response.metadata(), STALLED_WALLET),
-                        snapshot_timeouts: parse_all(response.metadata(), SNAPSHOT_TIMEOUT),
-                    };
-                    response.map(|report| Some((report, warnings)))
-                }),
-            }
+            let response = service.get_readiness(v1::ReadinessQuery {}).await?;
+            let warnings = ReadinessWarnings {
+                stalled_wallets: parse_all(response.metadata(), STALLED_WALLET),
+                snapshot_timeouts: parse_all(response.metadata(), SNAPSHOT_TIMEOUT),
+            };
+            Ok(response.map(|report| (report, warnings)))
         })
         .await
     }
 
-    /// What restored and joining nodes wait for. Empty from a coordinator of an older build. The
-    /// report is not verified.
+    /// What restored and joining nodes wait for. The report is not verified.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unreachable.
     pub async fn recovery_waits(&self) -> Result<Vec<v1::RecoveryWait>, Error> {
         let mut service = RecoveryClient::new(self.channel.clone());
-        self.with_timeout(async move {
-            match service.list_waits(v1::RecoveryQuery {}).await {
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(Response::new(Vec::new()))
-                }
-                answer => answer.map(|response| response.map(|it| it.waits)),
-            }
-        })
-        .await
+        Ok(self.with_timeout(service.list_waits(v1::RecoveryQuery {})).await?.waits)
     }
 
     pub(crate) async fn fitness_evidence(
@@ -79,14 +66,6 @@ impl Client {
 
     pub(crate) async fn former_members(&self) -> Result<Vec<FormerMembers>, Error> {
         let mut service = MembersClient::new(self.channel.clone());
-        self.with_timeout(async move {
-            match service.list_former_members(FormerMembersQuery {}).await {
-                Err(status) if status.code() == Code::Unimplemented => {
-                    Ok(Response::new(Vec::new()))
-                }
-                answer => answer.map(|response| response.map(|it| it.keys)),
-            }
-        })
-        .await
+        Ok(self.with_timeout(service.list_former_members(FormerMembersQuery {})).await?.keys)
     }
 }

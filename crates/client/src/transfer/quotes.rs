@@ -16,7 +16,6 @@ use super::{TransferState, TransferStatus};
 use crate::{
     connect::Client,
     error::{Error, Fix, Retry},
-    order::malformed,
     requests::{now_ms, with_retries},
 };
 
@@ -120,7 +119,7 @@ pub async fn recent_quote(client: &Client, account: &str, asset: Asset) -> Optio
 /// Waits for a quote for `ID` or `ID/7` that the relayer reports after this call.
 ///
 /// # Errors
-/// [`Retry::Unavailable`] if none arrives in time, [`Fix::Malformed`] from an older coordinator.
+/// [`Retry::Unavailable`] if none arrives in time.
 pub async fn new_quote(
     client: &Client,
     account: &str,
@@ -128,12 +127,7 @@ pub async fn new_quote(
     patience: Duration,
 ) -> Result<Quote, Error> {
     let (started, started_ms) = (Instant::now(), now_ms());
-    let mut quote = get_quote(client, account, asset).await.map_err(|error| match error {
-        Error::Fix(Fix::Malformed { .. }) => malformed(
-            "this coordinator version passes on no quotes; upgrade it, or state an amount",
-        ),
-        other => other,
-    })?;
+    let mut quote = get_quote(client, account, asset).await?;
 
     // The coordinator's clock may be behind, so any quote other than the first one is new too.
     let (first, mut pause) = (quote, PAUSES.0);
@@ -143,7 +137,7 @@ pub async fn new_quote(
         }
         if started.elapsed() >= patience {
             let message = format!(
-                "the relayer has not reported the balance of {account}; check that it is running, is upgraded and can read the chain"
+                "the relayer has not reported the balance of {account}; check that it is running and can read the chain"
             );
             return Err(Retry::Unavailable { message }.into());
         }
@@ -171,7 +165,7 @@ impl Client {
                 status.amount_received = Some(received.amount);
                 status.amount_received_text = Some(received.amount_text);
             }
-            // An older coordinator has no such call.
+            // The transfer's status is valid without the amount.
             Ok(_) | Err(Error::Fix(_)) => {}
             Err(error) => return Err(error),
         }

@@ -79,7 +79,7 @@ pub struct BackupRestoreArgs {
     #[arg(long, value_name = "FILE", required_unless_present = "parts")]
     pub recovery_key: Option<PathBuf>,
     /// File with the recovery key's passphrase
-    #[arg(long = "passphrase-file", alias = "passphrase", value_name = "FILE")]
+    #[arg(long = "passphrase-file", value_name = "FILE")]
     pub passphrase: Option<PathBuf>,
     /// A printed part to use instead of --recovery-key; repeatable. The key is then never written
     /// to disk

@@ -19,8 +19,10 @@ use quorate_core::{
 use quorate_proto::internal::text;
 use zeroize::Zeroizing;
 
-use super::{Problem, hint, words};
+use super::{Problem, words};
 use crate::{disk, fail::Fail, output::Output};
+
+const SAME_SPLIT: &str = "pass enough parts that were printed together; their headings state the same split, unless an older release printed them";
 
 /// The most steps of one search for pages that combine. It suffices for any 14 pages.
 const MAX_STEPS: usize = 1 << 14;
@@ -90,7 +92,7 @@ pub fn join(files: &[PathBuf]) -> Result<JoinedKey, Fail> {
 
     match combine(&all) {
         Err(few @ PartsError::TooFew { .. }) if splits.len() < 2 => {
-            Err(Fail::from(Problem::Part(few.into())).hint(hint::SAME_SPLIT))
+            Err(Fail::from(Problem::Part(few.into())).hint(SAME_SPLIT))
         }
         _ if !was_exhaustive => Err(Fail::invalid(
             "the parts are from different splits of one recovery key, and too many to try every choice",
@@ -101,7 +103,7 @@ pub fn join(files: &[PathBuf]) -> Result<JoinedKey, Fail> {
             "the parts are from different splits of one recovery key, which do not combine: {}",
             list(&all)
         ))
-        .hint(hint::SAME_SPLIT)),
+        .hint(SAME_SPLIT)),
     }
 }
 

@@ -68,7 +68,8 @@ async fn nodes_sign_a_payment_and_a_share_is_backed_up_and_restored() {
     let before = expect_exit(dir, &shares, 0);
     assert_eq!(before["keys"][0]["name"], "hot");
     let recovery = ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng));
-    cli::backup::recovery::write(&dir.join("recovery.key"), &recovery, None).expect("a key file");
+    quorate_node_cli::backup::recovery::write(&dir.join("recovery.key"), &recovery, None)
+        .expect("a key file");
     let recipient = hex::encode(recovery.public());
     expect_exit(dir, &format!("backup create {config} --recipient {recipient} --out backups"), 0);
     expect_exit(dir, "backup verify backups --offline", 0);

@@ -2,6 +2,7 @@
 //! recipient has never held.
 
 use quorate_client::Order;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     chain::Address,
     solana::{
@@ -12,7 +13,6 @@ use quorate_policy::{
 
 use super::{LARGE, SOL, Story, TIMEOUT};
 use crate::{
-    clock::now_ms,
     demo::report::CHAIN,
     fail::Fail,
     local::Key,

@@ -1,11 +1,11 @@
 //! USDT on Tron, in builds that have the family.
 
 use prost::Message;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::chain::Chain;
 
 use super::{APPROVAL_DELAY, Story};
 use crate::{
-    clock::now_ms,
     fail::Fail,
     local::Key,
     sample::{SampleAsset, SampleWallet},

@@ -17,7 +17,6 @@ use quorate_policy::{
     statement::SignedStatement,
 };
 use quorate_proto::internal::receipts as wire;
-use tonic::{Code, Status};
 
 use super::{
     AddressRecords, Delta, Hex, ListPayment, MAX_EARLIER_POLICIES, SignedAddition, invalid,
@@ -115,7 +114,7 @@ async fn find_entries(
     for part in all.chunks(MAX_SEARCHED_DESTINATIONS) {
         let (destinations, signed_ms) = (part.to_vec(), payment.first_ms);
         let search = wire::EntrySearch { destinations, policy_version, signed_ms };
-        let call = async { internal::receipts(client).find_entries(search).await.map_err(explain) };
+        let call = async { internal::receipts(client).find_entries(search).await };
         let found = internal::call(client, Duration::ZERO, call).await?.entries;
         for wire::EntryPosition { addition, index } in found.into_iter().take(part.len()) {
             positions.entry(addition.to_vec()).or_default().extend(usize::try_from(index));
@@ -132,14 +131,4 @@ async fn fetch(client: &Client, id: Vec<u8>) -> Result<(String, Vec<SignedStatem
     let signatures = record.signatures.iter().take(MAX_SIGNATURES);
     let signatures = signatures.filter_map(|bytes| SignedStatement::decode(bytes).ok());
     Ok((String::from_utf8_lossy(&record.document).into_owned(), signatures.collect()))
-}
-
-/// Adds a message to the empty `Unimplemented` status of an older coordinator.
-fn explain(status: Status) -> Status {
-    match status.code() {
-        Code::Unimplemented => Status::unimplemented(
-            "this coordinator version cannot supply the address book records of a receipt; upgrade it",
-        ),
-        _ => status,
-    }
 }

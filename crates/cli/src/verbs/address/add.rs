@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, path::Path};
 use quorate_coordinator::internal::{
     EntryFields, LineNote, read_address, read_entries, read_recipients,
 };
+use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::{
     internal::address_book::{Addition, AddressList, AddressListEntry, AddressRecord, Header},
     records::RecordId,
@@ -15,11 +16,9 @@ use super::{Session, invalid_field, list_named};
 use crate::{
     args::address::{AddArgs, AdditionArgs, ImportArgs},
     bounded,
-    clock::now_ms,
     context::Context,
     disk,
     fail::Fail,
-    interrupt,
     output::{Reply, shell_word},
     verbs::{policy::addition_summary, proposal},
 };

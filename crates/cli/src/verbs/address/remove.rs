@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use quorate_coordinator::internal::{read_address, read_recipients};
+use quorate_node_cli::interrupt;
 use quorate_policy::{
     chain::{Address, Chain},
     internal::{
@@ -20,7 +21,6 @@ use crate::{
     context::Context,
     disk,
     fail::Fail,
-    interrupt,
     output::{Reply, printable, shell_word},
     people::{self, Signing},
 };
@@ -195,7 +195,8 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
         true => Ok(()),
         false => Err(Fail::invalid("the signed body is not for this removal")),
     };
-    let signing = args.signer.sign(session.client.cluster_id(), |it| Ok(consent(it)), check);
+    let signing =
+        args.signer.sign(context, session.client.cluster_id(), |it| Ok(consent(it)), check);
     let Signing::Done(signed) = signing.await? else {
         return Ok(args.signer.written());
     };

@@ -3,6 +3,7 @@
 use std::{fs::File, io::ErrorKind, os::unix::fs::MetadataExt as _, path::Path};
 
 use quorate_audit::{Error, Party, Query, Reader, internal::archive};
+use quorate_node_cli::clock::now_ms;
 use quorate_service::sinks::position::{self, Files, Position};
 use serde_json::json;
 
@@ -12,10 +13,9 @@ use super::{
 };
 use crate::{
     args::audit::AuditArchiveArgs,
-    clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, shell_word},
+    output::{Progress, Reply, shell_word},
     service_files::ServiceFiles,
     verbs::request::list::parse_time,
 };
@@ -58,7 +58,7 @@ pub(super) fn run(context: &Context, args: &AuditArchiveArgs) -> Result<Reply, F
     holds.retain(|hold| hold.from < wanted);
     let end = holds.iter().map(|hold| hold.from).min().unwrap_or(wanted);
 
-    let (progress, mut files) = (context.output.spinner("archiving"), 0_u64);
+    let (progress, mut files) = (Progress::spinner(context.output, "archiving"), 0_u64);
     let moved = archive(&source.dir, &args.to, end, &mut || {
         files = files.saturating_add(1);
         progress.message(&format!("archiving: {files} files written or removed"));

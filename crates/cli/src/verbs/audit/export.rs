@@ -8,6 +8,7 @@ use std::{
 };
 
 use quorate_audit::{Cursor, Query, Reader, export::Format};
+use quorate_node_cli::interrupt::{self, Unfinished};
 use quorate_proto::settings::sync_folder_of;
 use serde_json::{Value, json};
 
@@ -20,7 +21,6 @@ use crate::{
     args::audit::AuditExportArgs,
     disk,
     fail::{Exit, Fail},
-    interrupt::{self, Unfinished},
     output::{Output, Reply},
 };
 

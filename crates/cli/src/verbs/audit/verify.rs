@@ -21,7 +21,7 @@ use crate::{
     bounded,
     context::Context,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Progress, Reply},
 };
 
 pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fail> {
@@ -50,7 +50,7 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     for kept in &kept {
         against.push((&kept.path, kept.check(&reader, &mut warnings)?));
     }
-    let progress = context.output.spinner("checking every entry");
+    let progress = Progress::spinner(context.output, "checking every entry");
     archives.iter().chain([&reader]).try_for_each(Reader::verify).map_err(unconfirmed)?;
     drop(progress);
     for held in Held::read_all(&source.dir).map_err(fail)? {

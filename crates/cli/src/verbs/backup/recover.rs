@@ -40,7 +40,7 @@ use crate::{
 const WARNING: &str = "WARNING: the whole key is now in one place. Anyone who gets this command's input files, or a secret that it writes, can sign alone, outside every policy and limit. Move the funds of every wallet of this key, then destroy the files.";
 
 pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<Reply, Fail> {
-    quorate_node_cli::store::forbid_core_files().map_err(Fail::from_shared)?;
+    quorate_node_cli::store::forbid_core_files()?;
     let location = WalletLocation::resolve(output, args)?;
     let is_solana = location.chain.family() == Family::Solana;
     if !is_solana && (args.solana.balances.is_some() || args.solana.message_file.is_some()) {

@@ -15,6 +15,7 @@ use crate::{
     context::Context,
     enrollment::PolicyFragment,
     fail::{Exit, Fail},
+    output::Progress,
     verbs::transfer::active_policy,
 };
 
@@ -71,7 +72,7 @@ impl BooksSource {
         empty: T,
         add: fn(&mut T, Row),
     ) -> Result<(T, BookEnd), Fail> {
-        let _spinner = context.output.spinner("verifying the books");
+        let _spinner = Progress::spinner(context.output, "verifying the books");
         for _ in 0..MAX_STARTS {
             let (mut reader, mut sums) = (self.reader(None)?, empty.clone());
             let mut end =

@@ -71,7 +71,7 @@ pub(super) async fn run(context: &Context, args: &BooksStatementArgs) -> Result<
         |human: String| Reply::new(human, json).field("payments_complete", has_payments.into());
     let write = |out: &mut dyn Write| write_csv(out, format, &statement, &lines, has_prices);
     if let Some(path) = &args.out {
-        create_atomically(path, |file| write(file)).map_err(Fail::from_shared)?;
+        create_atomically(path, |file| write(file))?;
         let human = format!("{}\n\nwrote {}", describe(&statement, None), path.display());
         return Ok(reply(human).field("file", path.to_string_lossy().into()));
     }

@@ -9,7 +9,7 @@ use quorate_proto::{
     internal::renewals::{CertificateBatch, RenewalsQuery},
 };
 use serde_json::json;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 use crate::{
     context::Context,
@@ -23,13 +23,7 @@ pub(super) async fn call<T>(
     client: &Client,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Fail> {
-    let explain = |status: Status| match status.code() {
-        Code::Unimplemented => Status::unimplemented(
-            "this coordinator version does not forward renewals; upgrade it, or use `quorate cert request`",
-        ),
-        _ => status,
-    };
-    Ok(internal::call(client, Duration::ZERO, async { call.await.map_err(explain) }).await?)
+    Ok(internal::call(client, Duration::ZERO, call).await?)
 }
 
 pub(super) async fn fetch(context: &Context, out: &Path) -> Result<Reply, Fail> {

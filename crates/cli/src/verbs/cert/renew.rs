@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_node_cli::interrupt;
 use quorate_policy::id::PrincipalId;
 use quorate_proto::channel::{
     config::{Trust, now},
@@ -16,7 +17,6 @@ use crate::{
     device_key,
     enrollment::{self, Bundle, HostDir, Party, Request, TlsKey},
     fail::{Exit, Fail},
-    interrupt,
     output::{Reply, shell_word},
 };
 

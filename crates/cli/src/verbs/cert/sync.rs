@@ -26,7 +26,7 @@ use crate::{
     context::Context,
     enrollment::{self, Bundle, HostDir, Renewal, TlsKey},
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Progress, Reply},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -236,7 +236,7 @@ pub(super) async fn run(context: &Context, args: &CertRenewArgs) -> Result<Reply
         context.output.note(
             "the requests are sent; waiting for the CA's operator to publish the certificates",
         );
-        let (_spinner, started) = (context.output.spinner("waiting"), Instant::now());
+        let (_spinner, started) = (Progress::spinner(context.output, "waiting"), Instant::now());
         while members.iter().any(is_waiting) && started.elapsed().as_secs() < seconds {
             sleep(POLL_INTERVAL).await;
             for (member, client) in members.iter_mut().zip(&clients) {

@@ -23,7 +23,7 @@ const UNSEEN: &str = "not checked: independent operators, the printed recovery k
 /// Assesses the cluster. An error becomes a finding, because the verdict must not fail a command.
 pub(super) async fn assess(context: &Context, client: &Client) -> Assessment {
     try_assess(context, client).await.unwrap_or_else(|fail| {
-        let hint = "correct that and ask again; an older coordinator must be upgraded first";
+        let hint = "correct that and ask again";
         Assessment::unknown(format!("the backups could not be checked: {}", fail.message), hint)
     })
 }
@@ -66,7 +66,7 @@ pub(crate) async fn check_funding(
 }
 
 /// A threshold of nodes includes an honest one, so only a threshold confirms or refutes a policy.
-/// Too few statements give a warning and no error, because older nodes sign none.
+/// Too few statements give a warning and no error, because nodes may be offline.
 fn confirm_policy(
     context: &Context,
     client: &Client,

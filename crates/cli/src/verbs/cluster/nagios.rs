@@ -210,36 +210,33 @@ fn reply(findings: Findings) -> Reply {
 
 #[cfg(test)]
 mod tests {
+    use quorate_client::internal::ReadinessWarnings;
+
     use super::*;
 
-    /// Returns the worst level after `change`, for four nodes of which three hold a 2-of-3 key.
-    fn worst(change: impl FnOnce(&mut v1::ClusterInfo)) -> Level {
-        let key = v1::KeyState {
-            state: "active".to_owned(),
-            threshold: 2,
-            epoch: 1,
-            ..Default::default()
-        };
+    /// Returns the worst level after `change`, for three connected nodes of which one is spare.
+    fn worst_with(change: impl FnOnce(&mut v1::ClusterInfo, &mut v1::ReadinessReport)) -> Level {
         let node = |index| v1::NodeInfo {
             index,
             connected: true,
             status: Some(v1::NodeStatus {
                 clock_ms: 1,
                 certificate_days: 90,
-                keys: Vec::from_iter((index < 4).then(|| key.clone())),
                 ..Default::default()
             }),
             ..Default::default()
         };
-        let mut info = v1::ClusterInfo {
-            threshold: 2,
-            nodes: (1..=4).map(node).collect(),
-            policy: Some(v1::PolicyState { active: true, ..Default::default() }),
-            ..Default::default()
-        };
-        change(&mut info);
-        let levels = evaluate(&info, &Readiness::estimate(&info)).problems.into_iter();
+        let mut info = v1::ClusterInfo { nodes: (1..=3).map(node).collect(), ..Default::default() };
+        let mut report = v1::ReadinessReport { blockers: Vec::new(), spare_nodes: 1 };
+        change(&mut info, &mut report);
+
+        let readiness = Readiness { report, warnings: ReadinessWarnings::default() };
+        let levels = evaluate(&info, &readiness).problems.into_iter();
         levels.map(|(level, _)| level).min().unwrap_or(Level::Ok)
+    }
+
+    fn worst(change: impl FnOnce(&mut v1::ClusterInfo)) -> Level {
+        worst_with(|info, _| change(info))
     }
 
     fn status(info: &mut v1::ClusterInfo, node: usize) -> &mut v1::NodeStatus {
@@ -253,21 +250,16 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_spare_only_for_the_sharing_that_they_hold() {
-        assert_eq!(worst(|_| ()), Level::Ok);
-        assert_eq!(worst(|info| info.nodes[3].drained = true), Level::Ok);
-        assert_eq!(worst(|info| info.nodes[0].drained = true), Level::Warning);
-        assert_eq!(worst(|info| status(info, 0).keys[0].epoch = 0), Level::Warning);
-        let two_out = worst(|info| {
-            status(info, 0).keys[0].state = "lost".to_owned();
-            status(info, 1).clock_ms = 0;
-        });
-        assert_eq!(two_out, Level::Critical);
+    fn the_level_follows_the_spare_nodes() {
+        let levels = [1, 0, -1].map(|spare| worst_with(|_, report| report.spare_nodes = spare));
+        assert_eq!(levels, [Level::Ok, Level::Warning, Level::Critical]);
+        assert_eq!(worst(|info| info.nodes[0].drained = true), Level::Ok);
     }
 
     #[test]
-    fn a_cluster_without_a_policy_is_critical() {
-        assert_eq!(worst(|info| info.policy = None), Level::Critical);
+    fn a_blocker_is_critical() {
+        let blocker = v1::PaymentBlocker { reason: "no_policy".to_owned(), ..Default::default() };
+        assert_eq!(worst_with(|_, report| report.blockers.push(blocker)), Level::Critical);
     }
 
     #[test]

@@ -1,9 +1,9 @@
-//! `quorate cluster upgrade-check`: the host that may be stopped for an upgrade now, the order of
-//! the rest, and the features that stay disabled until the last one.
+//! `quorate cluster upgrade-check`: the host that may be stopped for an upgrade now, and the order
+//! of the rest.
 //!
 //! The coordinator comes first, then one node at a time. Consecutive builds interoperate in any
-//! order, but the coordinator initiates all requests and a newer one knows what an older node
-//! supports. No new feature is usable before the coordinator is upgraded.
+//! order, but the coordinator initiates all requests, so no new feature is usable before it is
+//! upgraded.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,11 @@ use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_proto::{
     internal::states::{KeyStatus, OperationState, PairSetupState, Stateful as _},
     v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus},
-    versions::{self, SOFTWARE},
+    versions::SOFTWARE,
 };
 use serde_json::json;
 
+use super::versions;
 use crate::{
     context::Context,
     fail::{Exit, Fail},
@@ -45,8 +46,6 @@ struct UpgradePlan {
     obstacles: Vec<String>,
     /// The keys that cannot sign while the next host is stopped.
     pauses: Vec<String>,
-    /// The features that are disabled until all hosts are upgraded.
-    off: Vec<&'static str>,
 }
 
 /// Runs the subcommand.
@@ -81,13 +80,11 @@ fn reply(outlook: &UpgradePlan) -> Reply {
     if !outlook.left.is_empty() {
         human.push_str(&format!("order: {}\n", outlook.left.join(", ")));
     }
-    for what in &outlook.off {
-        human.push_str(&format!("disabled until all hosts are upgraded: {what}\n"));
-    }
 
+    // No feature waits for the last host, but scripts may read `off`.
     let json = json!({
         "software": SOFTWARE, "next": outlook.next, "left": outlook.left, "obstacles": outlook.obstacles,
-        "pauses": outlook.pauses, "off": outlook.off,
+        "pauses": outlook.pauses, "off": [],
     });
     let reply = Reply::new(human, json);
     if outlook.obstacles.is_empty() { reply } else { reply.exit(Exit::CheckFailed) }
@@ -103,7 +100,6 @@ fn plan_upgrade(facts: &ClusterSnapshot) -> UpgradePlan {
     let mut outlook = UpgradePlan {
         left: coordinator.iter().cloned().collect(),
         obstacles: operations_in_progress(facts),
-        off: versions::off_at(common_version(nodes)).collect(),
         ..UpgradePlan::default()
     };
     outlook.left.extend(old.iter().map(|node| host(node)));
@@ -112,13 +108,8 @@ fn plan_upgrade(facts: &ClusterSnapshot) -> UpgradePlan {
         let clock = "the coordinator has a clock fault: see `quorate cluster status`";
         outlook.obstacles.push(clock.to_owned());
     }
-    // Until all hosts vote, some of them would activate it on their own timers.
-    let pending = facts.info.policy.as_ref().map_or(0, |policy| policy.pending_version);
-    if pending > 0 && coordinator.is_some() && common_version(nodes) < versions::CERTIFICATES {
-        outlook.obstacles.push(format!(
-            "policy version {pending} is pending: wait until `quorate policy show` reports it in force, or veto it"
-        ));
-    }
+    let too_old = versions::of_coordinator(&facts.info);
+    outlook.obstacles.extend(too_old.map(|problem| format!("the coordinator {problem}")));
     outlook.obstacles.extend(nodes.iter().flat_map(node_problems));
     if !outlook.obstacles.is_empty() {
         return outlook;
@@ -147,13 +138,6 @@ fn is_upgraded(node: &NodeInfo) -> bool {
     node.connected && node.status.as_ref().is_some_and(runs)
 }
 
-/// The highest protocol version that every host supports. It is unknown for a disconnected node,
-/// and an older coordinator reports none.
-fn common_version(nodes: &[NodeInfo]) -> u32 {
-    let highest = nodes.iter().map(|node| node.highest_version);
-    highest.min().unwrap_or_default().max(versions::GREETING)
-}
-
 /// Lists the operations that must not be interrupted.
 fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
     let orders = facts.orders.iter().filter(|order| order.is(OperationState::Running));
@@ -173,12 +157,13 @@ fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
     orders.chain(keys).collect()
 }
 
-/// Lists a node's problems that a restart would make worse.
+/// Lists a node's problems that an upgrade or a restart would make worse.
 fn node_problems(node: &NodeInfo) -> Vec<String> {
     let (host, mut found) = (host(node), Vec::new());
     let Some(status) = node.status.as_ref().filter(|_| node.connected) else {
         return found;
     };
+    found.extend(versions::of_node(node).map(|problem| format!("{host} {problem}")));
     let fault = status.clock.as_ref().map(|clock| clock.fault.as_str());
     if status.clock_ms == 0 || fault.is_some_and(|fault| !fault.is_empty()) {
         found.push(format!("{host} does not trust its clock: correct the clock"));
@@ -276,17 +261,23 @@ fn paused_without(facts: &ClusterSnapshot, node: &NodeInfo) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_proto::v1::{ClockState, KeyHolder, PairState};
+    use quorate_proto::{
+        v1::{ClockState, KeyHolder, PairState},
+        versions::Versions,
+    };
 
     use super::*;
 
+    /// Another build with the protocol version of the previous release.
+    const PREVIOUS: &str = "quorate/0.1.7-rc+frames.15";
+
     /// A node that runs another build, or this one.
     fn node(index: u32, upgraded: bool) -> NodeInfo {
-        let software = if upgraded { SOFTWARE } else { "quorate/0.0.9" };
+        let software = if upgraded { SOFTWARE } else { PREVIOUS };
         NodeInfo {
             index,
             connected: true,
-            highest_version: if upgraded { versions::Versions::OURS.highest() } else { 1 },
+            highest_version: if upgraded { Versions::OURS.highest() } else { 15 },
             status: Some(NodeStatus {
                 clock_ms: 1,
                 software: software.to_owned(),
@@ -334,7 +325,7 @@ mod tests {
     #[test]
     fn the_coordinator_is_upgraded_and_then_one_node_after_the_other() {
         let mut old = facts(0);
-        old.info.software = "quorate/0.0.9".to_owned();
+        old.info.software = PREVIOUS.to_owned();
         let outlook = plan_upgrade(&old);
         assert_eq!(outlook.left, ["coordinator", "node-1", "node-2", "node-3"]);
         assert_eq!(outlook.next.as_deref(), Some("coordinator"));
@@ -345,7 +336,6 @@ mod tests {
             assert_eq!(outlook.left, left);
             assert_eq!(outlook.next.as_deref(), left.first().copied());
             assert!(outlook.obstacles.is_empty() && outlook.pauses.is_empty());
-            assert_eq!(outlook.off.is_empty(), upgraded == 3);
         }
         assert_eq!(plan_upgrade(&facts(3)), UpgradePlan::default());
     }

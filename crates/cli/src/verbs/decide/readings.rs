@@ -28,9 +28,7 @@ pub(super) fn show(output: Output, readings: &Readings) {
             }
             Verdict::Differs => "DIFFERS from this machine:",
             Verdict::SetAside => "differs, and operators have drained it",
-            _ => {
-                "sent no summary: it is disconnected or slow, or it or the coordinator runs an older build"
-            }
+            _ => "sent no summary: it is disconnected or slow",
         };
 
         output.must_see(&format!("      node {} {what}", node.node));

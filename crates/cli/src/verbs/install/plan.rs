@@ -61,7 +61,7 @@ struct Paths {
 }
 
 fn config_error(error: ConfigError) -> Fail {
-    Fail::from_shared(quorate_node_cli::config::config_error(error))
+    Fail::from(quorate_node_cli::config::config_error(error))
 }
 
 fn load_relayer(path: &Path) -> Result<RelayerConfig, ConfigError> {

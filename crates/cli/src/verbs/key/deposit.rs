@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::WalletKey;
 use crate::{
-    args::deposit::FullKeyAddressArgs,
+    args::KeyAddressArgs,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
@@ -20,7 +20,7 @@ const DEFAULT_COUNT: u32 = 20;
 
 pub(in crate::verbs) async fn list(
     context: &Context,
-    args: &FullKeyAddressArgs,
+    args: &KeyAddressArgs,
 ) -> Result<Reply, Fail> {
     let id = args.wallet.as_ref().ok_or_else(|| Fail::new(Exit::Usage, "--wallet is missing"))?;
     let client = context.connect("operator").await?;
@@ -41,7 +41,7 @@ pub(in crate::verbs) async fn list(
 
     let Some(range) = children_of(&document, id) else {
         // A caller that asks for a list must not take the main address for a deposit address.
-        if args.csv || args.first.is_some() || args.args.count.is_some() {
+        if args.csv || args.first.is_some() || args.count.is_some() {
             return Err(Fail::invalid(format_args!("wallet {id} has no deposit addresses"))
                 .hint("add a range such as children = \"m/1/*\" with `quorate policy edit`"));
         }
@@ -57,7 +57,7 @@ pub(in crate::verbs) async fn list(
     let first = args.first.unwrap_or(start);
     // Refuses a first index outside the range; the end of the range only shortens the list.
     deposits.address(first)?;
-    let count = args.args.count.unwrap_or(DEFAULT_COUNT);
+    let count = args.count.unwrap_or(DEFAULT_COUNT);
     let indices: Vec<u32> = (first..first.saturating_add(count)).filter(|it| *it <= end).collect();
     let rows = indices.iter().zip(derive_all(&deposits, &indices)?);
     let rows = rows.map(|(index, address)| (index, address, format!("{parent_path}/{index}")));

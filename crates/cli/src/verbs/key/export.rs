@@ -7,7 +7,7 @@ use std::path::Path;
 
 use quorate_client::ceremony;
 use quorate_core::identity::IdentityKey;
-use quorate_node_cli::config::ConfigFile;
+use quorate_node_cli::{backup::recovery, config::ConfigFile};
 use quorate_policy::governance::Matter;
 use quorate_proto::v1::OrderStatus;
 use quorate_signer_node::export::consent_file;
@@ -18,13 +18,12 @@ pub(in crate::verbs) use self::file::EncryptedExport;
 use self::file::{ExportFile, exportation, names};
 use crate::{
     args::{KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs},
-    backup::recovery,
     bounded,
     context::Context,
     disk::{write_new, write_public},
     fail::{Exit, Fail},
     output::Reply,
-    people,
+    people, terminal,
     verbs::{backup, order},
 };
 
@@ -43,9 +42,7 @@ pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Rep
 
 /// Writes one operator's consent, for one node and one order, to the node's consent directory.
 pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> Result<Reply, Fail> {
-    let config = ConfigFile::trusted(&args.config)
-        .and_then(|file| file.node())
-        .map_err(Fail::from_shared)?;
+    let config = ConfigFile::trusted(&args.config).and_then(|file| file.node())?;
     let cluster = bounded::read(&config.cluster, bounded::CONFIG_FILE)?;
     let cluster = quorate_policy::cluster::ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
     let node = cluster.node(config.index);
@@ -87,7 +84,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         return Ok(Reply::new(human, json!({"dry_run": true, "order": request, "file": path})));
     }
 
-    order::ask(args.yes, "export")?;
+    terminal::confirm(args.yes, "export")?;
     let seed = Zeroizing::new(key.to_bytes());
     let digest = matter.consent_digest(cluster.cluster_id.as_str(), node.as_bytes());
     let signature = IdentityKey::from_seed(seed).sign(&digest);

@@ -36,7 +36,7 @@ use crate::{
     bounded,
     context::Context,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Progress, Reply},
     verbs::cluster::fitness::warn_unless_fit,
 };
 
@@ -105,7 +105,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         }),
     };
 
-    let progress = context.output.spinner("dealing the key to its nodes");
+    let progress = Progress::spinner(context.output, "dealing the key to its nodes");
     let mut import = client.begin_import(request).await?;
     let setup = Setup {
         roster: roster.clone(),

@@ -1,25 +1,14 @@
-//! `quorate node clock`, and the formatting of clock faults in status output.
+//! Formats clock faults for status output.
 
-use quorate_node_cli::{args::ClockArgs, commands};
 use quorate_policy::time::format_utc;
 use quorate_proto::v1::ClockState;
 use serde_json::{Value, json};
 
-use crate::{
-    args::NodeClockArgs,
-    context::Context,
-    fail::Fail,
-    output::{self, Reply, printable},
-};
-
-pub(super) async fn run(context: &Context, args: &NodeClockArgs) -> Result<Reply, Fail> {
-    let args = ClockArgs { config: args.config.clone(), settle: args.settle, yes: args.yes };
-    output::from_shared(commands::clock(context.output.shared(), args, context.spinner()).await)
-}
+use crate::output::printable;
 
 /// Describes a service's clock fault, with its start and latest end.
 #[must_use]
-pub fn words(clock: &ClockState) -> String {
+pub(crate) fn words(clock: &ClockState) -> String {
     let mut text = printable(&clock.fault);
     if clock.since_ms > 0 {
         text.push_str(&format!(", since {}", format_utc(clock.since_ms)));
@@ -32,7 +21,7 @@ pub fn words(clock: &ClockState) -> String {
 
 /// The clock fault as JSON.
 #[must_use]
-pub fn object(clock: Option<&ClockState>) -> Value {
+pub(crate) fn object(clock: Option<&ClockState>) -> Value {
     clock.map_or(Value::Null, |clock| {
         json!({"fault": clock.fault, "since_ms": clock.since_ms, "until_ms": clock.until_ms})
     })

@@ -3,7 +3,7 @@
 
 use quorate_policy::records::Record;
 use quorate_proto::v1::{self, Records};
-use quorate_signer_node::{host, internal::RecordOutcome};
+use quorate_signer_node::host;
 use serde_json::json;
 
 use crate::{
@@ -13,15 +13,15 @@ use crate::{
     fail::{Exit, Fail},
     node_inbox::deliver_records,
     output::Reply,
-    people,
-    verbs::{order::ask, policy::records::read},
+    people, terminal,
+    verbs::policy::records::read,
 };
 
 pub(super) async fn order(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
     deliver(context, args, host::JUDGED).await
 }
 
-pub(crate) async fn order_despite_suspension(
+pub(super) async fn order_despite_suspension(
     context: &Context,
     args: &NodeRecordArgs,
 ) -> Result<Reply, Fail> {
@@ -42,7 +42,7 @@ pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<R
         context.output.must_see(&name);
     }
     context.output.must_see("This node will apply these records as if it had verified them itself. Compare them with those of another node, and have the `loosen` quorum confirm the hash of each policy version.");
-    ask(args.yes, "accept")?;
+    terminal::confirm(args.yes, "accept")?;
     deliver(context, args, host::VOUCHED).await
 }
 
@@ -79,15 +79,6 @@ async fn deliver(context: &Context, args: &NodeRecordArgs, ending: &str) -> Resu
     let reply = Reply::new(lines.join("\n"), json!({"records": lines, "outcomes": outcomes}));
     if answers.iter().any(|it| it.outcome.is_failure()) {
         return Ok(reply.exit(Exit::Denied));
-    }
-    let is_stop = |record| Record::try_from(record).is_ok_and(|record| record.is_stop());
-    let is_unconfirmed = !args.statements.is_empty()
-        && records.records.iter().any(is_stop)
-        && !answers.iter().any(|it| it.outcome == RecordOutcome::InForce);
-    if is_unconfirmed {
-        let warning = "WARNING: the node has the stop, but its older build does not say whether it is in force. \
-            A newly signed stop is; one that was used before may have ended, so sign a new one";
-        return Ok(reply.line(warning).exit(Exit::CheckFailed));
     }
     Ok(reply)
 }

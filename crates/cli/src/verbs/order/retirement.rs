@@ -28,7 +28,7 @@ pub(super) async fn warn(context: &Context, client: &Client, retirement: &Retire
 /// coordinator, but may still reach one.
 async fn policy(context: &Context, client: &Client) -> Option<Document> {
     let fetch = async {
-        if matches!(Source::current(), Source::ClusterFile) {
+        if matches!(context.source, Source::ClusterFile) {
             let client = context.dial("operator", COORDINATOR_TIMEOUT).await.ok()?;
             active_policy(&client).await.ok()
         } else {

@@ -123,7 +123,7 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     // consent.
     texts.extend(before.into_iter().map(RestrictionDocument::again));
 
-    let reply = session.order(&args.order, &texts).await?;
+    let reply = session.order(context, &args.order, &texts).await?;
     let (total, stay) = (found.addresses.len(), listed.difference(&found.addresses).count());
     let (file, name) = (args.file.display(), &args.name);
     let summary = format!("{file} has {total} addresses; {} are new on {name}", new.len());

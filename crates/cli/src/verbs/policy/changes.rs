@@ -1,5 +1,6 @@
 //! Formats a comparison of two policy documents for `policy edit` and `policy sign`.
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::{
         Document,
@@ -9,7 +10,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use crate::{clock::now_ms, fail::Fail};
+use crate::fail::Fail;
 
 /// One line per difference, then one per reason: a loosening can result from several differences
 /// together.

@@ -16,17 +16,13 @@ use serde_json::{Value, json};
 
 use super::{ceilings, document_errors, founders, networks, read};
 use crate::{
-    args::{PolicyLintArgs, books::PriceArgs},
+    args::lint::PolicyLintArgs,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
 };
 
-pub(in crate::verbs) async fn run(
-    context: &Context,
-    args: &PolicyLintArgs,
-    prices: &PriceArgs,
-) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
     let cluster = cluster_of(context, &document, &args.document)?;
 
@@ -43,7 +39,7 @@ pub(in crate::verbs) async fn run(
     found.extend(lint_limit_chains(&document));
     found.extend(lint_overlaps(&document));
     found.extend(lint_budgets(&document));
-    found.extend(ceilings::lint(&document, prices)?);
+    found.extend(ceilings::lint(&document, &args.prices)?);
     let (shared_keys, are_keys_compared) = networks::lint(context, &document).await;
     found.extend(shared_keys);
     found.sort_by_key(|one| std::cmp::Reverse(one.level));

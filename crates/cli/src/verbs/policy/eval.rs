@@ -2,6 +2,7 @@
 
 mod inputs;
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::PolicyHash,
     evaluate::{Explanation, Facts, Fraction, Missing, Reason, explain},
@@ -15,26 +16,20 @@ use quorate_policy::{
 use serde_json::{Value, json};
 
 use crate::{
-    args::{PolicyEvalArgs, eval::EvalSources},
+    args::PolicyEvalArgs,
     bounded,
-    clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
     people,
 };
 
-pub(in crate::verbs) async fn run(
-    context: &Context,
-    args: &PolicyEvalArgs,
-    sources: &EvalSources,
-) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEvalArgs) -> Result<Reply, Fail> {
     let (bytes, document) = super::read(&args.document)?;
     let intent = SignedIntent::decode(&bounded::read(&args.intent, bounded::TRANSACTION_FILE)?)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", args.intent.display())))?;
 
-    let (keys, restrictions) =
-        inputs::collect(context, (args, sources), &document, intent.intent()).await?;
+    let (keys, restrictions) = inputs::collect(context, args, &document, intent.intent()).await?;
     let records: Value = restrictions.iter().map(|it| it.record.to_string()).collect();
     let document = with_restrictions(document, restrictions);
 

@@ -14,7 +14,7 @@ use crate::{
     context::Context,
     disk,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Progress, Reply},
 };
 
 /// The timeout for one page. The coordinator verifies it and waits for every node to do the same.
@@ -43,7 +43,7 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
 pub(super) async fn import(context: &Context, args: &PolicyImportArgs) -> Result<Reply, Fail> {
     let records = read(&args.file)?;
     let client = context.dial("operator", PAGE_TIMEOUT).await?;
-    let _progress = context.output.spinner("importing the records");
+    let _progress = Progress::spinner(context.output, "importing the records");
     let info = client.import_records(records).await.map_err(|error| {
         let fail = Fail::from(error);
         match fail.exit {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_client::{Client, restrictions::Listed};
+use quorate_node_cli::{clock::now_ms, interrupt};
 use quorate_policy::{
     document::{
         Document,
@@ -17,12 +18,10 @@ use super::{active, answers, document_errors};
 use crate::{
     args::defence::OrderArgs,
     bounded,
-    clock::now_ms,
     context::Context,
     device_key::StatementKey,
     disk,
     fail::{Exit, Fail},
-    interrupt,
     offline::{COORDINATOR_TIMEOUT, Source},
     output::{Reply, printable, shell_word},
     people,
@@ -75,7 +74,7 @@ impl PolicySession {
     /// unavailable: a restriction refers only to the policy's id, which is the same in every
     /// version.
     pub(super) async fn for_order(context: &Context, order: &OrderArgs) -> Result<Self, Fail> {
-        if order.out.is_none() || matches!(Source::current(), Source::File(_)) {
+        if order.out.is_none() || matches!(context.source, Source::File(_)) {
             return Self::open(context).await;
         }
         let fail = match tokio::time::timeout(COORDINATOR_TIMEOUT, Self::open(context)).await {
@@ -134,11 +133,13 @@ impl PolicySession {
     /// Signs restrictions and submits them in turn, or writes them to files.
     pub(super) async fn order(
         &self,
+        context: &Context,
         order: &OrderArgs,
         texts: &[RestrictionDocument],
     ) -> Result<Reply, Fail> {
         let signer = order.guardian.as_ref().zip(order.key.as_deref());
-        let signer = signer.map(|(name, key)| StatementKey::open(key).map(|key| (name, key)));
+        let signer =
+            signer.map(|(name, key)| StatementKey::open(context, key).map(|key| (name, key)));
         let signer = signer.transpose()?;
         let sign = |text: &RestrictionDocument| {
             let Some((name, key)) = &signer else {
@@ -147,7 +148,7 @@ impl PolicySession {
             let cluster = self.client.cluster_id();
             let common = people::common(cluster, name.as_str(), order.credential.as_str())?;
             let consent = Statement::Policy(text.restriction.consent(common));
-            key.sign(&consent).map(Some)
+            key.sign(context, &consent).map(Some)
         };
 
         if let Some(out) = &order.out {
@@ -191,8 +192,6 @@ impl PolicySession {
 pub(super) struct Submissions {
     human: String,
     objects: Vec<Value>,
-    /// A threshold of nodes lack one. Only an older coordinator answers that with success.
-    is_short: bool,
 }
 
 impl Submissions {
@@ -211,8 +210,6 @@ impl Submissions {
         );
         let took = added.nodes.iter().filter(|node| node.failure.is_none());
         let (took, needed) = (took.count(), usize::from(client.cluster().threshold));
-        let members = added.nodes.len().max(members(client).await);
-        self.is_short |= members.saturating_sub(took) >= needed;
         if took < needed {
             self.human.push_str(&format!(
                 "only {took} of the {needed} nodes needed to replicate it have it, so the others may never receive it: order or import it again when they are back\n"
@@ -222,16 +219,8 @@ impl Submissions {
     }
 
     pub(super) fn reply(self) -> Reply {
-        let exit = if self.is_short { Exit::CheckFailed } else { Exit::Done };
-        Reply::new(self.human, json!({"restrictions": self.objects})).exit(exit)
+        Reply::new(self.human, json!({"restrictions": self.objects}))
     }
-}
-
-/// Returns the number of nodes that are not retired. An older coordinator lists only the connected
-/// ones in its answer to a restriction.
-async fn members(client: &Client) -> usize {
-    let info = client.cluster_info().await;
-    info.map_or_else(|_| client.cluster().nodes.len(), |info| info.nodes.len())
 }
 
 /// Writes the first restriction to `out`, the second to `out` with `-2` after its stem, and so on.

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::{cancellations, read, restriction::RestrictionDocument, review::Review};
 use crate::{
-    args::{PolicySignArgs, people::PolicySignFlags},
+    args::PolicySignArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
@@ -27,14 +27,10 @@ use crate::{
 /// The timeout for the coordinator. It is short because approvers also sign offline.
 pub(super) const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-async fn review_version(
-    context: &Context,
-    args: &PolicySignArgs,
-    flags: &PolicySignFlags,
-) -> Result<Review, Fail> {
+async fn review_version(context: &Context, args: &PolicySignArgs) -> Result<Review, Fail> {
     let (bytes, document) = read(&args.document)?;
     let hash = PolicyHash::of(&bytes);
-    let (previous, not_compared) = previous(context, &document, flags).await?;
+    let (previous, not_compared) = previous(context, &document, args).await?;
 
     let waiting = match previous {
         Some(_) => fetch_waiting(context).await,
@@ -50,7 +46,7 @@ async fn review_version(
 
     match pending {
         // With --previous the signer does not depend on the coordinator, whose word may be false.
-        Some(pending) if is_rival && review.loosens && flags.previous.is_none() => {
+        Some(pending) if is_rival && review.loosens && args.previous.is_none() => {
             return Err(cancellations::blocked_by(pending));
         }
         Some(pending) if !is_rival || review.loosens => review.warnings.push(format!(
@@ -68,11 +64,7 @@ async fn fetch_waiting(context: &Context) -> Option<Waiting> {
     tokio::time::timeout(FETCH_TIMEOUT, waiting).await.ok()?
 }
 
-async fn review(
-    context: &Context,
-    args: &PolicySignArgs,
-    flags: &PolicySignFlags,
-) -> Result<(Review, &'static str), Fail> {
+async fn review(context: &Context, args: &PolicySignArgs) -> Result<(Review, &'static str), Fail> {
     let bytes = bounded::read(&args.document, bounded::POLICY_FILE)?;
     if RecordKind::of(&bytes).is_some() {
         let record = AddressRecord::parse(&bytes).map_err(Fail::invalid)?;
@@ -83,28 +75,25 @@ async fn review(
     }
     let review = match RestrictionDocument::read(&args.document)? {
         Some(text) => Review::of_restriction(&text),
-        None => review_version(context, args, flags).await?,
+        None => review_version(context, args).await?,
     };
     Ok((review, "policy activate"))
 }
 
-pub(in crate::verbs) async fn run(
-    context: &Context,
-    args: &PolicySignArgs,
-    flags: &PolicySignFlags,
-) -> Result<Reply, Fail> {
-    let (review, install_command) = review(context, args, flags).await?;
+pub(in crate::verbs) async fn run(context: &Context, args: &PolicySignArgs) -> Result<Reply, Fail> {
+    let (review, install_command) = review(context, args).await?;
     review.show(context);
 
     // With --ssh-signature, the signing has already happened.
-    let asks = !flags.yes && args.person.ssh_signature.is_none() && terminal::is_attended();
+    context.announce_signer();
+    let asks = !args.yes && args.person.ssh_signature.is_none() && terminal::is_attended();
     if asks && terminal::ask("Type `sign` to sign it: ").await?.as_deref() != Some("sign") {
         return Err(Fail::new(Exit::Interrupted, "nothing was signed"));
     }
 
     let (cluster, person) = (review.cluster.as_str(), &args.person);
     let fresh = || Ok(review.consent(people::common(cluster, &person.person, &person.credential)?));
-    let reply = match people::sign(person, fresh, |statement| review.check(statement))? {
+    let reply = match people::sign(context, person, fresh, |statement| review.check(statement))? {
         Signing::Done(signed) => {
             let out = args.out.clone().unwrap_or_else(|| {
                 args.document.with_extension(format!("{}.statement", person.person))
@@ -133,9 +122,9 @@ pub(in crate::verbs) async fn run(
 async fn previous(
     context: &Context,
     document: &Document,
-    flags: &PolicySignFlags,
+    args: &PolicySignArgs,
 ) -> Result<(Option<Document>, Option<String>), Fail> {
-    if let Some(path) = &flags.previous {
+    if let Some(path) = &args.previous {
         let (bytes, previous) = read(path)?;
         if document.prev_hash() != Some(&PolicyHash::of(&bytes)) {
             let message = format!("{} is not the document that prev_hash names", path.display());

@@ -38,7 +38,9 @@ pub(in crate::verbs) async fn run(
         TightenCommand::Limit(WithState { args, .. }) => {
             let session = PolicySession::for_order(context, &args.order).await?;
             let measure = limit(args, resolve_max(context, args, &session.policy)?);
-            return session.order(&args.order, &[session.write(&args.order, &measure)?]).await;
+            return session
+                .order(context, &args.order, &[session.write(&args.order, &measure)?])
+                .await;
         }
         TightenCommand::Delay(WithState { args, .. }) => {
             let wallets = key("wallet", &args.wallet).unwrap_or_default();
@@ -56,7 +58,7 @@ pub(in crate::verbs) async fn run(
     };
 
     let session = PolicySession::for_order(context, order).await?;
-    session.order(order, &[session.write(order, &measure)?]).await
+    session.order(context, order, &[session.write(order, &measure)?]).await
 }
 
 /// Formats `name = ["a", "b"]`, or `None` for an empty list. No name, address, asset or kind needs

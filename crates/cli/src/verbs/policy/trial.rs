@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     document::Document,
     internal::trial::{Case, Cases, Failure, Outcome, Payment, Trial, TrialVerdict},
@@ -13,7 +14,6 @@ use super::{document_errors, eval, read_draft};
 use crate::{
     args::policy_trial::{PolicyTestArgs, PolicyTryArgs},
     bounded,
-    clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,

@@ -10,17 +10,13 @@ use quorate_policy::{
     id::{CredentialId, PrincipalId},
     internal::{
         check_senders_kept, check_tightening, deposit::max_change_index_of, governor_mismatches,
-        spending_control_in,
     },
     records::RecordId,
 };
-use quorate_proto::{
-    internal::SPENDING_CONTROLS,
-    v1::{ClusterInfo, Suspended},
-};
+use quorate_proto::v1::{ClusterInfo, Suspended};
 
 use super::{check, founders, networks, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
-use crate::{context::Context, verbs::older_hosts};
+use crate::context::Context;
 
 const QUOTA_HOLDERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
 
@@ -41,15 +37,6 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all.extend(old.and_then(|old| check_tightening(old, new).err()).map(|it| it.to_string()));
     all.extend(old.and_then(|old| new.check_schema_kept(old).err()).map(|it| it.to_string()));
     all.extend(old.and_then(|old| check_senders_kept(old, new).err()).map(|it| it.to_string()));
-
-    if let Some(key) = spending_control_in(new)
-        && old.and_then(spending_control_in).is_none()
-    {
-        all.extend(unable_to_read(key, cluster_info(context).await.as_ref()));
-        all.extend(new.prev_hash().is_some().then(|| {
-            format!("older backends, relayers and watchers cannot parse a policy with {key}; upgrade them before you sign")
-        }));
-    }
 
     all.extend(large_change_bounds(old, new));
     all.extend(
@@ -129,24 +116,6 @@ fn large_change_bounds(old: Option<&Document>, new: &Document) -> Vec<String> {
     new.wallets().keys().filter_map(warning).collect()
 }
 
-/// Names the hosts that cannot read a policy with this key, or may be unable to.
-fn unable_to_read(key: &str, cluster: Option<&ClusterInfo>) -> Vec<String> {
-    let remedy = "run `quorate cluster upgrade-check` before you sign";
-    let Some(cluster) = cluster else {
-        return vec![format!("cannot check that all hosts can read a policy with {key}; {remedy}")];
-    };
-
-    let older = older_hosts::below(SPENDING_CONTROLS, cluster, |_| true).into_iter();
-    let older = older.map(|host| {
-        format!("the build of {host} cannot read a policy with {key}; upgrade it before you sign")
-    });
-    let unknown = cluster.nodes.iter().filter(|node| node.highest_version == 0);
-    let unknown = unknown.map(|node| {
-        format!("cannot check that node {} can read a policy with {key}; {remedy}", node.index)
-    });
-    older.chain(unknown).collect()
-}
-
 /// Warns the signers of a first policy about nodes that may never have started. A store is dated at
 /// its first start, and one that is newer than the first signature counts as having missed
 /// spending.
@@ -207,32 +176,4 @@ fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
     named().unwrap_or_else(|| {
         format!("a suspended key of unknown owner becomes valid again; find out whose before you sign: record {record}")
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_proto::{v1::NodeInfo, versions::SOFTWARE};
-
-    use super::*;
-
-    #[test]
-    fn signers_are_told_which_hosts_cannot_read_a_new_key() {
-        let warnings = |software: &str, versions: [u32; 2]| {
-            let node = |(index, highest_version)| NodeInfo {
-                index,
-                highest_version,
-                ..NodeInfo::default()
-            };
-            let nodes = (1..).zip(versions).map(node).collect();
-            let cluster =
-                ClusterInfo { software: software.to_owned(), nodes, ..ClusterInfo::default() };
-            unable_to_read("max_change_index", Some(&cluster)).join("\n")
-        };
-
-        assert_eq!(warnings(SOFTWARE, [15, 15]), "");
-        assert!(warnings(SOFTWARE, [15, 14]).starts_with("the build of node 2 cannot read"));
-        assert!(warnings(SOFTWARE, [0, 15]).starts_with("cannot check that node 1 can read"));
-        assert!(warnings("quorate/0.1.6+frames.14", [15, 15]).contains("the coordinator cannot"));
-        assert_eq!(unable_to_read("max_change_index", None).len(), 1);
-    }
 }

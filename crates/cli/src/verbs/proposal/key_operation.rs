@@ -7,7 +7,7 @@ use quorate_proto::v1::WaitingItem;
 
 use crate::{
     args::{
-        OrderArgs, OrderCommand, OrderIdArgs, OrderSignArgs,
+        OrderArgs,
         proposal::{ProposalSendArgs, ProposalSignArgs},
     },
     context::Context,
@@ -91,10 +91,7 @@ pub(super) async fn sign(
         ([] | [_], Some(file)) => {
             order::sign_file(context, &order, ids.first().map(String::as_str), file).await
         }
-        ([id], None) => {
-            let id = OrderIdArgs { id: id.clone() };
-            order::run(context, OrderCommand::Sign(OrderSignArgs { id, order })).await
-        }
+        ([id], None) => order::sign(context, &order, id).await,
         _ => Err(Fail::new(Exit::Usage, "a key operation is signed by itself, and needs its id")
             .hint("pass exactly one id from `quorate proposal list`")),
     }

@@ -1,12 +1,12 @@
 //! The reply to signatures that were sent: what is installed, and who must still sign the rest.
 
 use quorate_client::Error;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::statement::Statement;
 use quorate_proto::v1::{NodePolicy, ProposalOutcome, WaitingItem};
 use serde_json::{Value, json};
 
 use crate::{
-    clock::now_ms,
     fail::{Exit, Fail},
     output::{Reply, printable},
     verbs::{

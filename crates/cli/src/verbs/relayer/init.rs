@@ -295,10 +295,7 @@ impl ServiceDir {
             Some(_) => "start the service",
             None => "`quorate cluster run` starts the service; without that, run",
         };
-        let subcommand = match role {
-            ServiceRole::Watcher => "watcher run".to_owned(),
-            _ => format!("relayer {}", role.subcommand()),
-        };
+        let subcommand = role.command().join(" ");
         lines.push(format!(
             "Once that change is in force, {start}\n  quorate {subcommand} --config {}",
             shell_word(&config)

@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::FromArgMatches as _;
-use quorate_node_cli::{config::ConfigFile, service, user::User};
+use quorate_node_cli::{args::RunArgs, config::ConfigFile, service, user::User};
 use quorate_policy::time::Period;
 use quorate_proto::settings::{Problem, Reader};
 use quorate_service::systemd::{self, Supervision};
@@ -15,12 +15,11 @@ use toml_edit::Array;
 
 use crate::{
     args::{
-        ServiceRunArgs,
         relayer::RelayerInitArgs,
         tree::{CommandLine, strict_command},
     },
     fail::Fail,
-    output::{self, Output, Reply},
+    output::{Output, Reply},
     verbs,
 };
 
@@ -75,7 +74,7 @@ impl SweeperConfig {
 
     fn load(path: &Path) -> Result<Self, Fail> {
         let config = ConfigFile::trusted(path).and_then(|file| file.strict(Self::parse));
-        config.map_err(|fail| Fail::from_shared(fail).hint("correct the file"))
+        config.map_err(|fail| Fail::from(fail).hint("correct the file"))
     }
 
     fn parse(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
@@ -156,20 +155,20 @@ fn flag(name: &str, value: impl AsRef<OsStr>) -> OsString {
     flag
 }
 
-pub(super) async fn run(output: Output, args: &ServiceRunArgs) -> Result<Reply, Fail> {
+pub(super) async fn run(output: Output, args: &RunArgs) -> Result<Reply, Fail> {
     let config = SweeperConfig::load(&args.config)?;
     let line = config.command_line(&args.config, config.service_flags())?;
-    let sweeping = verbs::start(line, output);
+    let sweeping = verbs::start(line, None, output);
 
     let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
-    let stop = stop.map_err(Fail::from_shared)?;
+    let stop = stop?;
     let _supervision = Supervision::begin();
     systemd::ready(|| async { true });
 
     // A pass may be cut short: its idempotency keys let the next one repeat it.
     tokio::select! {
         ended = sweeping => ended,
-        () = stop => output::from_shared(Ok(service::stopped())),
+        () = stop => Ok(service::stopped()),
     }
 }
 
@@ -177,5 +176,5 @@ pub(super) async fn run(output: Output, args: &ServiceRunArgs) -> Result<Reply, 
 pub(super) async fn check(output: Output, path: &Path) -> Result<Reply, Fail> {
     let config = SweeperConfig::load(path)?;
     let line = config.command_line(path, vec!["--dry-run".into()])?;
-    verbs::start(line, output).await
+    verbs::start(line, None, output).await
 }

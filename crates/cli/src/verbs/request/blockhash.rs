@@ -12,6 +12,7 @@ use crate::{
     context::Context,
     device_key,
     fail::{Exit, Fail},
+    output::Progress,
 };
 
 /// The timeout for the program that prints a blockhash.
@@ -26,7 +27,7 @@ pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply
     let client = context.connect("client").await?;
     let id = parse_id(&args.request.id)?;
     let blockhash = address("blockhash", &args.blockhash)?;
-    let (initiator, key) = initiator(&args.initiator)?;
+    let (initiator, key) = initiator(context, &args.initiator)?;
     client.put_blockhash(id, blockhash, initiator, &*key).await?;
     // The blockhash was the last thing missing.
     super::wait(context, &client, id, SIGNING_SECONDS, None).await
@@ -41,8 +42,8 @@ pub(super) async fn wait(
     seconds: u64,
     (program, who): (&Path, &InitiatorArgs),
 ) -> Result<Reply, Fail> {
-    let (initiator, key) = initiator(who)?;
-    let progress = context.output.spinner("waiting");
+    let (initiator, key) = initiator(context, who)?;
+    let progress = Progress::spinner(context.output, "waiting");
     let on_status = |status: &Status| progress.message(&super::progress_line(status));
     let completion = Completion { initiator, key: &*key, recent: || recent(program) };
     let patience = Duration::from_secs(seconds);
@@ -54,12 +55,16 @@ pub(super) async fn wait(
     Ok(released(&end))
 }
 
-fn initiator(args: &InitiatorArgs) -> Result<(&str, Box<dyn InitiatorKey>), Fail> {
+fn initiator<'a>(
+    context: &Context,
+    args: &'a InitiatorArgs,
+) -> Result<(&'a str, Box<dyn InitiatorKey>), Fail> {
     let missing = |what: &str| Fail::new(Exit::Usage, format_args!("{what} is missing"));
     let name = args.initiator.as_deref();
     let name = name.ok_or_else(|| missing("--initiator"))?;
     let seed = args.initiator_key.as_deref();
     let seed = seed.ok_or_else(|| missing("--initiator-key"))?;
+    context.announce_signer();
     Ok((name, device_key::initiator(seed)?))
 }
 

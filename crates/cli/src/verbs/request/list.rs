@@ -1,6 +1,7 @@
 //! `quorate request list`.
 
 use quorate_client::{Status, list::Query};
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     internal::parse_instant,
     time::{Period, parse_utc},
@@ -9,8 +10,7 @@ use serde_json::json;
 
 use super::object;
 use crate::{
-    args::RequestListArgs, clock::now_ms, context::Context, fail::Fail, output::Reply,
-    payload::transfer_of,
+    args::RequestListArgs, context::Context, fail::Fail, output::Reply, payload::transfer_of,
 };
 
 /// The maximum number of requests in one reply, which is held in memory until it is printed.

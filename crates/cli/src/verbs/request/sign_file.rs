@@ -14,7 +14,7 @@ use crate::{
     context::Context,
     disk,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Progress, Reply},
     sshsig::{SshSignedData, hash_file},
 };
 
@@ -50,7 +50,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &SignFileArgs) -> Res
     let end = match args.wait {
         Some(seconds) => {
             context.output.note(&format!("waiting for request {id}"));
-            let progress = context.output.spinner("waiting");
+            let progress = Progress::spinner(context.output, "waiting");
             let on_status = |status: &Status| progress.message(&progress_line(status));
             client.wait_with(id, Duration::from_secs(seconds), on_status).await
         }

@@ -9,7 +9,7 @@ use super::{active_policy, current, described, failed, parse_id, prepared, wait}
 use crate::{args::SubmitArgs, bounded, context::Context, disk, fail::Fail, output::Reply};
 
 /// `quorate request submit`. Repeating the command follows the request of the first run.
-pub(super) async fn run(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let mut prepared = prepared(context, &client, args).await?;
     let replaced = checked_replacement(context, &client, &prepared, args).await?;

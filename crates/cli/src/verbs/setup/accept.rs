@@ -9,6 +9,7 @@ mod profiles;
 
 use std::path::{Path, PathBuf};
 
+use quorate_node_cli::interrupt;
 use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     credential::CredentialKey,
@@ -27,7 +28,7 @@ use crate::{
         read_cluster,
     },
     fail::{Exit, Fail},
-    init, interrupt,
+    init,
     output::{Output, Reply, shell_word},
     verbs::cert::renew::for_another_key,
 };

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry},
     credential::CredentialKey,
@@ -17,7 +18,6 @@ use serde_json::{Value, json};
 
 use crate::{
     args::setup::SetupAssembleArgs,
-    clock::now_ms,
     disk,
     enrollment::{
         HostRequests, MAX_REQUESTS, Party, Request, ServiceKey, check_entries, read_cluster,

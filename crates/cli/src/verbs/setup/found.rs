@@ -5,13 +5,13 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::cluster::NodeEntry;
 use quorate_proto::channel::pki::Validity;
 
 use super::assemble::{Quorums, founding_cluster};
 use crate::{
-    args::{NodeEnrollArgs, install::NodeEnrollFlags, setup::SetupFoundArgs},
-    clock::now_ms,
+    args::{NodeEnrollArgs, setup::SetupFoundArgs},
     enrollment::{
         Bundle, FoundingFile, HostRequests, Party, Request, read_cluster, read_text,
         revocation_lists,
@@ -66,7 +66,6 @@ pub(in crate::verbs) fn enroll(
     mut place: ClusterDir,
     path: &Path,
     args: &NodeEnrollArgs,
-    flags: &NodeEnrollFlags,
 ) -> Result<Reply, Fail> {
     let host = HostRequests::read(path)?;
     // The request code covers one request, so another party could be the carrier's.
@@ -78,12 +77,12 @@ pub(in crate::verbs) fn enroll(
             "create the node with `quorate setup host --join`; sign other parties with `quorate cert sign`",
         ));
     };
-    sign::check_request(path, request, flags.code, &place.cluster)?;
+    sign::check_request(path, request, args.code, &place.cluster)?;
 
     let _alone = sign::lock_unchanged(&place)?;
     let issued_path = place.layout().root().join(ISSUED);
     let issued = FoundingFile::read_if_present(&issued_path)?;
-    let given_key = flags.recovery_key.as_deref().map(recipient).transpose()?;
+    let given_key = args.recovery_key.as_deref().map(recipient).transpose()?;
     let Some(recovery_key) = given_key.or_else(|| Some(issued.as_ref()?.recovery_key)) else {
         return Err(Fail::new(Exit::Usage, "the CA has no founding file, and so no recovery key")
             .hint(format_args!(

@@ -6,14 +6,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_node_cli::commands::init::StoreKind;
+use quorate_node_cli::{clock::now_ms, commands::init::StoreKind};
 use quorate_policy::id::PrincipalId;
 use serde_json::{Value, json};
 
 use super::keys;
 use crate::{
     args::setup::{PartyArgs, SetupCoordinatorArgs, SetupHostArgs, SetupPersonArgs},
-    clock::now_ms,
     enrollment::{HostDir, HostRequests, Request, read_text},
     fail::{Exit, Fail},
     output::Reply,

@@ -7,14 +7,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_node_cli::commands::init::{StoreKind, make_store};
+use quorate_node_cli::{
+    clock::now_ms,
+    commands::init::{StoreKind, make_store},
+};
 use quorate_policy::credential::CredentialKey;
 use quorate_proto::channel::{identity::Role, pki::Validity};
 use serde_json::json;
 
 use crate::{
     args::setup::{PartyArgs, SetupCaArgs, SetupCoordinatorArgs, SetupPersonArgs},
-    clock::now_ms,
     disk,
     enrollment::{self, HostDir, Party, Request, TlsKey},
     fail::Fail,
@@ -55,7 +57,7 @@ pub(super) fn node(args: &PartyArgs, kind: StoreKind) -> Result<Reply, Fail> {
     // this directory that is started later is treated as new and cannot reset a spending limit.
     let joins = matches!(kind, StoreKind::Joining(_));
     let mut reply = create_party(args, || {
-        let keys = make_store(&args.dir, &args.cluster_id, kind).map_err(Fail::from_shared)?;
+        let keys = make_store(&args.dir, &args.cluster_id, kind)?;
         Ok(Party::Node { identity: keys.identity, exchange: keys.exchange, joins })
     })?;
     if let Some(advice) = kind.advice().strip_prefix('\n') {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{Client, Error, Fix, internal};
+use quorate_client::{Client, Error, internal};
 use quorate_policy::time::format_utc;
 use quorate_proto::internal::books::{WalletTotal, WalletTotalsQuery};
 use serde_json::json;
@@ -26,11 +26,7 @@ pub(super) async fn wallet_totals(
 pub(super) async fn run(context: &Context, wallet: &str) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let balances = client.balances(wallet).await?;
-    let totals = match wallet_totals(&client, wallet).await {
-        // An older coordinator keeps no books.
-        Err(Error::Fix(Fix::Malformed { .. })) => Vec::new(),
-        totals => totals?,
-    };
+    let totals = wallet_totals(&client, wallet).await?;
 
     let lines = balances.iter().map(|it| {
         let (amount, at) = (&it.amount_text, format_utc(it.reported_ms));

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Client;
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     document::Document,
@@ -21,7 +22,6 @@ use quorate_proto::v1;
 
 use super::results::PayoutRow;
 use crate::{
-    clock::now_ms,
     fail::{Exit, Fail},
     payouts::Payout,
     verbs::address,

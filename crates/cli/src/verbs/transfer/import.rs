@@ -10,6 +10,7 @@ use quorate_client::{
     internal::{awaits_repetition, without_node_pins},
     transfer::{CLOSING_UNVERIFIED, TransferQuery},
 };
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{
     chain::Address, document::Document, initiator::InitiatorKey, internal::recipients::Payee,
 };
@@ -27,7 +28,6 @@ use super::{
 use crate::{
     args::transfer::TransferImportArgs,
     bounded,
-    clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
     lifetime::Lifetime,
@@ -70,7 +70,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
 
     let mut rows = Vec::from_iter(file.payouts.into_iter().map(PayoutRow::new));
     let length = u64::try_from(rows.len()).unwrap_or(u64::MAX);
-    let (bar, resends) = (|text| context.output.bar(length, text), args.resend_unpaid);
+    let (bar, resends) = (|text| Progress::bar(context.output, length, text), args.resend_unpaid);
     let find = |row| find_transfer(client.clone(), row, resends);
     for_each_row(&mut rows, bar("checking"), find).await?;
     refuse_conflicts(&rows)?;
@@ -100,8 +100,8 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     };
     let mut outcome = Ok(());
     if rows.iter().any(|row| row.is_unsent() || relearnt(row).is_some()) {
-        confirm(args).await?;
-        let key: Arc<dyn InitiatorKey> = open_initiator(&args.options.initiator)?.1.into();
+        confirm(context, args).await?;
+        let key: Arc<dyn InitiatorKey> = open_initiator(context, &args.options.initiator)?.1.into();
         // An unusable results file must stop the payout before it starts.
         save(&rows)?;
         let submit = |row| submit(client.clone(), Arc::clone(&key), row);
@@ -281,7 +281,7 @@ async fn submit(
     Ok(row)
 }
 
-async fn confirm(args: &TransferImportArgs) -> Result<(), Fail> {
+async fn confirm(context: &Context, args: &TransferImportArgs) -> Result<(), Fail> {
     if args.yes {
         return Ok(());
     }
@@ -289,6 +289,7 @@ async fn confirm(args: &TransferImportArgs) -> Result<(), Fail> {
         return Err(Fail::new(Exit::Usage, "confirmation required, but there is no terminal")
             .hint("run it on a terminal, or add --yes"));
     }
+    context.announce_signer();
     match terminal::ask("Type `send` to send the new payments: ").await?.as_deref() {
         Some("send") => Ok(()),
         _ => Err(Fail::new(Exit::Interrupted, "nothing was sent")),

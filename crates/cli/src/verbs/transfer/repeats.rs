@@ -34,7 +34,7 @@ pub(super) fn refuse_repeats(
     now_ms: u64,
 ) -> Result<(), Fail> {
     let own = BTreeSet::from_iter(rows.iter().filter_map(|row| Some(row.status.as_ref()?.id)));
-    // An older coordinator calls a transfer void before the nodes have confirmed that.
+    // Early releases stored a transfer as void before the nodes had confirmed that.
     let may_pay = |it: &TransferStatus| {
         !matches!(it.state, TransferState::Void | TransferState::Failed)
             || it.vouched_by == "coordinator"

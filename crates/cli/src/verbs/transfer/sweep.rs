@@ -49,7 +49,7 @@ struct Sweeper<'a> {
 
 pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<Reply, Fail> {
     let thresholds = read_thresholds(&args.over)?;
-    let (id, key) = open_initiator(&args.initiator)?;
+    let (id, key) = open_initiator(context, &args.initiator)?;
     let initiator = Arc::new(Initiator { id, key });
     let sweeper = Sweeper { context, args, thresholds, initiator };
 
@@ -58,7 +58,7 @@ pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<R
 
     // A pass can stop anywhere, because the next one finds its transfers by their idempotency
     // keys.
-    let signals = StopSignals::for_service().map_err(Fail::from_shared)?;
+    let signals = StopSignals::for_service()?;
     let signal = tokio::select! {
         signal = signals.wait() => signal,
         never = sweeper.repeat_passes(interval) => match never {},
@@ -72,7 +72,7 @@ impl Sweeper<'_> {
         loop {
             let result = self.run_pass().await;
             let pause = if result.is_ok() { interval } else { interval.min(RETRY_PAUSE) };
-            let _exit_code = self.context.output.finish(result);
+            let _exit_code = self.context.output.finish(result.map_err(Into::into));
             tokio::time::sleep(pause).await;
         }
     }

@@ -73,7 +73,7 @@ fn start(
     dir: &Path,
 ) -> Result<Process, Fail> {
     let (config, log) = (dir.join(role.config_file()), dir.join("log"));
-    let process = Process::spawn(executable, ["relayer", role.subcommand()], &config, &log, false)?;
+    let process = Process::spawn(executable, role.command(), &config, &log, false)?;
     output.say(&format!("started a {}; its log is {}", role.as_str(), log.display()));
     Ok(process)
 }

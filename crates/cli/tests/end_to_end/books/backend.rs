@@ -88,7 +88,10 @@ pub(super) struct WebhookReceiver {
 
 impl WebhookReceiver {
     pub(super) async fn start(watcher: &Watched) -> Self {
-        ok(&quorate(watcher.process.dir(), &["sink", "keygen", "--out", "backend.key", "--json"]));
+        ok(&quorate(
+            watcher.process.dir(),
+            &["audit", "sink", "keygen", "--out", "backend.key", "--json"],
+        ));
         let stub = HttpStub::bind().await;
         let sink = format!(
             "[sink.backend]\nkind = \"webhook\"\nformat = \"payments\"\nurl = \"http://{}\"\n\

@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Instant};
 
-use cli::internal::{ChainCluster, find_anvil};
+use cli::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Transfer, TransferState, TransferStatus};
 use quorate_testkit::{size::quick_or_full, skip, wait::Deadline};

@@ -1,7 +1,6 @@
 //! Everyday changes, `policy lint` and `policy explain` on policies with budgets, alternative
 //! quorums, groups of initiators and delays from approval.
 
-use quorate_policy::internal::spending_control_in;
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 
@@ -36,12 +35,12 @@ fn with_groups(extra: &str) -> String {
 fn a_delay_from_approval_is_written_only_when_asked_for() {
     let draft = DraftFile::new(&policy(SECTIONS));
     draft.change(&add_wallet("a", 1));
-    assert_eq!(spending_control_in(&draft.document()), None);
+    assert!(!draft.text().contains("delay_from") && draft.text().contains("schema = 1"));
 
     let add = format!("{} --delay-from approval", add_wallet("b", 2));
     draft.refuses(&format!("{add} --delay 0s"), 2, "needs a delay");
-    let reply = draft.change(&add);
-    assert!(reply["warnings"].to_string().contains("cannot check that all hosts"), "{reply}");
+    draft.change(&add);
+    assert!(draft.text().contains("schema = 3"));
 
     draft.change(&add_wallet("c", 3));
     assert_eq!(draft.text().matches("delay_from = \"approval\"").count(), 1);

@@ -37,7 +37,7 @@ fn add_wallet(name: &str, path: u8, chain: &str, symbol: &str) -> String {
 
 fn add_token(address: &str) -> String {
     format!(
-        "asset add USDC --wallet shop --token {address} --decimals 6 --daily-limit 9~USDC --approve-above 1~USDC"
+        "wallet asset add USDC --wallet shop --token {address} --decimals 6 --daily-limit 9~USDC --approve-above 1~USDC"
     )
 }
 
@@ -99,7 +99,7 @@ fn a_new_wallet_names_the_coin_of_its_chain() {
     // A policy that already has amounts in the unnamed coin keeps them.
     draft.change(&add_wallet("c", 3, "ethereum:8453", "coins"));
     draft.refuses(&add_wallet("d", 4, "ethereum:8453", "ETH"), 3, "20 coins");
-    draft.refuses("limit set 5~ETH --wallet c", 3, "20 coins");
+    draft.refuses("wallet limit set 5~ETH --wallet c", 3, "20 coins");
 }
 
 #[test]
@@ -109,8 +109,12 @@ fn an_address_in_one_case_is_accepted_and_a_wrong_checksum_is_not() {
     draft.refuses(&add_token(&mistyped), 2, "EIP-55");
     draft.change(&add_token(&lower));
     assert!(draft.text().contains(TOKEN) && !draft.text().contains(&lower));
-    draft.refuses(&format!("limit set 5 --wallet shop --asset erc20:{mistyped}"), 2, "EIP-55");
-    draft.change(&format!("limit set 5 --wallet shop --asset erc20:{lower}"));
+    draft.refuses(
+        &format!("wallet limit set 5 --wallet shop --asset erc20:{mistyped}"),
+        2,
+        "EIP-55",
+    );
+    draft.change(&format!("wallet limit set 5 --wallet shop --asset erc20:{lower}"));
     for flag in ["--contract", "--token"] {
         let import = |address| {
             let line = ["quorate", "policy", "import-abi", "a", "--wallet", "w", flag, address];
@@ -211,7 +215,7 @@ fn rules_for_gas_and_sweeps_are_not_taken_for_payments() {
         assert_eq!(token.initiators, draft.rule("shop-payouts").matches.initiators);
         assert!(token.assets.is_some_and(|assets| !assets.contains(&Asset::Native)));
 
-        draft.change("limit set 3~ETH --wallet shop --per-payment");
+        draft.change("wallet limit set 3~ETH --wallet shop --per-payment");
         assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, 3 * ETH]);
         assert_eq!(maxima(&draft.rule("shop-relayer-gas")), [ETH / 50, 9 * ETH]);
         assert_eq!(maxima(&draft.rule("sweeps")), [7]);
@@ -226,7 +230,7 @@ fn a_limit_on_each_payment_reaches_the_rules_for_payments() {
     let limit = "{ scope = 'tx', asset = 'native', max = '5 ETH' }";
     add_machine(&draft, ("cold", 10), &format!("['{TOKEN}']"), limit);
     for (amount, max, cold) in [("0.01", ETH / 100, ETH / 100), ("3", 3 * ETH, ETH / 100)] {
-        draft.change(&format!("limit set {amount}~ETH --wallet shop --per-payment"));
+        draft.change(&format!("wallet limit set {amount}~ETH --wallet shop --per-payment"));
         assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, max]);
         assert_eq!(maxima(&draft.rule("sweeper")), [ETH / 50, 9 * ETH]);
         assert_eq!(maxima(&draft.rule("cold")), [cold]);
@@ -236,7 +240,7 @@ fn a_limit_on_each_payment_reaches_the_rules_for_payments() {
     let draft = exchange();
     draft.write("draft.toml", &draft.text().replace("\"any\"", &format!("['{TOKEN}']")));
     add_sweeper(&draft, &format!("['{TOKEN}']"));
-    draft.refuses("limit set 3~ETH --wallet shop --per-payment", 8, "--rule");
+    draft.refuses("wallet limit set 3~ETH --wallet shop --per-payment", 8, "--rule");
 }
 
 #[test]
@@ -245,14 +249,14 @@ fn gas_and_sweeps_follow_the_daily_limit() {
     draft.change(&init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}")));
     add_sweeper(&draft, &format!("['{TOKEN}']"));
     for daily in [12, 4] {
-        draft.change(&format!("limit set {daily}~ETH --wallet shop"));
+        draft.change(&format!("wallet limit set {daily}~ETH --wallet shop"));
         for rule in ["shop-relayer-gas", "sweeper"] {
             assert_eq!(maxima(&draft.rule(rule)), [ETH / 50, daily * ETH], "{rule}");
         }
     }
-    let raised = draft.change("limit set 6~ETH --wallet shop --rule shop-payouts");
+    let raised = draft.change("wallet limit set 6~ETH --wallet shop --rule shop-payouts");
     assert_eq!(raised["notes"].to_string().matches("has a lower limit").count(), 2, "{raised}");
-    draft.change("limit set 7~ETH --wallet shop");
+    draft.change("wallet limit set 7~ETH --wallet shop");
     assert_eq!(maxima(&draft.rule("sweeper")), [ETH / 50, 4 * ETH]);
 }
 
@@ -343,7 +347,7 @@ fn a_token_for_any_recipient_comes_with_its_risk() {
 #[test]
 fn a_machine_key_comes_with_advice_for_other_services() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let said = quorate(dir.path(), &["person", "keygen", "relayer", "--machine"]).stdout;
+    let said = quorate(dir.path(), &["approver", "keygen", "relayer", "--machine"]).stdout;
     let said = String::from_utf8_lossy(&said);
     assert!(said.contains("only for a backend") && said.contains("quorate relayer init"), "{said}");
 }

@@ -192,7 +192,7 @@ fn a_party_accepts_only_the_agreed_cluster_with_its_own_entry() {
     {
         it.refused(&alter("n1", from, to), 10, "different files");
     }
-    let intruder = it.text("person keygen eve", "public_key");
+    let intruder = it.text("approver keygen eve", "public_key");
     let identity = it.field("n1.request", "identity");
     it.refused(&alter("n1", &identity, &intruder), 10, "does not list this node's keys");
     it.refused(&alter("n1", &it.field("bob.request", "key"), &identity), 10, "same key as node 1");
@@ -227,7 +227,7 @@ fn a_party_accepts_only_the_agreed_cluster_with_its_own_entry() {
     it.ok("check-config n1/node.toml");
 
     // The store that `setup node` made takes another seal.
-    it.ok("person keygen spare --out n1/spare.key");
+    it.ok("approver keygen spare --out n1/spare.key");
     let seal = "[seal.spare]\nkind = \"key-file\"\npath = \"spare.key\"\n";
     it.write("n1/node.toml", &(it.read("n1/node.toml") + seal));
     it.ok("node seal add spare --config n1/node.toml");
@@ -266,7 +266,7 @@ fn later_nodes_renewals_and_pin_changes_use_requests() {
     it.ok("check-config n4/node.toml");
     it.refused(&format!("{enroll} n4.request"), 3, "node 4 already has these keys");
     assert!(update("n1")["changes"].to_string().contains("ADDED        node 4"));
-    let intruder = it.text("person keygen eve", "public_key");
+    let intruder = it.text("approver keygen eve", "public_key");
     for (owner, key, what) in [("n2", "identity", "an existing node"), ("bob", "key", "governors")]
     {
         let honest = it.field(&format!("{owner}.request"), key);

@@ -1,6 +1,6 @@
 //! The health of a cluster that pays transfers.
 
-use cli::internal::{ChainCluster, find_anvil};
+use cli::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use quorate_client::{RequestId, TransferState};
 use quorate_testkit::skip;
 use serde_json::json;

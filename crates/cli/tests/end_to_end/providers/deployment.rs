@@ -9,8 +9,7 @@ use bitcoin::{
     secp256k1::{Message, Secp256k1, SecretKey},
 };
 use cli::{
-    internal::{LocalRelayer, install_policy},
-    local::LocalCluster,
+    local::{LocalCluster, relayer::LocalRelayer},
     people,
     sample::INITIATOR,
     transactions::{TOKEN_GAS, ethereum},
@@ -132,7 +131,11 @@ impl Deployment {
             _dir: dir,
         };
         let policy = edit(deployment.policy(&key_id)).replace('\'', "\"");
-        install_policy(&deployment.cluster, &policy).await.expect("the policy");
+        deployment
+            .cluster
+            .install_text(&deployment.cluster.made().sample, &policy)
+            .await
+            .expect("the policy");
         deployment.chain.fund(&deployment.address("hot").await, 10_000, 1 << 50).await;
         deployment.chain.fund(&deployment.address("deposits").await, 10_000, 0).await;
         Some(deployment)

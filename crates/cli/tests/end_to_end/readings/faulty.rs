@@ -8,6 +8,7 @@ use quorate_client::connect::Options;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_policy::{
     document::PolicyHash,
+    internal::SummaryVersion,
     reading::Reading,
     statement::{PolicyConsent, Statement},
 };
@@ -17,10 +18,12 @@ use quorate_proto::{
         dial::{Target, connect},
         identity::SpkiPin,
     },
+    internal::summary_version,
     v1::{
         self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient,
         node_reader_client::NodeReaderClient,
     },
+    versions::{GREETING, Versions},
 };
 use quorate_signer_node::{
     Config, Engine, clock,
@@ -40,8 +43,7 @@ pub(super) const BAD_SIGNATURE: u64 = 7_003;
 pub(super) const NO_ANSWER: u64 = 7_004;
 pub(super) const OTHER_VERSION: u64 = 7_005;
 
-/// Installs a generated first policy with schema 1. The faulty node has frame version 1, and such a
-/// build reads no other schema.
+/// Installs a generated first policy with schema 1.
 pub(crate) async fn install_with_schema_1(cluster: &LocalCluster, policy: &str) {
     install_first(cluster, &policy.edit("schema = 3", "schema = 1")).await;
 }
@@ -64,28 +66,33 @@ pub(crate) async fn install_first(cluster: &LocalCluster, text: &str) {
 
 /// Takes the place of the stopped node 3 until the set is dropped.
 pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
-    let identity = identity(cluster, &with_copied_store(cluster, "identity"));
+    let identity = Arc::new(identity(cluster, &with_copied_store(cluster, "identity")));
     let config = with_copied_store(cluster, "faulty");
     let boot = clock::Reading::kernel_boot();
     let engine = Engine::open(&config, Arc::new(move || clock::Reading::take(boot)));
     let engine = engine.expect("the node");
     let channel = dial(cluster, 3).await;
-    let (answers, outgoing) = mpsc::channel(1);
-    let mut reader = NodeReaderClient::new(channel.clone());
-    let calls = reader.offer(ReceiverStream::new(outgoing)).await;
-    let mut calls = calls.expect("a stream").into_inner();
     let mut tasks = JoinSet::new();
-    tasks.spawn(link(engine.clone(), channel));
-    tasks.spawn(async move {
-        while let Ok(Some(call)) = calls.message().await {
-            let honest = engine.read(&call).expect("a reading");
-            if let Some(corrupted) = corrupt(honest, &identity) {
-                let answer =
-                    v1::ReadingAnswer { reading: Some(corrupted), all_coordinators_read: true };
-                answers.send(answer).await.expect("the stream");
+    for version in [SummaryVersion::V1, SummaryVersion::V2] {
+        let (answers, outgoing) = mpsc::channel(1);
+        let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
+        summary_version::set(request.metadata_mut(), version);
+        let calls = NodeReaderClient::new(channel.clone()).offer(request).await;
+        let mut calls = calls.expect("a stream").into_inner();
+
+        let (engine, identity) = (engine.clone(), Arc::clone(&identity));
+        tasks.spawn(async move {
+            while let Ok(Some(call)) = calls.message().await {
+                let honest = engine.read(&call).expect("a reading");
+                if let Some(corrupted) = corrupt(honest, version, &identity) {
+                    let answer =
+                        v1::ReadingAnswer { reading: Some(corrupted), all_coordinators_read: true };
+                    answers.send(answer).await.expect("the stream");
+                }
             }
-        }
-    });
+        });
+    }
+    tasks.spawn(link(engine, channel));
     tasks
 }
 
@@ -108,7 +115,11 @@ async fn dial_with(cluster: &LocalCluster, files: Files) -> Channel {
     connect(target).await.expect("a connection")
 }
 
-fn corrupt(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
+fn corrupt(
+    honest: v1::SignedReading,
+    version: SummaryVersion,
+    identity: &IdentityKey,
+) -> Option<v1::SignedReading> {
     let pays = |lamports: u64| honest.text.contains(&format!("transfer {lamports} "));
     let parse = |text: &str| Reading::parse(text.as_bytes()).expect("a reading");
     let mut text = honest.text.replace("to payee", "to another");
@@ -118,9 +129,12 @@ fn corrupt(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::Sign
     if pays(BAD_SIGNATURE) {
         return Some(v1::SignedReading { text, ..honest });
     }
-    if pays(OTHER_VERSION) {
-        text = text.replace("quorate/reading/v1", "quorate/reading/v2");
-    }
+    text = match (version, pays(OTHER_VERSION)) {
+        (SummaryVersion::V2, false) | (SummaryVersion::V1, true) => {
+            text.replace("quorate/reading/v1", "quorate/reading/v2")
+        }
+        _ => text.replace("quorate/reading/v2", "quorate/reading/v1"),
+    };
     if pays(OTHER_POLICY) {
         text = text.replace(&parse(&text).policy().to_string(), &"0".repeat(64));
     }
@@ -157,13 +171,15 @@ fn identity(cluster: &LocalCluster, config: &Config) -> IdentityKey {
 }
 
 async fn link(engine: Engine, channel: Channel) {
-    let frame = |body| v1::NodeFrame { version: 1, call_id: 0, body: Some(body) };
+    let frame = |body| v1::NodeFrame { version: GREETING, call_id: 0, body: Some(body) };
     let (frames, outgoing) = mpsc::channel(8);
     let hello = Body::Hello(v1::Hello {
         cluster_id: engine.cluster().cluster_id.to_string(),
         node_id: engine.node().as_bytes().to_vec().into(),
         index: engine.index().get().into(),
         boot_id: engine.boot().to_vec().into(),
+        lowest_version: Versions::OURS.highest(),
+        highest_version: Versions::OURS.highest(),
         ..v1::Hello::default()
     });
     frames.send(frame(hello)).await.expect("channel capacity");
@@ -176,7 +192,8 @@ async fn link(engine: Engine, channel: Channel) {
             let signature = engine.prove(nonce).to_vec().into();
             Some(frame(Body::HelloProof(v1::HelloProof { signature })))
         } else {
-            engine.call(call).await
+            let version = call.version;
+            engine.call(call).await.map(|answer| v1::NodeFrame { version, ..answer })
         };
         if let Some(answer) = answer {
             frames.send(answer).await.expect("the link");

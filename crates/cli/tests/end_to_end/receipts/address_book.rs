@@ -5,7 +5,7 @@ use std::{fmt::Write as _, fs, path::Path};
 
 use bitcoin::{Amount, Psbt, TxOut};
 use cli::{
-    internal::ChainCluster,
+    demo::chain::ChainCluster,
     local::LocalCluster,
     people, sample,
     transactions::{Withdrawal, ethereum},

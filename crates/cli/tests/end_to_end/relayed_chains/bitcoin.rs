@@ -9,7 +9,7 @@ use bitcoin::{
     consensus::encode::{deserialize_hex, serialize_hex},
     opcodes::all::OP_PUSHNUM_1,
 };
-use cli::internal::LocalRelayer;
+use cli::local::relayer::LocalRelayer;
 use quorate_client::{TransferState, TransferStatus};
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;

@@ -4,7 +4,7 @@
 mod bitcoin;
 mod solana;
 
-use cli::{internal::LocalRelayer, local::LocalCluster};
+use cli::local::{LocalCluster, relayer::LocalRelayer};
 
 use super::{Backend, TestWallet};
 use crate::end_to_end::watched::Watched;

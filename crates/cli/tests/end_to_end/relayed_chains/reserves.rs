@@ -9,7 +9,10 @@ use std::{
 };
 
 use bitcoin::{Address, address::NetworkUnchecked};
-use cli::{internal::Anvil, local::LocalCluster, sample};
+use cli::{
+    local::{LocalCluster, anvil::Anvil},
+    sample,
+};
 use quorate_client::TransferState;
 use quorate_testkit::{edit::EditText as _, files::write_private};
 use serde_json::{Value, json};
@@ -84,7 +87,8 @@ fn mine(node: &Server, blocks: u32, address: &str) {
 }
 
 fn prove(dir: &Path, more: &[&str]) -> Output {
-    let command = ["reserves", "prove", "--json", "--challenge", CHALLENGE, "--out", "proof.json"];
+    let command =
+        ["audit", "reserves", "prove", "--json", "--challenge", CHALLENGE, "--out", "proof.json"];
     let initiator = ["--initiator", sample::INITIATOR, "--initiator-key", "client/initiator.key"];
     quorate(dir, &[&command[..], &initiator, &ENDPOINTS, more].concat())
 }
@@ -92,7 +96,7 @@ fn prove(dir: &Path, more: &[&str]) -> Output {
 /// Verifies a file in a directory that has no cluster file.
 fn verify(dir: &Path, file: &[u8], more: &[&str]) -> Output {
     fs::write(dir.join("proof.json"), file).expect("a file");
-    quorate(dir, &[&["reserves", "verify", "--json", "proof.json"], more].concat())
+    quorate(dir, &[&["audit", "reserves", "verify", "--json", "proof.json"], more].concat())
 }
 
 fn reply(output: &Output, code: i32) -> Value {
@@ -194,7 +198,8 @@ fn create_proof(dir: &Path) -> Value {
     assert_eq!(pending.len(), 2, "{waiting}");
     for request in pending {
         let id = request["request_id"].as_str().expect("an id");
-        let approver = ["--person", "bob", "--credential", "key", "--key", "people/bob.key"];
+        let approver =
+            ["--person", "bob", "--credential", "key", "--signing-key", "people/bob.key"];
         ok(&quorate(dir, &[&["approve", id, "--yes", "--json"][..], &approver].concat()));
     }
     let made = ok(&prove(dir, &[&wallets[..], &["--deposit-addresses", "20"]].concat()));

@@ -10,7 +10,10 @@ use bitcoin::{
     sighash::{EcdsaSighashType, SighashCache},
     transaction::Version,
 };
-use cli::{internal::LocalRelayer, local::LocalCluster, sample};
+use cli::{
+    local::{LocalCluster, relayer::LocalRelayer},
+    sample,
+};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Ask, Error, Order, TransferState};
 use quorate_policy::{chain::Address, solana};

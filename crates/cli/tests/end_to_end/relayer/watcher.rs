@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 use alloy_primitives::keccak256;
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use cli::{
-    internal::ChainCluster,
+    demo::chain::ChainCluster,
     sample::INITIATOR,
     transactions::{TRANSFER_GAS, erc20_approve_all, erc20_transfer, ethereum},
 };

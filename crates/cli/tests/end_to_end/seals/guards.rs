@@ -85,15 +85,15 @@ fn a_device_that_another_user_names_is_not_opened() {
     let (rig, _cluster, _dir) = Rig::new();
     rig.make_token(TOKEN);
     rig.write("c/hsm.toml", format!("[device]\n{}", rig.token_keys(SOFTHSM, "tls")));
-    rig.ok("device import coordinator/tls.key --device hsm.toml --out kept");
+    rig.ok("setup device import coordinator/tls.key --device hsm.toml --out kept");
     fs::rename(rig.path("c/kept"), rig.path("c/coordinator/tls.key")).expect("renamed");
     for file in ["c/hsm.toml", "c/coordinator/tls.key"] {
         chown(rig.path(file), Some(OTHER_USER), None).expect("an owner");
     }
     for (line, code) in [
-        ("device test coordinator/tls.key", 3),
-        ("device test coordinator/tls.key --retry-pin", 3),
-        ("device keygen --device hsm.toml --out new.key", 3),
+        ("setup device test coordinator/tls.key", 3),
+        ("setup device test coordinator/tls.key --retry-pin", 3),
+        ("setup device keygen --device hsm.toml --out new.key", 3),
         ("coordinator run --stop-on-eof --config coordinator/coordinator.toml", 1),
     ] {
         rig.fails(line, code, &format!("as that user: sudo -u '#{OTHER_USER}'"));
@@ -198,7 +198,9 @@ fn seal_and_device_subcommands_disable_core_dumps() {
         return;
     }
     let (rig, _cluster, _dir) = Rig::new();
-    for line in [format!("node seal test {NODE}"), "device test client/initiator.key".to_owned()] {
+    for line in
+        [format!("node seal test {NODE}"), "setup device test client/initiator.key".to_owned()]
+    {
         let mut command = Command::new("strace");
         command.args(["-f", "-e", "trace=prctl"]).arg(rig.path("quorate"));
         let traced = command.args(line.split(' ')).current_dir(rig.path("c")).output();

@@ -40,7 +40,7 @@ fn key_templates_suit_the_restrictions_of_vendors() {
         rig.configure(1, &format!("[seal.{vendor}]\n{keys}"));
         rig.ok(&format!("node seal add {vendor} {NODE}"));
         rig.write("c/hsm.toml", format!("[device]\n{keys}"));
-        rig.ok(&format!("device keygen --curve p256 --device hsm.toml --out {vendor}.key"));
+        rig.ok(&format!("setup device keygen --curve p256 --device hsm.toml --out {vendor}.key"));
     }
     rig.configure(1, &format!("[seal.luna]\n{}mechanism = \"aes-gcm\"\n", keys("luna", "luna")));
     rig.fails(&format!("node seal add luna {NODE}"), 1, "use mechanism = \"hmac-sha256\"");
@@ -76,12 +76,12 @@ fn seals_and_signing_keys_survive_a_rotation_in_cloud_kms() {
         secret(&version("seal", number));
         rig.ok(&format!("node seal add {name} {NODE}"));
         pair(number);
-        rig.ok(&format!("device keygen --curve p256 --device kms.toml --out {name}.key"));
+        rig.ok(&format!("setup device keygen --curve p256 --device kms.toml --out {name}.key"));
     }
     rig.ok(&format!("node seal test {NODE}"));
     assert_ne!(rig.text("c/nine.key"), rig.text("c/ten.key"));
     for name in ["nine", "ten"] {
-        rig.ok(&format!("device test {name}.key"));
+        rig.ok(&format!("setup device test {name}.key"));
     }
 
     tool("seal", &version("seal", 9), "--delete-object --type secrkey");
@@ -159,7 +159,7 @@ fn a_node_without_root_uses_secrets_as_kubernetes_and_vault_agent_provide_them()
     symlink("..2027_01_01", rig.path("volume/..data")).expect("a link");
     set("volume", 0, FS_GROUP, 0o3777);
     set("volume/..data", 0, FS_GROUP, 0o2755);
-    rig.ok("sink keygen --out node-1/hook.key");
+    rig.ok("audit sink keygen --out node-1/hook.key");
     let url = format!("url = 'http://127.0.0.1:{}'", proxy());
     rig.configure(1, &format!("[sink.hook]\nkind = 'webhook'\n{url}\nkey = \"hook.key\"\n"));
     for name in ["store.key", "tls.key", "hook.key"] {

@@ -26,7 +26,7 @@ async fn keys_imported_into_a_token_can_sign() {
     let mut imported = Vec::new();
     for (name, file) in [("tls", "coordinator/tls.key"), ("payer", "client/initiator.key")] {
         device(&rig, SOFTHSM, name);
-        let import = format!("device import {file} --device {name}.toml --out kept");
+        let import = format!("setup device import {file} --device {name}.toml --out kept");
         if name == "payer" {
             rig.fails(&import.replace("payer.toml", "tls.toml"), 7, "another key has its label");
         }
@@ -58,8 +58,9 @@ async fn keys_imported_into_a_token_can_sign() {
     assert_eq!(rig.ok(&format!("{} --wait 60", submit("small", 1)))["state"], "released");
     let (_, large) = rig.run(&submit("large", 2_000_000));
     let id = large["request_id"].as_str().unwrap_or_else(|| panic!("{large}"));
-    let (_, cancelled) =
-        rig.run(&format!("request cancel {id} --person backend --credential key --key payer.key"));
+    let (_, cancelled) = rig.run(&format!(
+        "request cancel {id} --person backend --credential key --signing-key payer.key"
+    ));
     assert_eq!(cancelled["state"], "cancelled", "{cancelled}");
     rig.write("hsm.pin", "000000");
     rig.fails(&submit("unsigned", 1), 7, "refuses the PIN");
@@ -78,11 +79,14 @@ async fn a_coordinator_moves_to_a_key_that_was_made_in_a_token_and_outlives_its_
     rig.make_token(TOKEN);
     let server = serve(&rig);
     device(&rig, SOFTHSM, "edwards");
-    let made = rig.ok("device keygen --device edwards.toml --out edwards.key");
-    assert_eq!(rig.ok("device keygen --device edwards.toml --out again.key")["pin"], made["pin"]);
+    let made = rig.ok("setup device keygen --device edwards.toml --out edwards.key");
+    assert_eq!(
+        rig.ok("setup device keygen --device edwards.toml --out again.key")["pin"],
+        made["pin"]
+    );
     device(&rig, &module, "tls");
     let made =
-        rig.ok("device keygen --device tls.toml --curve p256 --out coordinator/tls.next.key");
+        rig.ok("setup device keygen --device tls.toml --curve p256 --out coordinator/tls.next.key");
 
     // The certificate authority needs no token.
     drop(server);

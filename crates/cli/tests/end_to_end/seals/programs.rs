@@ -206,8 +206,8 @@ async fn a_program_protects_a_restored_store_and_a_key_and_can_stop_the_node() {
     let program = rig.path("kms");
     let device = format!("[device]\nkind = \"program\"\nprogram = \"{}\"\n", program.display());
     rig.write("c/kms.toml", device);
-    rig.ok("device import client/initiator.key --device kms.toml --out wrapped.key");
-    rig.ok("device test wrapped.key");
+    rig.ok("setup device import client/initiator.key --device kms.toml --out wrapped.key");
+    rig.ok("setup device test wrapped.key");
 
     let recovery = rig.ok("backup keygen --out recovery.key");
     let recipient = recovery["recovery_key"].as_str().expect("a key");

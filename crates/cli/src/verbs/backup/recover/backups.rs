@@ -21,7 +21,7 @@ use super::{key::RecoveredKey, source::BACKUP_FILE};
 use crate::{
     bounded,
     fail::{Exit, Fail},
-    output::{Output, printable},
+    output::{Output, Progress, printable},
 };
 
 /// The extension of a file with governance records.
@@ -69,7 +69,7 @@ pub(super) fn recover(
     wanted: Option<&str>,
     recovery_keys: &[ExchangeKey],
 ) -> Result<RecoveredKey, Fail> {
-    let _progress = output.spinner("decrypting backups");
+    let _progress = Progress::spinner(output, "decrypting backups");
     let mut skipped = SkippedFiles { output, causes: Vec::new() };
     let mut backups = Vec::new();
     for path in list_backups(paths)? {
@@ -242,5 +242,5 @@ fn too_few(sets: &[ShareSet]) -> Fail {
 }
 
 fn named(path: &Path, problem: Problem) -> Fail {
-    Fail::from_shared(shelf::named(path, problem))
+    Fail::from(shelf::named(path, problem))
 }

@@ -7,12 +7,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_node_cli::interrupt::{self, Unfinished};
 use quorate_proto::settings::sync_folder_of;
 
-use crate::{
-    fail::Fail,
-    interrupt::{self, Unfinished},
-};
+use crate::fail::Fail;
 
 /// A new directory for secrets. An error or a signal before [`Self::keep`] removes it.
 pub(super) struct SecretDirectory {

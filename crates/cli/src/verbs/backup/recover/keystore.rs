@@ -19,7 +19,10 @@ use super::{
     key::{RecoveredKey, SecretKeyBytes},
     wallet::RecoveredWallet,
 };
-use crate::{fail::Fail, output::Output};
+use crate::{
+    fail::Fail,
+    output::{Output, Progress},
+};
 
 /// PBKDF2 is the one function that every implementation must support. The count is that of the
 /// definition's test vector; the strength comes from the passphrase's 128 random bits.
@@ -45,7 +48,8 @@ pub(super) fn write(
     directory.write("passphrase.txt", passphrase.as_slice())?;
 
     let cipher = KeystoreCipher::new(passphrase.as_slice(), random()?);
-    let progress = output.bar(wallet.accounts().map(|_| 1).sum(), "writing keystore files");
+    let progress =
+        Progress::bar(output, wallet.accounts().map(|_| 1).sum(), "writing keystore files");
     for account in wallet.accounts() {
         let crypto = cipher
             .encrypt(key.secret_at(&account.path)?, random()?)

@@ -4,12 +4,12 @@
 use std::path::Path;
 
 use quorate_core::{identity::ExchangeKey, keys::PublicKeyPackage};
+use quorate_node_cli::backup::recovery;
 use zeroize::Zeroizing;
 
 use super::{backups, exit_kit, key::RecoveredKey};
 use crate::{
     args::recover::BackupRecoverArgs,
-    backup::recovery,
     bounded,
     fail::{Exit, Fail},
     output::Output,
@@ -86,7 +86,7 @@ pub(super) fn read_recovery_key(
     for passphrase in &args.passphrases {
         result = result.or_else(|_| recovery::read(path, Some(passphrase)));
     }
-    result
+    Ok(result?)
 }
 
 fn open_export(path: &Path, recovery_keys: &[ExchangeKey]) -> Result<RecoveredKey, Fail> {

@@ -6,7 +6,10 @@ use quorate_core::hd::DerivationPath;
 use quorate_policy::{address, chain::Chain, transaction::Scheme};
 
 use super::{key::RecoveredKey, location::WalletLocation};
-use crate::{fail::Fail, output::Output};
+use crate::{
+    fail::Fail,
+    output::{Output, Progress},
+};
 
 /// The most deposit addresses of one run.
 pub(super) const MAX_DEPOSITS: u32 = 100_000;
@@ -49,7 +52,8 @@ impl RecoveredWallet {
         let main = account("main".to_owned(), location.path.clone())?;
         let mut deposits = Vec::new();
         if let Some(range) = &location.children {
-            let progress = output.bar(range.indices().map(|_| 1).sum(), "deriving addresses");
+            let progress =
+                Progress::bar(output, range.indices().map(|_| 1).sum(), "deriving addresses");
             for index in range.indices() {
                 let path = DerivationPath::new([range.parent(), &[index]].concat());
                 deposits.push(account(index.to_string(), path.map_err(Fail::invalid)?)?);

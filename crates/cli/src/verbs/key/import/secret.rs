@@ -321,8 +321,9 @@ mod tests {
                 "--passphrase-file".into(),
                 passphrase.clone().into_os_string(),
             ]);
-            let cli = crate::args::Cli::parse_from(line);
-            let crate::args::Command::Key(crate::args::KeyCommand::Import(args)) = cli.command
+            let cli = crate::args::tree::CommandLine::parse_from(line);
+            let crate::args::tree::Command::Key(crate::args::KeyCommand::Import(args)) =
+                cli.command
             else {
                 panic!("an import");
             };

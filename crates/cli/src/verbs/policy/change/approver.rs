@@ -21,6 +21,7 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
+    verbs::{person, policy::listing},
 };
 
 pub(in crate::verbs) async fn run(
@@ -28,6 +29,9 @@ pub(in crate::verbs) async fn run(
     command: &ApproverCommand,
 ) -> Result<Reply, Fail> {
     match command {
+        ApproverCommand::Keygen(args) => person::keygen(args),
+        ApproverCommand::Code(args) => person::code(args),
+        ApproverCommand::List => listing::approvers(context).await,
         ApproverCommand::Add(args) => add(context, args).await,
         ApproverCommand::Remove(args) => remove(context, args).await,
     }

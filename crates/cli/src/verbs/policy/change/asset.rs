@@ -65,7 +65,7 @@ pub(in crate::verbs) async fn run(
         payments.rules(document, &Units::of_chain(document, wallet.chain), &args.spending)?;
 
     let edited = named.edit(|editor| {
-        if spending::needs_schema(document, &args.spending) {
+        if spending::needs_schema(&args.spending) {
             spending::raise_schema(editor)?;
         }
         if !wallet.kinds.contains(&kind) {

@@ -186,7 +186,7 @@ fn set(
     }
     for (index, _) in limit.replaced(rule).filter(|(_, old)| old.max != Some(limit.max)) {
         let entry = table.key("limits").at(index);
-        // Base units stay base units, which older builds can read.
+        // An amount keeps the form in which its author wrote it.
         let in_base_units = entry.key("max").text().is_some_and(|old| Amount::parse(old).is_ok());
         let max = if in_base_units { string(limit.max) } else { string(&written) };
         editor.set(entry, "max", &max)?;

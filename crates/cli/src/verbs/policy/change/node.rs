@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::Client;
-use quorate_policy::{cluster::ClusterFile, document::Document, internal::policy_needs_closing};
+use quorate_policy::{cluster::ClusterFile, document::Document};
 use quorate_proto::{
     internal::states::{KeyStatus, Stateful as _},
     v1::{ClusterInfo, KeyHolder, KeyInfo},
@@ -91,11 +91,8 @@ pub(in crate::verbs) async fn replace_quota_holder(
         )));
     }
 
-    let mut edited = with_quota_holders(&draft, &holders)?;
     // Under a lower schema, nodes refuse a change of the quota holders.
-    if !policy_needs_closing(&edited.document) {
-        edited = edited.edit(spending::raise_schema)?;
-    }
+    let edited = with_quota_holders(&draft, &holders)?.edit(spending::raise_schema)?;
     let change = ChangeArgs { signer: order.into(), ..ChangeArgs::default() };
     draft.finish(context, &change, edited, Vec::new()).await.map(Some)
 }

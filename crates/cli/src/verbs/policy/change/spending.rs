@@ -8,7 +8,7 @@ use quorate_policy::{
     chain::Asset,
     document::{Document, Limit, Requirement, Rule, Scope},
     id::{GroupId, WalletId},
-    internal::{Units, WrittenAmount, policy_needs_closing, rule_keys},
+    internal::{Units, WrittenAmount, rule_keys},
     time::Period,
 };
 
@@ -104,9 +104,9 @@ pub(super) fn copy_limit(units: &Units<'_>, limit: &Limit) -> NewTable {
         .with_optional("count", limit.count.map(|count| count.to_string()))
 }
 
-/// Returns whether the flags ask for a key that needs a higher schema than the document has.
-pub(super) const fn needs_schema(document: &Document, args: &SpendingArgs) -> bool {
-    matches!(args.delay_from, Some(DelayStart::Approval)) && !policy_needs_closing(document)
+/// Returns whether the flags ask for a key that needs schema 3.
+pub(super) const fn needs_schema(args: &SpendingArgs) -> bool {
+    matches!(args.delay_from, Some(DelayStart::Approval))
 }
 
 /// Sets the schema that the keys for spending controls need.

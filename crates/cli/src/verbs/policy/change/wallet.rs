@@ -7,8 +7,7 @@ use quorate_policy::{
     chain::{Asset, Chain, Kind},
     document::{Document, Scope},
     internal::{
-        Units, address_book::ListId, implementation, policy_needs_closing, rule_keys,
-        transfers::is_top_up_machine,
+        Units, address_book::ListId, implementation, rule_keys, transfers::is_top_up_machine,
     },
 };
 use quorate_proto::internal::states::{KeyStatus, Stateful as _};
@@ -86,7 +85,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
     let rules = payments.rules(document, &units, &args.spending)?;
 
     let max_fee = max_fee(&units, args)?;
-    let (max_change_index, change_note) = change_bound::choose(document, args)?;
+    let (max_change_index, change_note) = change_bound::choose(args)?.unzip();
     let wallet = NewTable::default()
         .with("id", string(name))
         .with("key_id", string(key_id(context, args).await?))
@@ -98,8 +97,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
         .with("max_fee", max_fee);
 
     let edited = named.edit(|editor| {
-        let is_bound_new = max_change_index.is_some() && !policy_needs_closing(document);
-        if is_bound_new || spending::needs_schema(document, &args.spending) {
+        if max_change_index.is_some() || spending::needs_schema(&args.spending) {
             spending::raise_schema(editor)?;
         }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
@@ -160,7 +158,7 @@ async fn add_opaque(
         .with("kinds", strings(implementation(args.chain.family()).info().kinds));
 
     let edited = draft.edit(|editor| {
-        if spending::needs_schema(document, &args.spending) {
+        if spending::needs_schema(&args.spending) {
             spending::raise_schema(editor)?;
         }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;

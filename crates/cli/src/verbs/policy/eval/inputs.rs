@@ -12,7 +12,7 @@ use quorate_policy::{
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::{
-    args::{PolicyEvalArgs, eval::EvalSources},
+    args::PolicyEvalArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
@@ -46,22 +46,22 @@ impl WalletKeys for EvalKeys {
 /// Returns the keys and the restrictions. The coordinator is asked only if no flag gives the key.
 pub(super) async fn collect(
     context: &Context,
-    (args, sources): (&PolicyEvalArgs, &EvalSources),
+    args: &PolicyEvalArgs,
     document: &Document,
     intent: &Intent,
 ) -> Result<(EvalKeys, Vec<Restriction>), Fail> {
-    let given = match &sources.package {
-        Some(path) => Some(read_package(path, intent)?),
-        None if args.public_key.is_empty() => None,
-        None => Some(single_key(args, document, intent)?),
+    let given = match (&args.package, &args.public_key) {
+        (Some(path), _) => Some(read_package(path, intent)?),
+        (None, Some(public_key)) => Some(single_key(public_key, args, document, intent)?),
+        (None, None) => None,
     };
 
     let mut restrictions = Vec::new();
-    for path in &sources.restrictions {
+    for path in &args.restrictions {
         restrictions.push(read_restriction(path, document)?);
     }
 
-    let (keys, client) = match (given, &sources.state) {
+    let (keys, client) = match (given, &args.state) {
         (Some(keys), None) => {
             if restrictions.is_empty() {
                 context.output.note(
@@ -106,11 +106,12 @@ fn read_package(path: &Path, intent: &Intent) -> Result<EvalKeys, Fail> {
 }
 
 fn single_key(
+    public_key: &str,
     args: &PolicyEvalArgs,
     document: &Document,
     intent: &Intent,
 ) -> Result<EvalKeys, Fail> {
-    let public_key = hex::decode(&args.public_key)
+    let public_key = hex::decode(public_key)
         .ok()
         .filter(|key| matches!(key.len(), 32 | 33))
         .ok_or_else(|| Fail::invalid("--public-key is not 32 or 33 bytes in hex"))?;

@@ -17,6 +17,7 @@ use quorate_client::{
     Transfer,
     internal::{FundedAddress, Quote, consolidation_key, new_quote, written_amount},
 };
+use quorate_node_cli::clock::now_ms;
 use quorate_policy::{amount::Amount, chain::Asset};
 use tokio::task::JoinSet;
 
@@ -26,7 +27,7 @@ use super::{
     summary::{SkipReason, Summary, Sweep},
     targets::SweepTarget,
 };
-use crate::{clock::now_ms, fail::Fail};
+use crate::fail::Fail;
 
 /// The number of sweeps that are prepared at once.
 pub(super) const BATCH_SIZE: usize = 16;

@@ -46,7 +46,7 @@ fn a_lost_node_directory_and_coordinator_key_are_replaced() {
 
     // The recreated directory refuses whatever a running node would.
     it.ok("cert sign r1.request --service node-1 --dir ca");
-    let intruder = it.text("person keygen eve", "public_key");
+    let intruder = it.text("approver keygen eve", "public_key");
     for (owner, key, what) in [("n2", "identity", "an existing node"), ("bob", "key", "governors")]
     {
         let honest = it.field(&format!("{owner}.request"), key);

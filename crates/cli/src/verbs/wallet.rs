@@ -1,0 +1,32 @@
+//! `quorate wallet`.
+
+use super::{
+    allowance, nonce_account,
+    policy::{change, listing},
+    rpc,
+};
+use crate::{
+    args::{change::WalletCommand, rpc::RpcCommand},
+    certificate_metrics,
+    context::Context,
+    fail::Fail,
+    output::Reply,
+};
+
+pub(super) async fn run(context: &Context, command: WalletCommand) -> Result<Reply, Fail> {
+    match command {
+        WalletCommand::Add(args) => Box::pin(change::wallet::run(context, &args)).await,
+        WalletCommand::List => Box::pin(listing::wallets(context)).await,
+        WalletCommand::Asset(command) => Box::pin(change::asset::run(context, &command)).await,
+        WalletCommand::Limit(command) => Box::pin(change::limit::run(context, &command)).await,
+        WalletCommand::Allowance(command) => Box::pin(allowance::run(context, command)).await,
+        WalletCommand::NonceAccount(command) => {
+            Box::pin(nonce_account::run(context, command)).await
+        }
+        WalletCommand::Rpc(RpcCommand::Serve(args)) => {
+            let listen = args.metrics;
+            let serving = Box::pin(rpc::serve(context, args));
+            certificate_metrics::serve_during(context, listen, "rpc", serving).await
+        }
+    }
+}
