@@ -6,7 +6,7 @@
 use std::{cmp::Reverse, fmt};
 
 use quorate_coordinator_engine::api::books::RowPosition;
-use quorate_coordinator_store::store::lists::Place;
+use quorate_coordinator_store::store::lists::ListCursor;
 
 /// Follows the cursor of a row, to tell it from that of a request.
 const ROW_SUFFIX: &str = "r";
@@ -25,8 +25,8 @@ pub(super) struct ListPosition {
     number: u64,
 }
 
-impl From<Place> for ListPosition {
-    fn from(Place { created_ms, number }: Place) -> Self {
+impl From<ListCursor> for ListPosition {
+    fn from(ListCursor { created_ms, number }: ListCursor) -> Self {
         Self { time_ms: created_ms, source: Source::Request, number }
     }
 }
@@ -40,15 +40,15 @@ impl From<RowPosition> for ListPosition {
 impl ListPosition {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let row = text.strip_suffix(ROW_SUFFIX);
-        let position = Self::from(Place::from_bytes(&hex::decode(row.unwrap_or(text)).ok()?)?);
+        let position = Self::from(ListCursor::from_bytes(&hex::decode(row.unwrap_or(text)).ok()?)?);
         Some(if row.is_some() { Self { source: Source::Row, ..position } } else { position })
     }
 
     /// Returns the cursor of the requests below this position.
-    pub(super) const fn among_requests(self) -> Place {
+    pub(super) const fn among_requests(self) -> ListCursor {
         match self.source {
-            Source::Request => Place { created_ms: self.time_ms, number: self.number },
-            Source::Row => Place { created_ms: self.time_ms, number: 0 },
+            Source::Request => ListCursor { created_ms: self.time_ms, number: self.number },
+            Source::Row => ListCursor { created_ms: self.time_ms, number: 0 },
         }
     }
 
@@ -63,7 +63,7 @@ impl ListPosition {
 
 impl fmt::Display for ListPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = Place { created_ms: self.time_ms, number: self.number }.to_bytes();
+        let bytes = ListCursor { created_ms: self.time_ms, number: self.number }.to_bytes();
         let suffix = if self.source == Source::Row { ROW_SUFFIX } else { "" };
         write!(f, "{}{suffix}", hex::encode(bytes))
     }
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn pages_list_every_entry_once_and_in_order() {
-        let requests = Vec::from_iter((1..40).map(|n| Place { created_ms: n / 3, number: n }));
+        let requests = Vec::from_iter((1..40).map(|n| ListCursor { created_ms: n / 3, number: n }));
         let rows = Vec::from_iter((0..60).map(|n| RowPosition { time_ms: n * n % 17, number: n }));
         let all = requests.iter().copied().map(ListPosition::from);
         let all = read(all.chain(rows.iter().copied().map(ListPosition::from)), 1_000).entries;

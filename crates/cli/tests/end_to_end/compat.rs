@@ -12,11 +12,9 @@ use std::{
 };
 
 use cli::{
-    backup::{file::BackupFile, recovery},
     local::Process,
     people, sample,
-    transactions::{TRANSFER_GAS, ethereum},
-    verbs::request::transfer,
+    transactions::{TRANSFER_GAS, ethereum, solana::transfer},
 };
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Error, Fix, Options, Order, Released};
@@ -25,6 +23,7 @@ use quorate_core::{
     id::Purpose,
     verify::bip340_verify,
 };
+use quorate_node_cli::backup::{file::BackupFile, recovery};
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::v1::ClusterInfo;
 use rand_core::UnwrapErr;

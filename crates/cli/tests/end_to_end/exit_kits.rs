@@ -192,7 +192,8 @@ fn kits_and_exit_keys_open_as_people_save_them() {
 
     // The file of `backup keygen`, and its printed parts.
     let key = ExchangeKey::dangerous_from_bytes(&EXIT_KEY.into()).expect("a key");
-    cli::backup::recovery::write(&dir.join("keygen.key"), &key, None).expect("written");
+    quorate_node_cli::backup::recovery::write(&dir.join("keygen.key"), &key, None)
+        .expect("written");
     run_ok(dir, "backup split --recovery-key keygen.key --parts 2 --needed 2 --out parts");
     assert_opens("--exit-kit wallets/eth.kit --exit-key keygen.key");
     assert_opens("--exit-kit wallets/eth.kit --part parts/part-1.txt --part parts/part-2.txt");

@@ -8,7 +8,7 @@ use std::{
 };
 
 use cli::{
-    internal::{Anvil, find_anvil},
+    local::anvil::{Anvil, find_anvil},
     people,
 };
 use quorate_client::{Client, Options, books::RowKind};
