@@ -90,7 +90,7 @@ compile() {
   if [[ $triple == x86_64-* ]]; then flags+=$'\x1f--cfg\x1fcurve25519_dalek_backend="avx512"'; fi
   # The node is built by itself, so that it gets none of the CLI's features and no code that only other programs run.
   if [ "$2" = quorate-node ]; then
-    selection+=(--package quorate-node-cli --all-features)
+    selection+=(--package quorate-node-cli)
     flags+=$'\x1f--cfg\x1fquorate_node_only'
   fi
   if [ "$2" = quorate-wallet-server ]; then selection+=(--package quorate-wallet-server-cli); fi

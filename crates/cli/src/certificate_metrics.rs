@@ -2,10 +2,7 @@
 
 use std::net::SocketAddr;
 
-use quorate_service::{
-    internal::report_tls_files,
-    metrics::{Exporter, Scrape, Settings},
-};
+use quorate_service::metrics::{tls::report_tls_files, Exporter, Scrape, Settings};
 
 use crate::{context::Context, fail::Fail, output::Reply};
 

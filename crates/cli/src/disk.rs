@@ -8,7 +8,7 @@ use std::{
 };
 
 use quorate_node_cli::interrupt;
-use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
+use quorate_proto::{disk::folder_of, settings::sync_folder_of};
 
 use crate::fail::Fail;
 

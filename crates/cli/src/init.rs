@@ -212,7 +212,7 @@ fn make(args: &ClusterInitArgs, public: PublicFiles) -> Result<Made, Fail> {
         loosen_delay: args.loosen_delay.clone(),
         unfreeze_delay: "0s".to_owned(),
         exports: 0,
-        keepers: cluster.nodes.iter().map(|node| node.index).collect(),
+        quota_holders: cluster.nodes.iter().map(|node| node.index).collect(),
         quorum: args.genesis_min,
         people: sample_people,
         initiator: initiator.verifying_key().to_bytes(),

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{Client, Error, internal::Delays};
+use quorate_client::{Client, Error, delays::Delays};
 use quorate_policy::intent::MAX_LIFETIME_MS;
 
 /// The flag's default.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_node_cli::inbox::deliver;
 use quorate_proto::v1::Records;
-use quorate_signer_node::internal::{RecordAnswer, decode_answer, encode_submission};
+use quorate_signer_node::engine::host::answer::{RecordAnswer, decode_answer, encode_submission};
 
 use crate::{
     context::Context,

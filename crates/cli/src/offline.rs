@@ -8,11 +8,7 @@ use std::{
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::connect::ClusterState;
-use quorate_policy::{
-    document::{Document, PolicyHash},
-    records::{Record, RecordId},
-    statement::{MAX_LIFTED, Statement},
-};
+use quorate_policy::{document::{Document, PolicyHash}, records::{GovernanceRecord, RecordId}, statement::{MAX_LIFTED, Statement}};
 use quorate_proto::v1;
 
 use crate::{bounded, disk, fail::Fail};
@@ -98,15 +94,15 @@ fn state_from_document(bytes: &[u8]) -> Option<ClusterState> {
 /// Extracts the newest policy and the newest freezes that no unfreeze lifts. Restrictions are
 /// omitted, because some may have been lifted.
 fn state_from_records(export: &v1::Records) -> Option<ClusterState> {
-    let records = export.records.iter().map(Record::try_from);
-    let records: Vec<Record> = records.collect::<Result<_, _>>().ok()?;
+    let records = export.records.iter().map(GovernanceRecord::try_from);
+    let records: Vec<GovernanceRecord> = records.collect::<Result<_, _>>().ok()?;
     let mut state = records.iter().rev().find_map(|record| match record {
-        Record::Policy(signed) => state_from_document(&signed.document),
-        Record::Order(_) => None,
+        GovernanceRecord::Policy(signed) => state_from_document(&signed.document),
+        GovernanceRecord::Action(_) => None,
     })?;
     let (mut freezes, mut lifted) = (Vec::new(), BTreeSet::<RecordId>::new());
     for record in &records {
-        let Record::Order(statements) = record else {
+        let GovernanceRecord::Action(statements) = record else {
             continue;
         };
         match statements.first()?.statement() {

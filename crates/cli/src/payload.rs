@@ -1,7 +1,7 @@
 //! Tells transfers and retries from other requests.
 
 use quorate_client::{RequestId, Status};
-use quorate_policy::{intent::SignedIntent, internal::transfers::Payload};
+use quorate_policy::{intent::SignedIntent, payload::Payload};
 
 /// Returns the transfer that a request is, or that it retries.
 pub(crate) fn transfer_of(status: &Status) -> Option<RequestId> {

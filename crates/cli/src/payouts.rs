@@ -10,21 +10,8 @@ mod unread;
 use std::collections::BTreeMap;
 
 use quorate_client::{Transfer, TransferStatus};
-use quorate_coordinator::internal::{Row, Table, read_recipient};
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Chain},
-    document::Document,
-    id::WalletId,
-    intent::{MAX_IDEMPOTENCY_KEY, MAX_NOTE},
-    internal::{
-        WrittenAmount,
-        deposit::{SenderError, wallet_id},
-        implementation, network_unit,
-        transfers::{Prepared, TransferIntent, prepare},
-    },
-    text::{check_line, composed},
-};
+use quorate_coordinator::address_book::{table::{Row, Table}, entry::read_recipient};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain, implementation}, document::{Document, units::{written::WrittenAmount, format::network_unit}}, id::WalletId, intent::{MAX_IDEMPOTENCY_KEY, MAX_NOTE}, deposit::SenderError, wallet_selector::wallet_id, prepare::{Prepared, prepare}, payload::TransferIntent, text::{check_line, composed}};
 use sha2::{Digest as _, Sha256};
 
 use self::{

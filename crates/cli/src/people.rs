@@ -4,8 +4,8 @@ use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duratio
 
 use ed25519_dalek::SigningKey;
 use quorate_node_cli::{clock::now_ms, interrupt};
-use quorate_policy::statement::{Common, Signature, SignedStatement, Statement};
-use quorate_proto::internal::{bounded::read_open, text::to_utf8};
+use quorate_policy::statement::{StatementHeader, Signature, SignedStatement, Statement};
+use quorate_proto::{bounded::read_open, text::to_utf8};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -49,8 +49,8 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
     let file = File::open(path).map_err(unreadable)?;
     let mode = file.metadata().map_err(unreadable)?.permissions().mode();
     // Kubernetes mounts a secret readable by the pod's group.
-    let owner = quorate_service::internal::SecretOwner::RootOrSelf;
-    if mode & 0o077 != 0 && quorate_service::internal::check_secret(path, owner).is_err() {
+    let owner = quorate_service::secrets::SecretOwner::RootOrSelf;
+    if mode & 0o077 != 0 && quorate_service::secrets::check_secret(path, owner).is_err() {
         return Err(Fail::invalid(format_args!(
             "{} can be read by others (mode {:03o})",
             path.display(),
@@ -71,13 +71,13 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
 ///
 /// # Errors
 /// The random number generator or the clock failed.
-pub fn common(cluster: &str, person: &str, credential: &str) -> Result<Common, Fail> {
+pub fn common(cluster: &str, person: &str, credential: &str) -> Result<StatementHeader, Fail> {
     let mut nonce = [0_u8; 16];
     getrandom::fill(&mut nonce)
         .map_err(|e| Fail::failed(format_args!("system random number generator failed: {e}")))?;
     let issued_ms = now_ms()?;
     let lifetime = u64::try_from(LIFETIME.as_millis()).unwrap_or(u64::MAX);
-    Ok(Common {
+    Ok(StatementHeader {
         cluster: cluster.to_owned(),
         person: person.to_owned(),
         credential: credential.to_owned(),

@@ -1,10 +1,6 @@
 //! The value of `--to` for a transaction that the CLI builds itself.
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain},
-    internal::pasted::PastedAddress,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, pasted::PastedAddress};
 
 use crate::fail::Fail;
 

@@ -2,14 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_client::{Client, internal::find_known_addresses};
+use quorate_client::Client;
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{
-    chain::Address,
-    document::Document,
-    internal::recipients::{AddressSource, KnownAddresses, MarkedAddress, Payee, RecipientWarning},
-};
-use quorate_proto::internal::MAX_COMPARED_ADDRESSES;
+use quorate_policy::{chain::Address, document::Document, recipients::{AddressSource, KnownAddresses, Payee, RecipientWarning}, text::appearance::MarkedAddress};
+use quorate_proto::limits::MAX_COMPARED_ADDRESSES;
 use serde_json::{Value, json};
 
 use crate::{
@@ -89,7 +85,7 @@ async fn add_from_coordinator(
     known: &mut KnownAddresses,
 ) -> Option<()> {
     for chunk in addresses.chunks(MAX_COMPARED_ADDRESSES) {
-        let call = find_known_addresses(client, chunk);
+        let call = client.find_known_addresses(chunk);
         for entry in tokio::time::timeout(LOOKUP_TIMEOUT, call).await.ok()?.ok()?.entries {
             let source = AddressSource::ALL.into_iter().find(|it| it.as_str() == entry.source)?;
             known.add(source, Address::parse(&entry.address).ok()?, &printable(&entry.name));

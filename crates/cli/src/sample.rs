@@ -2,9 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use quorate_policy::{
-    chain::Chain, cluster::ClusterFile, credential::CredentialKey, internal::implementation, time,
-};
+use quorate_policy::{chain::{Chain, implementation}, cluster::ClusterFile, credential::CredentialKey, time};
 
 /// The group that all sample approvers belong to.
 pub const GROUP: &str = "treasury";
@@ -104,7 +102,7 @@ pub struct Sample {
     /// Number of governors needed to export a key; 0 disables export.
     pub exports: u16,
     /// Quota holders: the nodes that enforce rolling limits.
-    pub keepers: Vec<u16>,
+    pub quota_holders: Vec<u16>,
     /// Approvers and governors.
     pub people: Vec<SamplePerson>,
     /// The initiator's public key.
@@ -157,7 +155,7 @@ impl Sample {
             to,
             "\n# Nodes that track rolling spending limits. Update this list when you replace a node."
         )?;
-        writeln!(to, "[ledger]\nnodes = {:?}", self.keepers)?;
+        writeln!(to, "[ledger]\nnodes = {:?}", self.quota_holders)?;
 
         for person in &self.people {
             writeln!(to, "\n[[person]]\nid = \"{}\"\ngroups = [\"{GROUP}\"]", person.id)?;
@@ -190,7 +188,7 @@ pub(crate) fn first_policy(cluster: &ClusterFile, machines: &[(String, [u8; 32])
         unfreeze_delay: "0s".to_owned(),
         quorum: u16::try_from(cluster.genesis.min).unwrap_or(u16::MAX),
         exports: 0,
-        keepers: cluster.nodes.iter().map(|node| node.index).collect(),
+        quota_holders: cluster.nodes.iter().map(|node| node.index).collect(),
         people: people.into_iter().map(person).collect(),
         // Not written.
         initiator: [0; 32],
@@ -330,7 +328,7 @@ mod tests {
             loosen_delay: "24h".to_owned(),
             unfreeze_delay: "0s".to_owned(),
             exports: 0,
-            keepers: vec![1, 2, 3],
+            quota_holders: vec![1, 2, 3],
             quorum: 2,
             people,
             initiator: crate::people::generate_key()

@@ -77,7 +77,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
                 "quorate-wallet-server",
             ]),
         ),
-        ("all-chains", BTreeSet::from(["quorate-policy"])),
+        ("released-programs", BTreeSet::new()),
         ("quorate-core-tests", BTreeSet::new()),
         ("quickstart", BTreeSet::from(["quorate-core"])),
         ("quorate-testkit", BTreeSet::new()),
@@ -86,7 +86,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-testkit"]),
         ),
         ("test-features", BTreeSet::new()),
-        ("benches", all.into_iter().chain(["all-chains"]).collect()),
+        ("benches", all.into_iter().collect()),
     ])
 }
 
@@ -183,23 +183,6 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
     }
     users.sort();
     assert_eq!(users, ["fuzzing.rs", "lib.rs"]);
-}
-
-/// Without it, `cargo test -p CRATE` lacks the optional chain families that the tests expect.
-#[test]
-fn tests_of_every_user_of_the_policy_crate_enable_all_chains() {
-    let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
-    let without_tests_of_chains = ["all-chains", "quorate-cluster-testkit", "quorate-fuzz"];
-    for package in &workspace.packages {
-        let uses = |name| package.dependencies.iter().any(|dependency| dependency.name == name);
-        let name = package.name.as_str();
-        assert!(
-            uses("all-chains")
-                || !uses("quorate-policy")
-                || without_tests_of_chains.contains(&name),
-            "add `all-chains` to the development dependencies of {name}"
-        );
-    }
 }
 
 /// Checks that tests/main.rs declares every test file, because cargo ignores an undeclared one.

@@ -5,15 +5,7 @@ use std::{
     fmt,
 };
 
-use quorate_policy::{
-    chain::{Chain, Family},
-    internal::address_book::{AttestationSet, RecordKind, export_cursor},
-    internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload, opaque_payload},
-    message,
-    records::{MAX_ENTRIES, Record, RecordId, Testimony},
-    statement::SignedStatement,
-    transaction::{self, Scheme, Transaction, WalletKeys},
-};
+use quorate_policy::{chain::{Chain, Family, opaque_payload}, records::{pages::{AttestationSet, export_cursor}, MAX_ENTRIES, GovernanceRecord, RecordId, GovernanceAttestation}, document::address_book::record::RecordKind, context::{DecodeContext, SummaryVersion}, family::WalletRef, decode::request::decode_payload, message, statement::SignedStatement, transaction::{self, Scheme, Transaction, WalletKeys}};
 use quorate_proto::{keys::DerivationPath, v1};
 
 use crate::{
@@ -99,12 +91,7 @@ impl Wallet {
         };
         let chain = Chain::parse(&self.chain).map_err(|e| refuse(&e))?;
         let path = self.path.indices();
-        transaction::decode(chain, raw_tx, self, path).map_err(|released| {
-            // The released error has no variants for newer causes.
-            let context = DecodeContext::without_policy(SummaryVersion::V2);
-            let precise = decode_payload(&WalletRef { chain, keys: self, path, context }, raw_tx);
-            precise.map_or_else(|cause| refuse(&cause), |_| refuse(&released)).into()
-        })
+        Ok(transaction::decode(chain, raw_tx, self, path).map_err(|cause| refuse(&cause))?)
     }
 
     /// Encodes a text as a message for this wallet, for [`Order::raw_tx`](crate::Order::raw_tx). A
@@ -329,10 +316,10 @@ impl Client {
                 return Ok(v1::Records { records, testimonies: attestations });
             }
 
-            let attestations = more.testimonies.iter().filter_map(|it| Testimony::decode(it).ok());
-            pages.extend(attestations.filter(Testimony::is_page));
+            let attestations = more.testimonies.iter().filter_map(|it| GovernanceAttestation::decode(it).ok());
+            pages.extend(attestations.filter(GovernanceAttestation::is_page));
             for sent in more.records {
-                let record = Record::try_from(&sent).map_err(|it| Error::from_failure(&it))?;
+                let record = GovernanceRecord::try_from(&sent).map_err(|it| Error::from_failure(&it))?;
                 let id = record.id();
                 if !received.insert(id) {
                     return Err(Error::wrong_answer("the export repeats a record; export again"));

@@ -30,7 +30,7 @@ mod verifier;
 use std::time::Duration;
 
 pub use quorate_proto::books::{ChainProgress, Row, RowKind, SignedAmount};
-use quorate_proto::internal::books::{PagesQuery, SignedPages};
+use quorate_proto::v1::{PagesQuery, SignedPages};
 
 pub use self::error::BooksError;
 use self::verifier::PageVerifier;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_proto::internal::budgets as wire;
+use quorate_proto::v1::{self, BudgetQuery};
 
 use crate::{connect::Client, error::Error, requests::unknown_request, status::RequestId};
 
@@ -52,7 +52,7 @@ pub struct BudgetList {
     pub omitted: u32,
 }
 
-fn from_wire(wire: wire::BudgetStatus) -> BudgetStatus {
+fn from_wire(wire: v1::BudgetStatus) -> BudgetStatus {
     let text = |text: String| Some(text).filter(|text| !text.is_empty());
     let number = |number: u64| Some(number).filter(|number| *number > 0);
     BudgetStatus {
@@ -78,7 +78,7 @@ impl Client {
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unavailable.
     pub async fn budgets(&self) -> Result<BudgetList, Error> {
-        self.list_budgets(wire::BudgetQuery::default()).await
+        self.list_budgets(BudgetQuery::default()).await
     }
 
     /// Returns the bounds that apply to a request or transfer. The list is empty unless it waits.
@@ -86,11 +86,11 @@ impl Client {
     /// # Errors
     /// As [`status`](Self::status).
     pub async fn request_budgets(&self, id: RequestId) -> Result<BudgetList, Error> {
-        let query = wire::BudgetQuery { request_id: id.as_bytes().to_vec().into() };
+        let query = BudgetQuery { request_id: id.as_bytes().to_vec().into() };
         self.list_budgets(query).await.map_err(unknown_request)
     }
 
-    async fn list_budgets(&self, query: wire::BudgetQuery) -> Result<BudgetList, Error> {
+    async fn list_budgets(&self, query: BudgetQuery) -> Result<BudgetList, Error> {
         let mut api = self.budgets_api();
         let call = api.list_budgets(query);
         let list = self.with_extended_timeout(Duration::ZERO, call).await?;

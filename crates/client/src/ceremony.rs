@@ -3,22 +3,13 @@
 //!
 //! Approvers authorise a key operation (an "order" in the API) by signing statements. The
 //! coordinator collects them until it has a quorum, and every node then verifies them
-//! independently. A signer must review [`Matter::lines`] as computed locally, never text from the
+//! independently. A signer must review [`KeyOperation::lines`] as computed locally, never text from the
 //! coordinator.
 
 use std::{collections::BTreeSet, fmt};
 
-use quorate_policy::{
-    cluster::ClusterFile,
-    governance::Matter,
-    statement::{Exportation, Plan, Retirement, SignedStatement},
-};
-use quorate_proto::{
-    convert::reshare::{self, PlanError},
-    internal::states::{CeremonyStage, KeyStatus, Stateful as _},
-    keys::PublicKeyPackage,
-    v1,
-};
+use quorate_policy::{cluster::ClusterFile, governance::KeyOperation, statement::{KeyExport, Plan, Retirement, SignedStatement}};
+use quorate_proto::{convert::reshare::{self, PlanError}, states::{CeremonyStage, KeyStatus, Stateful as _}, keys::PublicKeyPackage, v1};
 
 use crate::{
     admin::encode,
@@ -94,8 +85,8 @@ pub fn draft_export(
     key: &v1::KeyInfo,
     recipient: [u8; 32],
     reason: &str,
-) -> Result<Exportation, Error> {
-    Ok(Exportation {
+) -> Result<KeyExport, Error> {
+    Ok(KeyExport {
         request: fresh()?,
         key: reshare::key_ref(&key.name, &package(key)?),
         recipient,
@@ -109,11 +100,11 @@ pub fn draft_export(
 /// # Errors
 /// [`Stop::WrongAnswer`](crate::Stop::WrongAnswer) if the statement does not belong to this
 /// operation.
-pub fn matter(order: &v1::OrderStatus) -> Result<Matter, Error> {
+pub fn matter(order: &v1::OrderStatus) -> Result<KeyOperation, Error> {
     let wrong = |what: &dyn fmt::Display| Error::wrong_answer(format_args!("order: {what}"));
     let bytes = order.statements.first().ok_or_else(|| wrong(&"it has no signed statement"))?;
     let signed = SignedStatement::decode(bytes).map_err(|e| wrong(&e))?;
-    let matter = Matter::of(signed.statement())
+    let matter = KeyOperation::of(signed.statement())
         .ok_or_else(|| wrong(&"its statement is not a key operation"))?;
     if matter.request()[..] != order.request_id[..] {
         return Err(wrong(&"its statement belongs to another operation"));

@@ -15,28 +15,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::{cluster::ClusterFile, internal::SummaryVersion};
-use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{self, DialError, Target},
-        event::Refusal,
-        identity::SpkiPin,
-    },
-    internal::{books::books_client::BooksClient, quotes::quotes_client::QuotesClient},
-    internal::{
-        bounded,
-        budgets::budgets_client::BudgetsClient,
-        closings::{TransferClosing, closings_client::ClosingsClient},
-        renewals::renewals_client::RenewalsClient,
-        summary_version,
-    },
-    v1::{
-        self, allowances_client::AllowancesClient, operator_client::OperatorClient,
-        quorate_client::QuorateClient, readings_client::ReadingsClient,
-        restrictions_client::RestrictionsClient, transfers_client::TransfersClient,
-    },
-};
+use quorate_policy::{cluster::ClusterFile, context::SummaryVersion};
+use quorate_proto::{channel::{config::Files, dial::{self, DialError, Target}, event::HandshakeRefusal, identity::SpkiPin}, v1::{books_client::BooksClient, quotes_client::QuotesClient, budgets_client::BudgetsClient, TransferClosing, closings_client::ClosingsClient, renewals_client::RenewalsClient, self, allowances_client::AllowancesClient, operator_client::OperatorClient, quorate_client::QuorateClient, readings_client::ReadingsClient, restrictions_client::RestrictionsClient, transfers_client::TransfersClient}, bounded, metadata::summary_version};
 use tonic::transport::Channel;
 
 pub use self::offline::ClusterState;
@@ -104,6 +84,16 @@ impl Options {
     }
 }
 
+/// The problems that accompany a readiness report and do not block signing.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ReadinessWarnings {
+    /// The wallets whose approved transfers are not being mined.
+    pub stalled_wallets: Vec<String>,
+    /// The nodes whose latest VM snapshot check timed out.
+    pub snapshot_timeouts: Vec<u32>,
+}
+
 /// A connection to one coordinator at a time. Cheap to clone; clones share the connection.
 #[derive(Clone, Debug)]
 pub struct Client {
@@ -114,7 +104,7 @@ pub struct Client {
     wallets: Arc<Mutex<BTreeMap<String, Wallet>>>,
     /// The last known range of each wallet that has deposit addresses.
     pub(crate) child_ranges:
-        Arc<Mutex<BTreeMap<String, quorate_policy::internal::deposit::ChildRange>>>,
+        Arc<Mutex<BTreeMap<String, quorate_policy::child_range::ChildRange>>>,
     pub(crate) node_pins: Option<NodePins>,
     /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
@@ -182,15 +172,21 @@ impl Client {
         OperatorClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
-    pub(crate) fn transfers_api(&self) -> TransfersClient<Channel> {
+    /// Returns the gRPC client of the transfers service, on the client's failover channel.
+    #[doc(hidden)]
+    pub fn transfers_api(&self) -> TransfersClient<Channel> {
         TransfersClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
-    pub(crate) fn allowances_api(&self) -> AllowancesClient<Channel> {
+    /// Returns the gRPC client of the allowances service, on the client's failover channel.
+    #[doc(hidden)]
+    pub fn allowances_api(&self) -> AllowancesClient<Channel> {
         AllowancesClient::new(self.channel.clone())
     }
 
-    pub(crate) fn books_api(&self) -> BooksClient<Channel> {
+    /// Returns the gRPC client of the books service, on the client's failover channel.
+    #[doc(hidden)]
+    pub fn books_api(&self) -> BooksClient<Channel> {
         BooksClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
@@ -198,11 +194,15 @@ impl Client {
         BudgetsClient::new(self.channel.clone())
     }
 
-    pub(crate) fn quotes_api(&self) -> QuotesClient<Channel> {
+    /// Returns the gRPC client of the quotes service, on the client's failover channel.
+    #[doc(hidden)]
+    pub fn quotes_api(&self) -> QuotesClient<Channel> {
         QuotesClient::new(self.channel.clone())
     }
 
-    pub(crate) fn renewals_api(&self) -> RenewalsClient<Channel> {
+    /// Returns the gRPC client of the renewals service, on the client's failover channel.
+    #[doc(hidden)]
+    pub fn renewals_api(&self) -> RenewalsClient<Channel> {
         RenewalsClient::new(self.channel.clone())
     }
 
@@ -298,7 +298,19 @@ impl Client {
         self.with_extended_timeout(Duration::ZERO, answer).await
     }
 
-    pub(crate) async fn with_extended_timeout<T>(
+    /// Returns a client on the same connection that does not verify closings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_node_pins(&self) -> Self {
+        Self { node_pins: None, ..self.clone() }
+    }
+
+    /// Awaits a gRPC call for the client's timeout plus `extra`, the wait of a long poll.
+    ///
+    /// # Errors
+    /// The call's error, or [`Error::Retry`] at the timeout.
+    #[doc(hidden)]
+    pub async fn with_extended_timeout<T>(
         &self,
         extra: Duration,
         answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
@@ -317,17 +329,17 @@ impl Client {
     /// Converts the status of a failed call to an error.
     pub(crate) fn status_error(&self, status: &tonic::Status) -> Error {
         match DialError::find(status) {
-            Some(DialError::Refused { why: Refusal::Io(kind), .. }) => {
+            Some(DialError::Refused { why: HandshakeRefusal::Io(kind), .. }) => {
                 Error::unreachable(&self.address, kind)
             }
             Some(DialError::Refused { why, .. }) => {
                 let cause = match why {
-                    Refusal::Certificate(text) | Refusal::Tls(text) => text.clone(),
-                    Refusal::Identity(error) => error.to_string(),
-                    Refusal::Deadline => "timed out".to_owned(),
-                    Refusal::NoHttp2 => "the peer does not support HTTP/2".to_owned(),
-                    Refusal::Io(kind) => kind.to_string(),
-                    Refusal::Evicted | Refusal::TooManyOfIdentity(_) | Refusal::TooManyInTotal => {
+                    HandshakeRefusal::Certificate(text) | HandshakeRefusal::Tls(text) => text.clone(),
+                    HandshakeRefusal::Identity(error) => error.to_string(),
+                    HandshakeRefusal::Deadline => "timed out".to_owned(),
+                    HandshakeRefusal::NoHttp2 => "the peer does not support HTTP/2".to_owned(),
+                    HandshakeRefusal::Io(kind) => kind.to_string(),
+                    HandshakeRefusal::Evicted | HandshakeRefusal::TooManyOfIdentity(_) | HandshakeRefusal::TooManyInTotal => {
                         "too many connections".to_owned()
                     }
                 };
@@ -365,7 +377,7 @@ fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
         }
         // The connection broke, for example because the coordinator stopped. Our certificate was
         // not rejected.
-        DialError::Refused { addr, why: Refusal::Io(kind) } => Error::unreachable(addr, kind),
+        DialError::Refused { addr, why: HandshakeRefusal::Io(kind) } => Error::unreachable(addr, kind),
         DialError::Refused { .. } => Fix::NotAuthorised { message: error.to_string() }.into(),
         DialError::Connect { addr, kind } => Error::unreachable(addr, kind),
         DialError::TimedOut { addr, .. } => Error::unreachable(addr, error),
@@ -390,9 +402,9 @@ mod tests {
             let addr = "127.0.0.1:1".to_owned();
             dial_error(&options, "127.0.0.1:1", &DialError::Refused { addr, why })
         };
-        let broken = refused(Refusal::Io(ErrorKind::UnexpectedEof));
+        let broken = refused(HandshakeRefusal::Io(ErrorKind::UnexpectedEof));
         assert!(matches!(broken, Error::Retry(_)), "{broken:?}");
-        let rejected = refused(Refusal::Certificate("expired".to_owned()));
+        let rejected = refused(HandshakeRefusal::Certificate("expired".to_owned()));
         assert!(matches!(rejected, Error::Fix(Fix::NotAuthorised { .. })));
         let none = DialError::Transport("no coordinator answers".to_owned());
         let lost = dial_error(&options, "127.0.0.1:1,127.0.0.1:2", &none);

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_policy::{
-    document::{Document, Rule},
-    internal::{escalation_rules, lifetime_with_delay},
-};
+use quorate_policy::{document::{Document, Rule}, rule_keys::escalation_rules, lifetime::lifetime_with_delay};
 
 use crate::{connect::Client, error::Error, requests::with_retries};
 

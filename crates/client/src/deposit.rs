@@ -13,11 +13,7 @@
 
 use std::{fmt, ops::RangeInclusive};
 
-use quorate_policy::{
-    document::Document,
-    id::WalletId,
-    internal::deposit::{ChildRange, WalletSelector, children_of},
-};
+use quorate_policy::{document::{Document, children::children_of}, id::WalletId, child_range::ChildRange, wallet_selector::WalletSelector};
 use quorate_proto::keys::DerivationPath;
 
 use crate::{

@@ -24,12 +24,7 @@ mod text;
 
 use std::fmt;
 
-use quorate_policy::{
-    chain::{Chain, Family},
-    intent::MAX_RAW_TX,
-    internal::{FileContents, families, implementation},
-    message,
-};
+use quorate_policy::{chain::{Chain, Family, families, implementation}, intent::MAX_RAW_TX, hooks::FileContents, message};
 
 use crate::{
     admin::Wallet,
@@ -254,7 +249,7 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
 /// not text.
 #[must_use]
 pub fn text(file: &[u8]) -> Option<String> {
-    quorate_proto::internal::text::decode(file)
+    quorate_proto::text::decode(file)
 }
 
 #[cfg(feature = "ethereum")]

@@ -10,11 +10,7 @@ use std::fmt;
 use quorate_policy::address::{self, AddressError};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 #[cfg(feature = "bitcoin")]
-use quorate_policy::{
-    chain::Chain,
-    descriptor::{self, Descriptors},
-    transaction::Scheme,
-};
+use quorate_policy::{chain::Chain, bitcoin::descriptor::{of, Descriptors}, transaction::Scheme};
 use quorate_proto::keys::{DerivationPath, HdError, PublicKeyPackage};
 use quorate_proto::{link::KeyRecord, v1};
 
@@ -102,7 +98,7 @@ impl PublicKey {
     }
 
     /// Returns watch-only descriptors for the wallet at a path, on a network such as
-    /// `bitcoin:mainnet`. Returns `None` for other chains, and where [`descriptor::of`] does.
+    /// `bitcoin:mainnet`. Returns `None` for other chains, and where [`of`] does.
     #[must_use]
     #[cfg(feature = "bitcoin")]
     pub fn descriptors(&self, chain: &str, path: &DerivationPath) -> Option<Descriptors> {
@@ -111,7 +107,7 @@ impl PublicKey {
         };
         let scheme = Scheme::parse(self.scheme())?;
         let key = (self.bytes(), self.chain_code());
-        descriptor::of(network, scheme, (&key.0, key.1), path.indices())
+        of(network, scheme, (&key.0, key.1), path.indices())
     }
 }
 

@@ -67,7 +67,8 @@ pub mod books;
 pub mod budgets;
 pub mod ceremony;
 pub mod connect;
-mod delays;
+#[doc(hidden)]
+pub mod delays;
 pub mod deposit;
 pub mod error;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -75,19 +76,19 @@ pub mod error;
 pub mod fuzzing;
 pub mod import;
 pub mod input;
-#[doc(hidden)]
-pub mod internal;
 pub mod keys;
 pub mod late;
 pub mod list;
 pub mod order;
-mod pay_once;
+#[doc(hidden)]
+pub mod pay_once;
 pub mod requests;
 pub mod restrictions;
 pub mod review;
 pub mod signer;
 pub mod status;
-mod stops;
+#[doc(hidden)]
+pub mod stops;
 pub mod transfer;
 #[cfg(test)]
 mod vectors;

@@ -2,12 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_policy::{
-    conflict::{self, ConflictKey},
-    intent::{Intent, SignedIntent},
-    internal::transfers::PayloadKind,
-};
-use quorate_proto::{internal::key_holder, v1};
+use quorate_policy::{conflict::{self, ConflictKey}, intent::{Intent, SignedIntent}, payload::PayloadKind};
+use quorate_proto::{metadata::key_holder, v1};
 
 use crate::{
     connect::{BoxedCall, Client},

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{
-    initiator::InitiatorKey,
-    statement::{Common, MACHINE_CREDENTIAL, SignedStatement},
-};
+use quorate_policy::{initiator::InitiatorKey, statement::{StatementHeader, MACHINE_CREDENTIAL, SignedStatement}};
 use quorate_proto::{clock::wall_ms, v1};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Streaming;
@@ -147,6 +144,21 @@ impl Client {
         let ended = |status: &Status| status.state.has_ended() || check_signable(status).is_err();
         let status = self.until(id, deadline, patience, &mut on_update, ended).await?;
         self.released(id, status).await
+    }
+
+    /// Waits until a request has ended or its status satisfies `stop`.
+    ///
+    /// # Errors
+    /// At the timeout, as [`Client::wait`].
+    #[doc(hidden)]
+    pub async fn wait_until(
+        &self,
+        id: RequestId,
+        timeout: Duration,
+        stop: impl Fn(&Status) -> bool,
+    ) -> Result<Status, Error> {
+        let stop = |status: &Status| status.state.has_ended() || stop(status);
+        self.until(id, deadline_after(timeout)?, timeout, &mut |_| (), stop).await
     }
 
     /// Waits for a status that satisfies `stop`, reconnecting on temporary errors.
@@ -293,13 +305,13 @@ where
 }
 
 /// Returns the common fields of a statement that an initiator signs now.
-pub(crate) fn initiator_common(cluster_id: &str, initiator: &str) -> Result<Common, Error> {
+pub(crate) fn initiator_common(cluster_id: &str, initiator: &str) -> Result<StatementHeader, Error> {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).map_err(|error| Retry::Unavailable {
         message: format!("failed to get randomness from the operating system: {error}"),
     })?;
     let issued_ms = now_ms();
-    Ok(Common {
+    Ok(StatementHeader {
         cluster: cluster_id.to_owned(),
         person: initiator.to_owned(),
         credential: MACHINE_CREDENTIAL.to_owned(),

@@ -3,18 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::{
-    document::{MAX_GUARDIANS, restriction::Restriction},
-    id::MachineId,
-    records::{ROOM, RecordId, Room},
-    statement::SignedStatement,
-};
+use quorate_policy::{document::{MAX_GUARDIANS, restriction::Restriction}, id::MachineId, records::{RESTRICTION_QUOTA, RecordId, RestrictionStorage}, statement::SignedStatement};
 use quorate_proto::v1;
 
 use crate::{admin::encode, connect::Client, error::Error};
 
 /// An upper bound on a valid list. It allows for restrictions that former guardians left behind.
-const MAX_RESTRICTIONS: usize = ROOM.restrictions * MAX_GUARDIANS * 8;
+const MAX_RESTRICTIONS: usize = RESTRICTION_QUOTA.restrictions * MAX_GUARDIANS * 8;
 
 /// A restriction that the coordinator reports as active.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +24,7 @@ pub struct Listed {
     /// The time it took effect at the coordinator, in Unix milliseconds.
     pub since_ms: u64,
     /// The amount of its signer's quota that it uses.
-    pub takes: Room,
+    pub takes: RestrictionStorage,
 }
 
 impl TryFrom<v1::RestrictionInfo> for Listed {
@@ -41,7 +36,7 @@ impl TryFrom<v1::RestrictionInfo> for Listed {
         let guardian = (!wire.guardian.is_empty()).then(|| MachineId::parse(&wire.guardian));
         let guardian = guardian.transpose();
         Ok(Self {
-            takes: Room::of(&restriction, wire.document.len()),
+            takes: RestrictionStorage::of(&restriction, wire.document.len()),
             restriction,
             document: wire.document.to_vec(),
             guardian: guardian.map_err(|_| Error::wrong_answer("invalid guardian id"))?,

@@ -1,20 +1,6 @@
 //! Review of a request by an approver: fetch its bytes, decode them locally, and sign a decision.
 
-use quorate_policy::{
-    approval::{Approval, Decision},
-    chain::Chain,
-    cluster::{ClusterFile, MAX_NODES},
-    document::{Document, PolicyHash},
-    intent::Intent,
-    internal::{
-        DecodeContext, SummaryVersion, WalletRef, decode_payload,
-        summary::{Summaries, Summary, details, version_of},
-        transfers::has_approval_delay,
-    },
-    reading::{Lines, Readings, SignedReading},
-    statement::{Common, Statement},
-    transaction::Transaction,
-};
+use quorate_policy::{approval::{Approval, Decision}, chain::Chain, cluster::{ClusterFile, MAX_NODES}, document::{Document, PolicyHash}, intent::Intent, context::{DecodeContext, SummaryVersion}, family::WalletRef, decode::request::decode_payload, reading::{summary::{Summaries, Summary, details, version_of}, TransactionSummary, SignedNodeSummary}, evaluate::approval_times::has_approval_delay, tally::SummaryComparison, statement::{StatementHeader, Statement}, transaction::Transaction};
 
 use crate::{
     admin::Wallet,
@@ -32,7 +18,7 @@ pub struct Review {
     intent: Intent,
     policy: [u8; 32],
     summaries: Summaries,
-    readings: Option<Readings>,
+    readings: Option<SummaryComparison>,
     /// The cluster file without the nodes that the policy has retired.
     cluster: ClusterFile,
     /// Whether the policy has a delay that runs from approval.
@@ -44,7 +30,7 @@ impl Review {
     /// also the headlines if the nodes were asked and do not dispute them.
     #[must_use]
     pub fn lines(&self) -> &[String] {
-        if self.readings.as_ref().is_some_and(Readings::sign_headlines) {
+        if self.readings.as_ref().is_some_and(SummaryComparison::sign_headlines) {
             self.rendered().all()
         } else {
             self.rendered().details()
@@ -53,14 +39,14 @@ impl Review {
 
     /// The locally rendered headlines and details, regardless of which lines a decision signs.
     #[must_use]
-    pub const fn rendered(&self) -> &Lines {
+    pub const fn rendered(&self) -> &TransactionSummary {
         &self.summaries.v2.lines
     }
 
     /// The comparison with the nodes' signed transaction summaries; present after
     /// [`Client::review_with_readings`].
     #[must_use]
-    pub const fn readings(&self) -> Option<&Readings> {
+    pub const fn readings(&self) -> Option<&SummaryComparison> {
         self.readings.as_ref()
     }
 
@@ -79,12 +65,14 @@ impl Review {
     }
 
     /// The transaction, as decoded locally.
-    pub(crate) const fn transaction(&self) -> &Transaction {
+    #[doc(hidden)]
+    pub const fn transaction(&self) -> &Transaction {
         &self.summaries.v2.transaction
     }
 
     /// The latest time at which the request's delay can end, in Unix milliseconds.
-    pub(crate) fn delay_end_ms(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn delay_end_ms(&self) -> u64 {
         // A delay from approval has no known end until the last approval has arrived.
         if self.has_approval_delay {
             return self.intent.expires_ms;
@@ -114,7 +102,7 @@ impl Review {
 
     /// The statement that a decision signs.
     #[must_use]
-    pub fn statement(&self, common: Common, decision: Decision) -> Statement {
+    pub fn statement(&self, common: StatementHeader, decision: Decision) -> Statement {
         Statement::Approval(Approval::new(
             common,
             &self.intent,
@@ -204,19 +192,19 @@ impl Client {
         let mut review = self.review(id).await?;
         let list = self.call_readings(query(id)).await?;
         let verified = list.readings.iter().take(MAX_NODES).filter_map(|one| {
-            SignedReading::verify(
+            SignedNodeSummary::verify(
                 self.cluster(),
                 id.as_bytes(),
                 one.text.as_bytes(),
                 &one.signature,
             )
         });
-        let mut verified: Vec<SignedReading> = verified.collect();
+        let mut verified: Vec<SignedNodeSummary> = verified.collect();
 
         // A coordinator of 0.1.7 asks for version 1 until every node has connected to it. That changes
         // only the comparison: it and its nodes count approvals of version 2 regardless. Fewer than a
         // threshold of nodes cannot void the others' summaries by answering in version 1.
-        let version = |signed: &SignedReading| version_of(signed.reading().lines());
+        let version = |signed: &SignedNodeSummary| version_of(signed.reading().lines());
         let in_version_1 = verified.iter().filter(|signed| version(signed) == SummaryVersion::V1);
         let compared = if in_version_1.count() >= usize::from(review.cluster.threshold) {
             SummaryVersion::V1
@@ -226,7 +214,7 @@ impl Client {
 
         let lines = review.summaries.get(compared).lines.clone();
         verified.retain(|signed| version(signed) == version_of(&lines));
-        review.readings = Some(Readings::compare(
+        review.readings = Some(SummaryComparison::compare(
             &review.cluster,
             PolicyHash::from_bytes(review.policy),
             lines,
@@ -234,7 +222,6 @@ impl Client {
             // The coordinator can be trusted on this, since it could equally have omitted the
             // summary.
             |node| list.set_aside.contains(&node.into()),
-            list.sign_headlines,
         ));
         Ok(review)
     }

@@ -1,7 +1,7 @@
 //! Freezes and suspensions, with the nodes that lack them.
 
 use quorate_policy::statement::SignedStatement;
-use quorate_proto::{internal::LACKING_NODES, v1};
+use quorate_proto::{metadata::LACKING_NODES, v1};
 
 use crate::{
     connect::Client,

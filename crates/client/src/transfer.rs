@@ -31,28 +31,19 @@
 
 mod closing;
 mod follow;
-pub(crate) mod funded;
+#[doc(hidden)]
+pub mod funded;
 mod pins;
-pub(crate) mod quotes;
+#[doc(hidden)]
+pub mod quotes;
 mod status;
-pub(crate) mod sweeps;
+#[doc(hidden)]
+pub mod sweeps;
 mod verify;
 
 use std::time::Duration;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain},
-    initiator::InitiatorKey,
-    intent::SignedIntent,
-    internal::{
-        Units, WrittenAmount,
-        deposit::WalletSelector,
-        pasted::parse_bare,
-        transfers::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent},
-    },
-    statement::{Cancel, SignedStatement, Statement},
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, initiator::InitiatorKey, intent::SignedIntent, document::units::{Units, written::WrittenAmount}, wallet_selector::WalletSelector, pasted::parse_bare, payload::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent}, statement::{Cancel, SignedStatement, Statement}};
 use quorate_proto::v1;
 
 pub use self::{

@@ -9,13 +9,7 @@ mod wallets;
 use std::{env, fs, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{
-    chain::Address,
-    conflict::ConflictKey,
-    intent::{MAX_IDEMPOTENCY_KEY, MAX_LIFETIME_MS, MAX_NOTE, SignedIntent},
-    statement::{Cancel, Common, LateBlockhash, SignedStatement, Statement},
-    token::{Call, Token},
-};
+use quorate_policy::{chain::Address, conflict::ConflictKey, intent::{MAX_IDEMPOTENCY_KEY, MAX_LIFETIME_MS, MAX_NOTE, SignedIntent}, statement::{Cancel, StatementHeader, LateBlockhash, SignedStatement, Statement}, token::{Call, Token}};
 use quorate_proto::keys::Purpose;
 use serde_json::{Value, json};
 
@@ -144,7 +138,7 @@ fn statements() -> Vec<Value> {
     let (request, nonce) = ([0xab; 32], [0xcd; 16]);
     let mut cases = Vec::new();
     for (issued_ms, credential) in [(NOW_MS, "key"), (NOW_MS + 50, "laptop")] {
-        let common = Common {
+        let common = StatementHeader {
             cluster: CLUSTER.to_owned(),
             person: INITIATOR.to_owned(),
             credential: credential.to_owned(),

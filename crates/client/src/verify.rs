@@ -1,11 +1,6 @@
 //! Verifies the coordinator's answer before it reaches the caller.
 
-use quorate_policy::{
-    chain::Chain,
-    intent::SignedIntent,
-    internal::{implementation, transfers::Payload},
-    message,
-};
+use quorate_policy::{chain::{Chain, implementation}, intent::SignedIntent, payload::Payload, message};
 
 use crate::{
     admin::Wallet,

@@ -9,10 +9,7 @@ use std::{
 };
 
 use quorate_keystore::UntrustedPath;
-use quorate_proto::{
-    internal::text,
-    settings::{ConfigError, MAX_FILE_BYTES, Problem},
-};
+use quorate_proto::{text, settings::{ConfigError, MAX_FILE_BYTES, Problem}};
 
 use crate::fail::Fail;
 

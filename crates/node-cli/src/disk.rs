@@ -8,11 +8,8 @@ use std::{
 };
 
 use quorate_policy::cluster::ClusterFile;
-pub(crate) use quorate_proto::internal::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE};
-use quorate_proto::{
-    internal::{bounded, disk::folder_of},
-    settings::sync_folder_of,
-};
+pub(crate) use quorate_proto::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE};
+use quorate_proto::{bounded, disk::folder_of, settings::sync_folder_of};
 
 use crate::{fail::Fail, interrupt};
 

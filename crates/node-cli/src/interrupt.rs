@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_keystore::internal::kill_running_programs;
+use quorate_keystore::kill_running_programs;
 use tokio::sync::oneshot;
 
 use crate::{

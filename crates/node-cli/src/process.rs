@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use quorate_keystore::internal::kill_running_programs;
+use quorate_keystore::kill_running_programs;
 
 use crate::{
     Outcome, Running,

@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use quorate_proto::internal::bounded;
+use quorate_proto::bounded;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::fail::Fail;

@@ -3,15 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, Subcommand, ValueEnum, builder::ArgPredicate};
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
-    internal::{
-        WrittenAmount,
-        deposit::{CHANGE_BOUNDS, ChildRange},
-    },
-    time::Period,
-};
+use quorate_policy::{chain::{Address, Asset, Chain}, id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId}, document::{units::written::WrittenAmount, change_bound::CHANGE_BOUNDS}, child_range::ChildRange, time::Period};
 
 use super::{
     NonceAccountCommand,

@@ -3,16 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_policy::{
-    chain::{Address, Asset, Kind, Misspelt},
-    id::{CredentialId, MachineId, PrincipalId, RuleId, WalletId},
-    internal::{
-        WrittenAmount,
-        pasted::{PastedAddress, parse_bare, trim},
-    },
-    statement::MACHINE_CREDENTIAL,
-    time::Period,
-};
+use quorate_policy::{chain::{Address, Asset, Kind, SpellingError}, id::{CredentialId, MachineId, PrincipalId, RuleId, WalletId}, document::units::written::WrittenAmount, pasted::{PastedAddress, parse_bare, trim}, statement::MACHINE_CREDENTIAL, time::Period};
 
 use super::offline::WithState;
 
@@ -230,9 +221,9 @@ fn denied_address(text: &str) -> Result<Address, String> {
 }
 
 /// Like [`address`], for an asset.
-pub(super) fn asset(text: &str) -> Result<Asset, Misspelt<Asset>> {
+pub(super) fn asset(text: &str) -> Result<Asset, SpellingError<Asset>> {
     match Asset::read(text) {
-        Err(Misspelt::Case(asset)) => Ok(asset),
+        Err(SpellingError::Case(asset)) => Ok(asset),
         read => read,
     }
 }

@@ -22,6 +22,6 @@ impl ChildArgs {
     /// Returns the wallet selector for these children of a wallet.
     pub(crate) fn selector(&self, wallet: &str) -> String {
         let Self { child, to_child } = *self;
-        quorate_policy::internal::deposit::WalletSelector { wallet, child, to_child }.to_string()
+        quorate_policy::wallet_selector::WalletSelector { wallet, child, to_child }.to_string()
     }
 }

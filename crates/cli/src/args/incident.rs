@@ -3,11 +3,7 @@
 use std::{path::PathBuf, str::FromStr};
 
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_policy::{
-    id::{CredentialId, PersonId},
-    internal::parse_instant,
-    time::Period,
-};
+use quorate_policy::{id::{CredentialId, PersonId}, time::{instant::parse_instant, Period}};
 
 /// The maximum length of a name, reason or contact, in bytes.
 const MAX_TEXT: usize = 1000;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate_policy::{internal::parse_instant, time::Period};
+use quorate_policy::time::{instant::parse_instant, Period};
 
 /// `quorate policy try`.
 #[derive(Debug, Args)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use quorate_core::hd::DerivationPath;
-use quorate_policy::{chain::Chain, internal::deposit::ChildRange};
+use quorate_policy::{chain::Chain, child_range::ChildRange};
 
 /// `quorate backup recover`.
 #[derive(Debug, Args)]

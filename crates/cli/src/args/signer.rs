@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, builder::Resettable};
-use quorate_policy::statement::{Common, MACHINE_CREDENTIAL, Statement};
+use quorate_policy::statement::{StatementHeader, MACHINE_CREDENTIAL, Statement};
 use serde_json::json;
 
 use super::{OrderArgs, PersonArgs};
@@ -103,7 +103,7 @@ impl SignerArgs {
         &self,
         context: &Context,
         cluster_id: &str,
-        fresh: impl FnOnce(Common) -> Result<Statement, Fail>,
+        fresh: impl FnOnce(StatementHeader) -> Result<Statement, Fail>,
         check: impl FnOnce(&Statement) -> Result<(), Fail>,
     ) -> Result<Signing, Fail> {
         let person = self.person()?;

@@ -8,12 +8,9 @@ use std::time::{Duration, Instant};
 
 use quorate_client::Client;
 use quorate_client::ceremony::{self, Change};
-use quorate_policy::governance::Matter;
+use quorate_policy::governance::KeyOperation;
 use quorate_policy::statement::reshare::MAX_KEYS;
-use quorate_proto::{
-    internal::states::{OperationState, Stateful as _},
-    v1::KeyInfo,
-};
+use quorate_proto::{states::{OperationState, Stateful as _}, v1::KeyInfo};
 use serde_json::json;
 
 use super::rate;
@@ -149,7 +146,7 @@ async fn order(
     keys: &[KeyInfo],
     change: &Change,
 ) -> Result<(), Fail> {
-    let matter = Matter::Reshare(ceremony::draft(&cluster.read()?, keys, change)?);
+    let matter = KeyOperation::Reshare(ceremony::draft(&cluster.read()?, keys, change)?);
     let people = &cluster.made().sample.people;
     let person =
         people.first().ok_or_else(|| Fail::failed("the sample policy has no governors"))?;

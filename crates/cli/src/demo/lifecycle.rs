@@ -91,7 +91,7 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     sample.loosen_delay = "0s".to_owned();
     // A restored node asks all quota holders for earlier idempotency keys, and node 4 is
     // permanently lost by then.
-    sample.keepers = vec![1, 2, 3, 5, 6];
+    sample.quota_holders = vec![1, 2, 3, 5, 6];
     if let [ecdsa, hot, taproot] = keys.as_slice() {
         sample.wallets.push(SampleWallet::solana(
             WALLET,

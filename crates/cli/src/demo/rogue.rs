@@ -15,23 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{id::ClusterId, internal::SummaryVersion, statement::SignedStatement};
-use quorate_proto::{
-    channel::{
-        acceptor::{self, Options},
-        config::Files,
-    },
-    internal::summary_version,
-    v1::{
-        Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer,
-        ReadingCall, Sign,
-        coordinator_frame::Body as Ask,
-        node_frame::Body as Answer,
-        node_link_server::{NodeLink, NodeLinkServer},
-        node_reader_server::{NodeReader, NodeReaderServer},
-    },
-    versions::{GREETING, Versions},
-};
+use quorate_policy::{id::ClusterId, context::SummaryVersion, statement::SignedStatement};
+use quorate_proto::{channel::{acceptor::{self, Options}, config::Files}, metadata::summary_version, v1::{Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer, ReadingCall, Sign, coordinator_frame::Body as Ask, node_frame::Body as Answer, node_link_server::{NodeLink, NodeLinkServer}, node_reader_server::{NodeReader, NodeReaderServer}}, versions::{GREETING, Versions}};
 use tokio::{
     net::TcpListener,
     sync::{mpsc, oneshot},

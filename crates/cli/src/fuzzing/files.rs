@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_audit::{Entry, Origin, Trust};
+use quorate_audit::{AuditEntry, Origin, Trust};
 use quorate_client::connect::ClusterState;
 use serde::Serialize;
 
@@ -26,7 +26,7 @@ pub fn decode_state(bytes: &[u8]) -> Option<ClusterState> {
 pub struct BundleEntry {
     pub origin: Origin,
     pub index: u64,
-    pub entry: Entry,
+    pub entry: AuditEntry,
     pub is_proven: bool,
 }
 

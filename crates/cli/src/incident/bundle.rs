@@ -526,7 +526,7 @@ impl Bundle {
 
 #[cfg(test)]
 mod tests {
-    use quorate_audit::{Entry, Kind, Log, LogKey, Options};
+    use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options};
 
     use super::*;
 
@@ -546,7 +546,7 @@ mod tests {
         let key = LogKey::node(&[1; 32], &bundle.roster.id, node, |_| [0; 64]).expect("a key");
         let log = Log::open(&dir, key, Options::default()).expect("a log");
         for at_ms in times {
-            log.append(Entry::new(Kind::SHARE, at_ms));
+            log.append(AuditEntry::new(Kind::SHARE, at_ms));
         }
         log.close().expect("written");
         dir

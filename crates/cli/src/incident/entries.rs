@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_audit::{Entry, Origin, Party, Proof, Record, Trust};
+use quorate_audit::{AuditEntry, Origin, Party, Proof, IndexedEntry, Trust};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -37,7 +37,7 @@ struct Line {
 pub(crate) struct Found {
     pub(crate) origin: Origin,
     pub(crate) index: u64,
-    pub(crate) entry: Entry,
+    pub(crate) entry: AuditEntry,
     /// Whether a log of the trusted cluster provably contains the entry.
     pub(crate) is_proven: bool,
 }
@@ -76,7 +76,7 @@ impl Writer {
     pub(super) fn add(
         &mut self,
         origin: &Origin,
-        record: &Record,
+        record: &IndexedEntry,
         proof: &Proof,
     ) -> Result<bool, Fail> {
         let place = (record.index, Sha256::digest(&record.bytes).into());
@@ -143,14 +143,14 @@ pub(crate) fn read(
             let proven = line.proof.parse::<Proof>().ok();
             let proven = proven.and_then(|proof| proof.verify(trust).ok());
             let is_proven = proven.is_some_and(|proven| {
-                let Record { index, bytes, .. } = proven.record;
+                let IndexedEntry { index, bytes, .. } = proven.record;
                 proven.origin == origin && index == line.index && bytes == line.entry.as_bytes()
             });
 
             take(Found {
                 origin,
                 index: line.index,
-                entry: Entry::parse(line.entry.as_bytes()).map_err(|e| wrong(&e))?,
+                entry: AuditEntry::parse(line.entry.as_bytes()).map_err(|e| wrong(&e))?,
                 is_proven,
             })?;
         }

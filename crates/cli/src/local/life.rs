@@ -12,11 +12,8 @@ use quorate_node_cli::{
     commands,
     output::Output,
 };
-use quorate_policy::{cluster::ClusterFile, document::PolicyHash, governance::Matter, time};
-use quorate_proto::{
-    internal::states::{OperationState, Stateful as _},
-    v1::OrderStatus,
-};
+use quorate_policy::{cluster::ClusterFile, document::PolicyHash, governance::KeyOperation, time};
+use quorate_proto::{states::{OperationState, Stateful as _}, v1::OrderStatus};
 use quorate_signer_node::{Config, backup::Secrets};
 
 use super::LocalCluster;
@@ -98,7 +95,7 @@ impl LocalCluster {
         for name in keys {
             infos.push(operator.key(name).await?);
         }
-        let matter = Matter::Reshare(ceremony::draft(&self.read()?, &infos, change)?);
+        let matter = KeyOperation::Reshare(ceremony::draft(&self.read()?, &infos, change)?);
         let mut statements = Vec::new();
         for person in who {
             let common = people::common(self.id(), person, sample::CREDENTIAL)?;

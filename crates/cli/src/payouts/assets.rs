@@ -1,11 +1,7 @@
 //! The asset of a row. Every cell that names an asset must name the same one.
 
-use quorate_coordinator::internal::{Row, read_recipient};
-use quorate_policy::{
-    chain::{Address, Asset, Chain, Misspelt},
-    document::Document,
-    internal::{Units, network_unit, token_at},
-};
+use quorate_coordinator::address_book::{table::Row, entry::read_recipient};
+use quorate_policy::{chain::{Address, Asset, Chain, SpellingError, token_at}, document::{Document, units::{Units, format::network_unit}}};
 
 use super::{
     columns::{Column, Columns, is_among},
@@ -113,7 +109,7 @@ pub(super) fn resolve(policy: &Document, chain: Chain, names: &[&str]) -> Result
 /// Reads a symbol, a token's address, or an asset as the policy spells it.
 fn resolve_name(policy: &Document, chain: Chain, name: &str) -> Result<Asset, String> {
     let units = Units::of_chain(policy, chain);
-    if let Ok(asset) | Err(Misspelt::Case(asset)) = Asset::read(name) {
+    if let Ok(asset) | Err(SpellingError::Case(asset)) = Asset::read(name) {
         if units.asset_named(name).is_ok_and(|named| named != asset) {
             return Err(format!(
                 "{} is both the coin and a token of the policy; write the coin's symbol or the token's address",

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::internal::{Row, Table, heading_words, read_address};
+use quorate_coordinator::address_book::{table::{Row, Table, heading_words}, entry::read_address};
 
 use super::{quoted, unread::ignore_flag};
 

@@ -2,12 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::internal::{Row, read_address};
-use quorate_policy::{
-    chain::{Asset, Chain},
-    document::Document,
-    internal::{network_unit, token_at},
-};
+use quorate_coordinator::address_book::{table::Row, entry::read_address};
+use quorate_policy::{chain::{Asset, Chain, token_at}, document::{Document, units::format::network_unit}};
 
 use super::{
     amounts::AmountCell,

@@ -1,6 +1,6 @@
 //! The heading of a price file, and the rows that are not prices.
 
-use quorate_coordinator::internal::{Row, Table};
+use quorate_coordinator::address_book::table::{Row, Table};
 
 use super::{
     number::{PriceCell, is_currency_code, is_currency_sign},

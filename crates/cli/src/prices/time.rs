@@ -1,6 +1,6 @@
 //! Dates and times as price sites and spreadsheets write them. Nothing is guessed.
 
-use quorate_policy::internal::parse_instant;
+use quorate_policy::time::instant::parse_instant;
 
 use crate::args::books::DateOrder;
 

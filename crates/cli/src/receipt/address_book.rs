@@ -8,20 +8,7 @@ mod gather;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::admin::Wallet;
-use quorate_policy::{
-    document::{Document, PolicyHash, Rule},
-    governance::MAX_SIGNATURES,
-    id::PersonId,
-    internal::{
-        SummaryVersion,
-        address_book::{
-            Addition, AddressListEntry, AddressRecord, ListDestination, count_past_signatures,
-            list_destinations,
-        },
-    },
-    records::RecordId,
-    statement::SignedStatement,
-};
+use quorate_policy::{document::{Document, PolicyHash, Rule, address_book::{record::Addition, entry::AddressListEntry}}, governance::MAX_SIGNATURES, id::PersonId, context::SummaryVersion, records::{addresses::{AddressRecord, count_past_signatures}, RecordId}, evaluate::destinations::{ListDestination, list_destinations}, statement::SignedStatement};
 use serde::{Deserialize, Serialize};
 
 use super::{

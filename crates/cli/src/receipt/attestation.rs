@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_audit::{Entry, Kind, Origin, Party, Proof, Trust};
+use quorate_audit::{AuditEntry, Kind, Origin, Party, Proof, Trust};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
@@ -13,7 +13,7 @@ pub(crate) struct Logged {
     pub(crate) index: u64,
     /// Other nodes that cosigned a checkpoint covering the entry.
     pub(crate) cosigners: Vec<u16>,
-    pub(crate) entry: Entry,
+    pub(crate) entry: AuditEntry,
 }
 
 impl Logged {

@@ -3,28 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{PublicKey, Released, RequestId, Status, admin::Wallet};
-use quorate_policy::{
-    amount::Amount,
-    conflict::ConflictKey,
-    document::{Document, PolicyHash},
-    evaluate::{Explanation, Facts, Fraction, Outline, Reason},
-    intent::{Intent, SignedIntent},
-    internal::{
-        LimitCounter, SummaryVersion,
-        address_book::set_entries_in_force,
-        deposit::resolve_sender,
-        explain_as,
-        summary::{Summary, version_of},
-        transfers::{
-            PayloadKind, approval_delays, embedded_intents, explain_with, has_approval_delay,
-            time_key_of,
-        },
-    },
-    ledger::{Earlier, LedgerView, ScopeKey},
-    reading::Lines,
-    statement::SignedStatement,
-    time::Period,
-};
+use quorate_policy::{amount::Amount, conflict::ConflictKey, document::{Document, PolicyHash}, evaluate::{Explanation, Facts, Fraction, Outline, Reason, explanation::{explain_as, explain_with}, approval_times::{approval_delays, has_approval_delay, time_key_of}}, intent::{Intent, SignedIntent}, limit_counter::LimitCounter, context::SummaryVersion, records::addresses::set_entries_in_force, deposit::resolve_sender, reading::{summary::{Summary, version_of}, TransactionSummary}, payload::PayloadKind, transfers::initiator::embedded_intents, ledger::{EarlierRequest, LedgerView, ScopeKey}, statement::SignedStatement, time::Period};
 use quorate_proto::{keys::DerivationPath, v1};
 
 use super::{
@@ -44,7 +23,7 @@ const MAX_VERDICTS: usize = 256;
 pub(crate) struct Checked {
     pub(crate) id: RequestId,
     pub(crate) intent: Intent,
-    pub(crate) lines: Lines,
+    pub(crate) lines: TransactionSummary,
     pub(crate) policy: PolicyHash,
     pub(crate) policy_version: u64,
     /// The rules that allow the request.
@@ -315,7 +294,7 @@ fn wallet_of(document: &Document, intent: &Intent, key: &PublicKey) -> Result<Wa
 
 /// A ledger without other payments. Earlier spending cannot be verified here, so the nodes are
 /// trusted for it.
-struct IsolatedLedger(Option<Earlier>);
+struct IsolatedLedger(Option<EarlierRequest>);
 
 impl LedgerView for IsolatedLedger {
     fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
@@ -338,7 +317,7 @@ impl LedgerView for IsolatedLedger {
         None
     }
 
-    fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<Earlier> {
+    fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<EarlierRequest> {
         self.0.clone()
     }
 }
@@ -368,7 +347,7 @@ fn evaluate_policy(
         times.iter().flat_map(|at| delays.iter().map(move |d| (*at, *d))).take(MAX_VERDICTS)
     {
         let first_seen_ms = now_ms.saturating_sub(delay);
-        let ledger = IsolatedLedger(ballot.replaced.as_ref().map(|asked| Earlier {
+        let ledger = IsolatedLedger(ballot.replaced.as_ref().map(|asked| EarlierRequest {
             signed: asked.signed.clone(),
             approvals: Vec::new(),
             first_seen_ms,

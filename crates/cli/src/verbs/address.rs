@@ -5,13 +5,8 @@ pub(super) mod list;
 mod remove;
 
 use quorate_client::Client;
-use quorate_coordinator::internal::{FieldError, select_list};
-use quorate_policy::{
-    document::{Document, PolicyHash},
-    internal::address_book::{AddressList, AddressRecord, RecordKind},
-    statement::SignedStatement,
-    time::format_utc,
-};
+use quorate_coordinator::address_book::entry::{FieldError, select_list};
+use quorate_policy::{document::{Document, PolicyHash, address_list::AddressList, address_book::record::RecordKind}, records::addresses::AddressRecord, statement::SignedStatement, time::format_utc};
 use serde_json::json;
 
 use crate::{

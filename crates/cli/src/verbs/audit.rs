@@ -9,7 +9,7 @@ mod verify;
 
 use std::time::Duration;
 
-use quorate_audit::{Error, Kind, Query, Reader, Record};
+use quorate_audit::{Error, Kind, Query, Reader, IndexedEntry};
 use quorate_node_cli::clock::now_ms;
 use serde_json::json;
 
@@ -84,7 +84,7 @@ fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
 fn found<'a>(
     reader: &'a Reader,
     query: &Query,
-) -> impl Iterator<Item = Result<Record, Fail>> + use<'a> {
+) -> impl Iterator<Item = Result<IndexedEntry, Fail>> + use<'a> {
     reader.search(query.clone()).map(|record| record.map_err(fail))
 }
 

@@ -8,10 +8,7 @@ mod upgrade;
 pub(super) mod versions;
 
 use quorate_policy::time::format_utc;
-use quorate_proto::{
-    internal::states::{PairSetupState, Stateful as _},
-    v1,
-};
+use quorate_proto::{states::{PairSetupState, Stateful as _}, v1};
 use serde_json::{Value, json};
 
 use super::{offline, trial, waiting::MAX_IN_STATUS};
@@ -46,7 +43,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let (info, readiness, waiting) = readiness::fetch(&client).await?;
     let waits = super::node::Waits::fetch(&client).await?;
-    let former = quorate_client::internal::former_members(&client).await?;
+    let former = client.former_members().await?;
     let assessment = fitness::assess(context, &client).await;
     // Budgets need the coordinator's store, and the status must also work while that is down.
     let budgets = client.budgets().await.ok();

@@ -5,18 +5,8 @@ pub(super) mod names;
 pub(super) mod opaque;
 mod readings;
 
-use quorate_client::{
-    Client, RequestId, Review, State,
-    internal::{delay_end_ms, reviewed_transaction},
-    status::Reason,
-};
-use quorate_policy::{
-    approval::Decision,
-    evaluate::Code,
-    internal::{outlast_delay, recipients::Payee, transfers::RetryIntent},
-    reading::Readings,
-    statement::{SignedStatement, Statement},
-};
+use quorate_client::{Client, RequestId, Review, State, status::Reason};
+use quorate_policy::{approval::Decision, evaluate::Code, statement::{header::outlast_delay, SignedStatement, Statement}, recipients::Payee, payload::RetryIntent, tally::SummaryComparison};
 use serde_json::json;
 
 use self::{names::Names, opaque::ExpectedFile};
@@ -71,7 +61,7 @@ async fn decide(
     let names = Names::of(&client, &review).await.unwrap_or_default();
     opaque::show_text(context.output, review.intent());
     show(context, &review, &names, decision);
-    if let Some(objection) = review.readings().and_then(Readings::objection) {
+    if let Some(objection) = review.readings().and_then(SummaryComparison::objection) {
         return Err(Fail::new(Exit::Security, objection)
             .hint("nothing was signed; tell the operators. `quorate reject` still works"));
     }
@@ -113,7 +103,7 @@ fn removed_initiator(reasons: &[Reason]) -> Option<Fail> {
 }
 
 async fn check_recipients(client: &Client, review: &Review) -> Result<RecipientWarnings, Fail> {
-    let transaction = reviewed_transaction(review);
+    let transaction = review.transaction();
     let transfers = transaction.transfers.iter().map(|it| (it.kind, it.to));
     let mut payees = Payee::of_request(review.intent(), transfers);
     payees.extend(Payee::token_owners(transaction));
@@ -134,7 +124,7 @@ async fn sign(
     let fresh = || {
         let common =
             people::common(client.cluster_id(), &args.person.person, &args.person.credential)?;
-        Ok(review.statement(outlast_delay(common, delay_end_ms(review)), decision))
+        Ok(review.statement(outlast_delay(common, review.delay_end_ms()), decision))
     };
     let check = |statement: &Statement| match statement {
         Statement::Approval(approval) if approval.decision == decision => {

@@ -2,12 +2,8 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_client::{Client, Error, internal::deliver_freeze};
-use quorate_policy::{
-    records::{Record, RecordId},
-    statement::{Common, Freeze, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
-    time::format_utc,
-};
+use quorate_client::{Client, Error, stops::deliver_freeze};
+use quorate_policy::{records::{GovernanceRecord, RecordId}, statement::{StatementHeader, Freeze, NamedUnfreeze, MAX_LIFTED, SignedStatement, Statement, Unfreeze}, time::format_utc};
 use quorate_proto::v1::FreezeState;
 use serde_json::{Value, json};
 
@@ -90,7 +86,7 @@ pub(super) fn write_order(
 }
 
 fn record_of(signed: &SignedStatement) -> RecordId {
-    Record::Order(vec![signed.clone()]).id()
+    GovernanceRecord::Action(vec![signed.clone()]).id()
 }
 
 /// `quorate unfreeze`.
@@ -113,7 +109,7 @@ pub(crate) async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<R
         let fresh = || {
             let common = common_of(context, person)?;
             Ok(match freezes {
-                Some(freezes) => Statement::Lift(Lift { common, freezes }),
+                Some(freezes) => Statement::Lift(NamedUnfreeze { common, freezes }),
                 None => Statement::Unfreeze(Unfreeze { common }),
             })
         };
@@ -235,7 +231,7 @@ async fn refused(client: &Client, error: Error) -> Fail {
     }
 }
 
-pub(super) fn common_of(context: &Context, person: &PersonArgs) -> Result<Common, Fail> {
+pub(super) fn common_of(context: &Context, person: &PersonArgs) -> Result<StatementHeader, Fail> {
     let cluster = context.cluster_file()?.cluster_id;
     people::common(cluster.as_str(), &person.person, &person.credential)
 }

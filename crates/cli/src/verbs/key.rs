@@ -15,12 +15,8 @@ use quorate_client::{
     keys::{self, Child},
 };
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{cluster::ClusterFile, document::Wallet, governance::Matter};
-use quorate_proto::{
-    internal::states::{KeyStatus, ShareState, Stateful as _},
-    keys::DerivationPath,
-    v1::KeyInfo,
-};
+use quorate_policy::{cluster::ClusterFile, document::Wallet, governance::KeyOperation};
+use quorate_proto::{states::{KeyStatus, ShareState, Stateful as _}, keys::DerivationPath, v1::KeyInfo};
 use serde_json::{Value, json};
 
 use self::{wallet_chains::WalletChains, watch::WatchOnlyWallet};
@@ -67,7 +63,7 @@ pub(crate) async fn run(context: &Context, command: KeyCommand) -> Result<Reply,
         KeyCommand::Retire(WithState { args, .. }) => {
             let client = context.connect("operator").await?;
             let matter = ceremony::draft_retirement(&client.key(&args.key).await?, &args.reason)?;
-            order::place(context, &client, &Matter::Retire(matter), &args.order).await
+            order::place(context, &client, &KeyOperation::Retire(matter), &args.order).await
         }
     }
 }

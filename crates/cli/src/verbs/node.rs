@@ -10,15 +10,8 @@ use quorate_node_cli::{
     clock::now_ms,
     commands::{self, init::StoreKind},
 };
-use quorate_policy::{
-    cluster::{ClusterFile, MAX_NODES, is_majority},
-    governance::Matter,
-};
-use quorate_proto::{
-    channel::pki::{Authority, Validity},
-    internal::states::{KeyStatus, ShareState, Stateful as _},
-    v1::{KeyHolder, KeyInfo, NodeInfo},
-};
+use quorate_policy::{cluster::{ClusterFile, MAX_NODES, is_majority}, governance::KeyOperation};
+use quorate_proto::{channel::pki::{Authority, Validity}, states::{KeyStatus, ShareState, Stateful as _}, v1::{KeyHolder, KeyInfo, NodeInfo}};
 use serde_json::{Value, json};
 
 pub(super) use self::waits::Waits;
@@ -421,7 +414,7 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
     members.insert(args.new);
     let change = Change { members, threshold: 0, dealers, fresh_pairs: true };
     let plan = ceremony::draft(&cluster, keys, &change)?;
-    let reply = order::place(context, &client, &Matter::Reshare(plan), &args.order).await?;
+    let reply = order::place(context, &client, &KeyOperation::Reshare(plan), &args.order).await?;
 
     // The reshare is placed, so a failure here must not hide its id.
     let (text, proposal) = match propose_holders().await {

@@ -9,14 +9,8 @@ use std::{
 };
 
 use quorate_client::{Client, ceremony};
-use quorate_policy::{
-    governance::Matter,
-    statement::{SignedStatement, Statement},
-};
-use quorate_proto::{
-    internal::states::{OperationState, Stateful as _},
-    v1::{OrderKey, OrderStatus},
-};
+use quorate_policy::{governance::KeyOperation, statement::{SignedStatement, Statement}};
+use quorate_proto::{states::{OperationState, Stateful as _}, v1::{OrderKey, OrderStatus}};
 use serde_json::{Value, json};
 
 use crate::{
@@ -83,7 +77,7 @@ fn id(order: &OrderStatus) -> Result<[u8; 32], Fail> {
 }
 
 /// Shows the summary of an order.
-pub(crate) fn read_out(context: &Context, matter: &Matter) {
+pub(crate) fn read_out(context: &Context, matter: &KeyOperation) {
     context.output.must_see(&format!("Summary of this {} operation:", matter.word()));
     for (number, line) in (1_u32..).zip(matter.lines()) {
         context.output.must_see(&format!("{number:>4}  {line}"));
@@ -97,7 +91,7 @@ pub(crate) fn read_out(context: &Context, matter: &Matter) {
 pub(crate) async fn place(
     context: &Context,
     client: &Client,
-    matter: &Matter,
+    matter: &KeyOperation,
     args: &OrderArgs,
 ) -> Result<Reply, Fail> {
     // A body signed with ssh-keygen was drafted by an earlier run, so only its request id differs.
@@ -107,9 +101,9 @@ pub(crate) async fn place(
 async fn show_and_sign(
     context: &Context,
     client: &Client,
-    matter: &Matter,
+    matter: &KeyOperation,
     args: &OrderArgs,
-    same: fn(&Matter, &Matter) -> bool,
+    same: fn(&KeyOperation, &KeyOperation) -> bool,
 ) -> Result<Reply, Fail> {
     let cluster = context.cluster_file()?;
     sheet::check_node_indexes(matter, &cluster)?;
@@ -132,7 +126,7 @@ async fn show_and_sign(
 
     // Compare before showing, so that the text shown is the requested order and exactly what is
     // signed.
-    let check = |statement: &Statement| match Matter::of(statement) {
+    let check = |statement: &Statement| match KeyOperation::of(statement) {
         Some(signed) if same(&signed, matter) => Ok(()),
         _ => Err(Fail::invalid("the signed body is not this order")
             .hint("write a new body with --ssh-body and sign that one")),
@@ -156,7 +150,7 @@ async fn show_and_sign(
         }
         None => show_full_text(context, matter, &text),
     }
-    if let Matter::Retire(matter) = matter {
+    if let KeyOperation::Retire(matter) = matter {
         retirement::warn(context, client, matter).await;
     }
 
@@ -212,7 +206,7 @@ async fn show_and_sign(
 
 /// Shows the full text on standard error, so that it is visible with `--json` too. Lines are
 /// numbered so that two people can compare them by phone.
-fn show_full_text(context: &Context, matter: &Matter, text: &[String]) {
+fn show_full_text(context: &Context, matter: &KeyOperation, text: &[String]) {
     let output = context.output;
     output.must_see(&format!("Full text to sign for this {} operation:", matter.word()));
     for (number, line) in (1_u32..).zip(text) {
@@ -222,8 +216,8 @@ fn show_full_text(context: &Context, matter: &Matter, text: &[String]) {
 
 /// Asks before signing. Signing a body with ssh-keygen is a deliberate step of its own, so only a
 /// retirement, which is final, also asks before that body is written, and only on a terminal.
-fn confirm(args: &OrderArgs, matter: &Matter) -> Result<(), Fail> {
-    let asks_before_body = matches!(matter, Matter::Retire(_))
+fn confirm(args: &OrderArgs, matter: &KeyOperation) -> Result<(), Fail> {
+    let asks_before_body = matches!(matter, KeyOperation::Retire(_))
         && args.ssh_signature.is_none()
         && terminal::is_attended();
     let is_confirmed = args.yes || (args.ssh_body.is_some() && !asks_before_body);
@@ -234,7 +228,7 @@ fn confirm(args: &OrderArgs, matter: &Matter) -> Result<(), Fail> {
 pub(super) async fn sign(context: &Context, args: &OrderArgs, id: &str) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let matter = ceremony::matter(&find(&client, id).await?)?;
-    show_and_sign(context, &client, &matter, args, Matter::eq).await
+    show_and_sign(context, &client, &matter, args, KeyOperation::eq).await
 }
 
 /// Signs the order in another approver's statement.
@@ -247,14 +241,14 @@ pub(super) async fn sign_file(
     let (first, shown) = (people::read_statement(file)?, file.display());
     let client = context.connect("operator").await?;
     let prefix = id.unwrap_or_default().to_ascii_lowercase();
-    let is_named = |matter: &Matter| hex::encode(matter.request()).starts_with(&prefix);
+    let is_named = |matter: &KeyOperation| hex::encode(matter.request()).starts_with(&prefix);
     let is_ours = first.statement().common().cluster == client.cluster_id();
-    let matter = Matter::of(first.statement()).filter(|matter| is_ours && is_named(matter));
+    let matter = KeyOperation::of(first.statement()).filter(|matter| is_ours && is_named(matter));
     let matter = matter.ok_or_else(|| {
         Fail::invalid(format_args!("{shown} is not a statement for this order and cluster"))
             .hint("pass the file that --out wrote for the order's first signer")
     })?;
-    show_and_sign(context, &client, &matter, args, Matter::eq).await
+    show_and_sign(context, &client, &matter, args, KeyOperation::eq).await
 }
 
 /// Submits the statements of one order that were signed elsewhere.

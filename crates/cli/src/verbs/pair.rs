@@ -8,11 +8,8 @@ use std::collections::BTreeSet;
 
 use quorate_client::ceremony::{self, Change};
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::{cluster::ClusterFile, governance::Matter, time::format_utc};
-use quorate_proto::{
-    internal::states::{KeyStatus, PairSetupState, Stateful as _},
-    v1::{ClusterInfo, KeyInfo, PairState},
-};
+use quorate_policy::{cluster::ClusterFile, governance::KeyOperation, time::format_utc};
+use quorate_proto::{states::{KeyStatus, PairSetupState, Stateful as _}, v1::{ClusterInfo, KeyInfo, PairState}};
 use serde_json::{Value, json};
 
 use super::order;
@@ -207,7 +204,7 @@ async fn renew(context: &Context, args: &PairRenewArgs) -> Result<Reply, Fail> {
     ));
     let change = Change { fresh_pairs: true, ..Change::default() };
     let plan = ceremony::draft(&cluster, std::slice::from_ref(key), &change)?;
-    order::place(context, &client, &Matter::Reshare(plan), &args.order).await
+    order::place(context, &client, &KeyOperation::Reshare(plan), &args.order).await
 }
 
 #[cfg(test)]

@@ -3,12 +3,7 @@
 use std::path::Path;
 
 use quorate_client::{Client, Error, Fix};
-use quorate_policy::{
-    document::{Document, DocumentError, PolicyHash},
-    internal::trial::Draft,
-    statement::SignedStatement,
-    time::format_utc,
-};
+use quorate_policy::{document::{Document, DocumentError, PolicyHash, incomplete::Draft}, statement::SignedStatement, time::format_utc};
 use quorate_proto::v1::{NodePolicy, PolicyInfo};
 use serde_json::{Value, json};
 
@@ -79,7 +74,7 @@ fn read(path: &Path) -> Result<(Vec<u8>, Document), Fail> {
 /// Reads a policy or a draft without keys, and says which values are stand-ins.
 fn read_draft(context: &Context, path: &Path) -> Result<Draft, Fail> {
     let bytes = bounded::read(path, bounded::POLICY_FILE)?;
-    let draft = quorate_policy::internal::trial::read_draft(&bytes)
+    let draft = quorate_policy::document::incomplete::read_draft(&bytes)
         .map_err(|error| Fail { exit: Exit::Invalid, ..document_errors(path, &error) })?;
     if !draft.omitted.is_empty() {
         let keys = Vec::from_iter(draft.omitted.iter().copied()).join(", ");

@@ -13,10 +13,7 @@ use std::{
     path::Path,
 };
 
-use quorate_client::{
-    RequestId,
-    internal::{request_state, saved_requests},
-};
+use quorate_client::RequestId;
 use quorate_policy::statement::{SignedStatement, Statement};
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -56,7 +53,7 @@ pub(super) async fn export(context: &Context, args: &RequestExportArgs) -> Resul
         Ok(review) => Names::of(&client, &review).await,
         Err(_) => None,
     };
-    let state = request_state(&client, id, &names.unwrap_or_default().wallets).await?;
+    let state = client.request_state(id, &names.unwrap_or_default().wallets).await?;
     offline::write_state(&args.out, &state)?;
     let human = format!(
         "wrote {}; it contains no secret\n\
@@ -212,7 +209,7 @@ fn scan(context: &Context, args: &QrScanArgs) -> Result<Reply, Fail> {
 fn next_step(resource: &Resource, path: &Path) -> Option<(String, Vec<RequestId>)> {
     let file = shell_word(path);
     if resource.resource_type == ResourceType::State {
-        let requests = saved_requests(&offline::decode_state(&resource.file)?);
+        let requests = offline::decode_state(&resource.file)?.request_ids();
         let commands: Vec<String> = requests.iter().map(|id| approve_command(*id, path)).collect();
         let text = if commands.is_empty() {
             format!("sign with it offline by adding: --state {file} --out FILE")

@@ -2,7 +2,7 @@
 
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{document::Document, time::format_utc};
-use quorate_proto::internal::states::{KeyStatus, Stateful as _};
+use quorate_proto::states::{KeyStatus, Stateful as _};
 use serde_json::json;
 
 use crate::{

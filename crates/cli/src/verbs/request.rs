@@ -14,16 +14,7 @@ use quorate_client::{
     input,
     status::{Needs, Reason},
 };
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Chain},
-    document::Document,
-    intent::SignedIntent,
-    internal::deposit::WalletSelector,
-    solana::OPEN,
-    statement::{Cancel, Statement},
-    time::format_utc,
-};
+use quorate_policy::{amount::Amount, chain::{Address, Chain}, document::Document, intent::SignedIntent, wallet_selector::WalletSelector, solana::OPEN, statement::{Cancel, Statement}, time::format_utc};
 use serde_json::{Value, json};
 
 use super::{

@@ -10,7 +10,7 @@ use std::{
 use quorate_client::order::DEFAULT_LIFETIME;
 use quorate_node_cli::{service, signals::StopSignals};
 use quorate_relayer::{RpcServer, RpcServerError, RpcServerSettings};
-use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_service::secrets::{SecretOwner, check_secret};
 use zeroize::Zeroizing;
 
 use super::transfer::open_initiator;

@@ -7,7 +7,7 @@ use quorate_coordinator::{
     store::{Sqlite, StoreError},
 };
 use quorate_node_cli::{Outcome, args::RunArgs, config::ConfigFile, service, signals::StopSignals};
-use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
+use quorate_proto::{disk::folder_of, settings::sync_folder_of};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 

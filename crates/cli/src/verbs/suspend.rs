@@ -3,7 +3,7 @@
 mod additions;
 mod vetoes;
 
-use quorate_client::internal::{DeliveredStop, deliver_suspension};
+use quorate_client::stops::{DeliveredStop, deliver_suspension};
 use quorate_policy::{
     statement::{SignedStatement, Statement, Suspend},
     time::format_utc,

@@ -6,15 +6,7 @@ use std::{
 };
 
 use cli::{local::LocalCluster, people, sample};
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    document::{Document, PolicyHash},
-    internal::address_book::{
-        Addition, AddressListEntry, AddressRecord, Header, Recipient, Removal,
-    },
-    records::RecordId,
-    statement::{Common, PolicyConsent, SignedStatement, Statement},
-};
+use quorate_policy::{chain::{Address, Asset, Chain}, document::{Document, PolicyHash, address_book::{record::{Addition, Header, Removal}, entry::{AddressListEntry, Recipient}}}, records::{addresses::AddressRecord, RecordId}, statement::{StatementHeader, PolicyConsent, SignedStatement, Statement}};
 use quorate_proto::{limits::record_pages, v1};
 
 use crate::end_to_end::{
@@ -37,7 +29,7 @@ delay = "0s"
 fn consents(
     cluster: &LocalCluster,
     names: &[&str],
-    consent: impl Fn(Common) -> PolicyConsent,
+    consent: impl Fn(StatementHeader) -> PolicyConsent,
 ) -> Vec<SignedStatement> {
     let sign = |name: &&str| {
         let common = people::common(cluster.id(), name, sample::CREDENTIAL).expect("a header");

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cli::people;
 use quorate_client::{Client, Error, Fix, Options, ceremony};
-use quorate_policy::{document::PolicyHash, governance::Matter, statement::SignedStatement};
+use quorate_policy::{document::PolicyHash, governance::KeyOperation, statement::SignedStatement};
 use quorate_testkit::edit::EditText as _;
 
 use crate::end_to_end::{
@@ -24,7 +24,7 @@ async fn connect(root: &Path, kind: &str, name: &str) -> Client {
 /// Signs an operation in the name of `person`, with the key of `owner`.
 fn sign(
     world: &TestCluster,
-    matter: &Matter,
+    matter: &KeyOperation,
     (person, owner): (&str, &str),
     lifetime_ms: u64,
 ) -> SignedStatement {
@@ -50,7 +50,7 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     let root = world.cluster.layout().root();
     let bob = connect(root, "approver", "bob").await;
     let key = bob.keys().await.expect("the keys").remove(0);
-    let draft = || Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    let draft = || KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     assert!(!bob.records().await.expect("the records").records.is_empty());
 
     // The name must be that of a person in the policy.
@@ -113,7 +113,7 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
         run_ok(root, &format!("suspend {holder} key {signer}"));
     }
     let key = bob.keys().await.expect("the keys").remove(0);
-    let matter = Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    let matter = KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     let both = ["alice", "bob"].map(|person| sign(&world, &matter, (person, person), HOUR_MS));
     assert_eq!(bob.submit_order(&both, true).await.expect("a dry run").state, "running");
 }
@@ -127,7 +127,7 @@ async fn a_replaced_keys_statement_does_not_displace_that_of_the_new_key() {
     let world = TestCluster::around(cluster, dir, key).await;
     let operator = world.cluster.client("operator").await.expect("a client");
     let key = operator.key("hot").await.expect("the key");
-    let matter = Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    let matter = KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     let submit = async |signer, lifetime_ms, dry_run| {
         let signed = [sign(&world, &matter, signer, lifetime_ms)];
         operator.submit_order(&signed, dry_run).await.expect("accepted").state

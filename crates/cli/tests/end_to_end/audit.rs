@@ -7,7 +7,7 @@ use std::{
 };
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_audit::{Entry, Kind, Log, LogKey, Options, Trust, Witness};
+use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options, Trust, Witness};
 use quorate_policy::cluster::ClusterFile;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -91,7 +91,7 @@ impl AuditFixture {
 async fn fill(log: &Log, hours: std::ops::Range<u16>) {
     for hour in hours {
         let kind = if hour % 2 == 0 { Kind::REQUEST } else { Kind::SHARE };
-        let entry = Entry::new(kind, FIRST_DAY + u64::from(hour) * 3_600_000);
+        let entry = AuditEntry::new(kind, FIRST_DAY + u64::from(hour) * 3_600_000);
         let id = [(hour / 2).to_le_bytes()[0]; 32];
         log.append(entry.request(id).actor("payroll").with("event", "seen").with("hour", hour));
     }
@@ -134,7 +134,7 @@ async fn entries_can_be_searched_followed_and_printed() {
             .starts_with("   299  2026-12-13T11:00:00.000Z  share seen actor=payroll request=9595")
     );
     let hostile = "Zoë\n\u{1b}[2K\u{9b}\u{202e} a=b";
-    log.append(Entry::new(Kind::SIGN_IN, FIRST_DAY).actor(hostile));
+    log.append(AuditEntry::new(Kind::SIGN_IN, FIRST_DAY).actor(hostile));
     assert_eq!(
         next(),
         r#"   300  2026-12-01T00:00:00.000Z  sign-in actor="Zoë\n\u001b[2K\u009b\u202e a=b""#

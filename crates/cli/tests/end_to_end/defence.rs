@@ -11,13 +11,7 @@ use cli::local::free_address;
 use cli::{people, sample, transactions::solana::transfer};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Prepared, State};
-use quorate_policy::{
-    approval::Decision,
-    document::{Document, draft},
-    gate::{Answer, Said},
-    intent::SignedIntent,
-    token::{Call, Token},
-};
+use quorate_policy::{approval::Decision, document::Document, draft, gate::{Answer, SignedGateAnswer}, intent::SignedIntent, token::{Call, Token}};
 use quorate_proto::v1::NodeInfo;
 use quorate_testkit::http::{HttpStub, StubRequest, response};
 use quorate_testkit::wait::Deadline;
@@ -359,7 +353,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let policy = std::fs::read(file(&world, "two.toml")).expect("the policy");
     let policy = Document::parse(&policy).expect("a policy");
     let intent = SignedIntent::decode(held.as_bytes()).expect("an intent");
-    let planted = Said::new(Answer::Ask, "", [0; 64])
+    let planted = SignedGateAnswer::new(Answer::Ask, "", [0; 64])
         .statement(policy.gate().expect("a gate"), intent.intent());
     let planted = planted.expect("an envelope");
     let refusal = world.client.decide(held.id(), &planted).await.expect_err("no vote");

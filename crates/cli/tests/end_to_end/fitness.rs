@@ -21,23 +21,7 @@ use http_body_util::{BodyExt as _, Full};
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
 use quorate_core::identity::IdentityKey;
-use quorate_proto::{
-    channel::{acceptor, dial, identity::SpkiPin},
-    internal::{
-        backup_digest,
-        fitness::{
-            FitnessEvidence, FitnessQuery, NodeStatement,
-            fitness_client::FitnessClient,
-            fitness_server::{Fitness, FitnessServer},
-        },
-        link::BackupReport,
-        members::members_server::MembersServer,
-    },
-    v1::{
-        PolicyInfo, operator_server::OperatorServer, proposals_server::ProposalsServer,
-        readiness_server::ReadinessServer, recovery_server::RecoveryServer,
-    },
-};
+use quorate_proto::{channel::{acceptor, dial, identity::SpkiPin}, link::backups::backup_digest, v1::{FitnessEvidence, FitnessQuery, NodeStatement, fitness_client::FitnessClient, fitness_server::{Fitness, FitnessServer}, BackupReport, members_server::MembersServer, PolicyInfo, operator_server::OperatorServer, proposals_server::ProposalsServer, readiness_server::ReadinessServer, recovery_server::RecoveryServer}};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

@@ -12,9 +12,7 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     statement::{Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze},
 };
-use quorate_proto::v1::{
-    FailureCode, InstallPolicy, Order, coordinator_frame::Body as Ask, node_frame::Body as Answer,
-};
+use quorate_proto::v1::{FailureCode, InstallPolicy, GovernanceAction, coordinator_frame::Body as Ask, node_frame::Body as Answer};
 use quorate_testkit::edit::EditText as _;
 
 use crate::end_to_end::world::{TestCluster, poll};
@@ -146,7 +144,7 @@ async fn governance(world: &TestCluster, rogue: &Rogue) {
     let by_nobody =
         SignedStatement::sign(&freeze, &people::generate_key().expect("a key")).expect("signed");
     let order = |statements: Vec<&SignedStatement>| {
-        Ask::Order(Order {
+        Ask::Action(GovernanceAction {
             statements: statements.into_iter().map(|s| s.encode().into()).collect(),
         })
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{State, Status};
-use quorate_policy::internal::WrittenAmount;
+use quorate_policy::document::units::written::WrittenAmount;
 
 use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
 

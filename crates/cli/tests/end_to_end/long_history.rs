@@ -7,10 +7,7 @@ use std::{
 
 use cli::{local::LocalCluster, people, sample};
 use prost::Message as _;
-use quorate_policy::{
-    records::{MAX_ENTRIES, Record, RecordId},
-    statement::{Freeze, Lift, SignedStatement, Statement},
-};
+use quorate_policy::{records::{MAX_ENTRIES, GovernanceRecord, RecordId}, statement::{Freeze, NamedUnfreeze, SignedStatement, Statement}};
 use quorate_proto::v1;
 
 use crate::end_to_end::{
@@ -26,14 +23,14 @@ fn unfreeze(cluster: &LocalCluster, number: usize) -> v1::Record {
     let freezes = vec![RecordId::of_text(&number.to_be_bytes())];
     let sign = |person| {
         let common = people::common(cluster.id(), person, sample::CREDENTIAL).expect("a header");
-        let lift = Lift { common, freezes: freezes.clone() };
+        let lift = NamedUnfreeze { common, freezes: freezes.clone() };
         cluster.sign(person, &Statement::Lift(lift)).expect("a signature")
     };
     wire(["alice", "bob"].map(sign).into())
 }
 
 fn wire(statements: Vec<SignedStatement>) -> v1::Record {
-    (&Record::order(statements).expect("an action")).into()
+    (&GovernanceRecord::action(statements).expect("an action")).into()
 }
 
 /// Waits until all nodes have the same records, and returns an export of `count` records.

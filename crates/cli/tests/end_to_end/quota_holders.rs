@@ -27,7 +27,7 @@ async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
     cluster.start().await.expect("all services come up");
     let key = cluster.create_key_on(&[1, 2, 3], WALLET, "ed25519", 2).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
-    sample.keepers = vec![1, 2, 3];
+    sample.quota_holders = vec![1, 2, 3];
     "24h".clone_into(&mut sample.loosen_delay);
     sample.wallets.push(SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), (1_000, 1), "0s"));
     cluster.install(&sample).await.expect("the policy");
@@ -56,7 +56,7 @@ async fn replacing_a_node_proposes_it_as_a_quota_holder_once() {
     ok(&run("bob", &format!("proposal sign {proposal}")));
     let client = cluster.client("client").await.expect("a client");
     let pending = Document::parse(&client.policy(2).await.expect("version 2").document);
-    assert_eq!(pending.expect("a policy").keepers(), Some(&BTreeSet::from([1, 2, 4])));
+    assert_eq!(pending.expect("a policy").quota_holders(), Some(&BTreeSet::from([1, 2, 4])));
 
     assert_output(&run("alice", replace), 3, "node 3 holds none of the selected keys");
 }

@@ -8,15 +8,7 @@ use std::fs;
 use cli::{fail::Exit, people, sample};
 use quorate_client::{Error, Prepared, Review, State, Stop};
 use quorate_coordinator::store::{Sqlite, Store as _};
-use quorate_policy::{
-    approval::{Approval, Decision},
-    chain::Address,
-    reading::{
-        Reading, SignedReading,
-        Verdict::{self, Agrees, Behind, Differs, SetAside, Silent},
-    },
-    statement::{SignedStatement, Statement},
-};
+use quorate_policy::{approval::{Approval, Decision}, chain::Address, reading::{NodeSummary, SignedNodeSummary}, tally::Verdict::{self, Agrees, Behind, Differs, SetAside, Silent}, statement::{SignedStatement, Statement}};
 use quorate_proto::v1::{
     self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient,
 };
@@ -95,7 +87,7 @@ async fn older_clients_are_served_version_1(world: &mut TestCluster) {
     let list = service.get_readings(query).await.expect("summaries").into_inner();
     assert!(list.sign_headlines && list.readings.len() == 3, "{list:?}");
     assert!(list.readings.iter().all(|it| it.text.starts_with("quorate/reading/v1\n")));
-    let reading = Reading::parse(list.readings[0].text.as_bytes()).expect("a summary");
+    let reading = NodeSummary::parse(list.readings[0].text.as_bytes()).expect("a summary");
     let review = reviewed(world, &request, Agrees).await;
     let vote = approval(world, &review, "alice", reading.lines().all());
     world.client.decide(request.id(), &vote).await.expect("taken");
@@ -276,7 +268,7 @@ async fn the_event_table_has_the_proof(world: &TestCluster, request: &Prepared, 
     let signature = hex::decode(field("signature")).expect("hexadecimal");
     let (cluster, id) = (&world.cluster.made().cluster, request.id());
     let proof =
-        SignedReading::verify(cluster, id.as_bytes(), field("reading").as_bytes(), &signature);
+        SignedNodeSummary::verify(cluster, id.as_bytes(), field("reading").as_bytes(), &signature);
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = fs::read_to_string(layout.coordinator().join("log")).expect("a log");
     assert_eq!(

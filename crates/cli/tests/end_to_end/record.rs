@@ -9,7 +9,7 @@ use std::{
 };
 
 use cli::{people, sample};
-use quorate_audit::{Entry, Kind, Proof, Reader, Trust};
+use quorate_audit::{AuditEntry, Kind, Proof, Reader, Trust};
 use quorate_client::Prepared;
 use quorate_policy::{
     approval::{Approval, Decision},
@@ -123,7 +123,7 @@ async fn a_crash_duplicates_no_entry_and_a_store_rollback_is_logged(
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(3).await.expect("all nodes reconnect");
     proved(world, &later).await;
-    let rows = |entries: &[Entry]| -> Vec<u64> {
+    let rows = |entries: &[AuditEntry]| -> Vec<u64> {
         let rows = entries.iter().filter_map(|entry| entry.details.get("trail"));
         rows.map(|row| row.as_u64().expect("a number")).collect()
     };
@@ -140,7 +140,7 @@ async fn a_crash_duplicates_no_entry_and_a_store_rollback_is_logged(
     assert!(proof.statements.is_empty());
     assert!(logs[&0].iter().any(|entry| entry.kind == Kind::SIGNATURE));
     let all = entries(&home.join("audit"));
-    let is_told = |entry: &Entry| entry.text("event") == Some("trail-replaced");
+    let is_told = |entry: &AuditEntry| entry.text("event") == Some("trail-replaced");
     let told = all.iter().position(is_told).expect("an entry");
     let common = all[told].details["common"].as_u64().expect("a number");
     let next = all[told..].iter().find(|it| it.details.contains_key("trail"));
@@ -217,7 +217,7 @@ pub(crate) async fn until_recorded(home: &Path, kind: Kind, events: &[&str]) {
     }
 }
 
-fn entries(folder: &Path) -> Vec<Entry> {
+fn entries(folder: &Path) -> Vec<AuditEntry> {
     let reader = Reader::open(folder).expect("a log");
     let records = reader.entries(0);
     records.map(|it| it.expect("an entry").entry).collect()
@@ -228,7 +228,7 @@ fn entries(folder: &Path) -> Vec<Entry> {
 async fn proved(
     world: &TestCluster,
     request: &Prepared,
-) -> (v1::RequestProof, BTreeMap<u32, Vec<Entry>>) {
+) -> (v1::RequestProof, BTreeMap<u32, Vec<AuditEntry>>) {
     let nodes = world.cluster.made().cluster.nodes.iter();
     let trust = Trust::new(world.cluster.id(), nodes.map(|it| (it.index, it.identity)));
     let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
@@ -243,9 +243,9 @@ async fn proved(
                 let others = if log.node == 0 { 3 } else { 2 };
                 (proven.cosigners.len() == others).then_some(proven.record.entry)
             });
-            Some((log.node, entries.collect::<Option<Vec<Entry>>>()?))
+            Some((log.node, entries.collect::<Option<Vec<AuditEntry>>>()?))
         };
-        let logs: BTreeMap<u32, Vec<Entry>> = proof.logs.iter().filter_map(verified).collect();
+        let logs: BTreeMap<u32, Vec<AuditEntry>> = proof.logs.iter().filter_map(verified).collect();
         let list = list_logs(world).await;
         let is_cosigned = |log: &v1::LogInfo| log.witnesses.iter().all(|it| it.size == log.size);
         if logs.len() == 4 && list.iter().all(is_cosigned) {

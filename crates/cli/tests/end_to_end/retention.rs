@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_audit::{Entry, Log, LogKey, Options, Reader};
+use quorate_audit::{AuditEntry, Log, LogKey, Options, Reader};
 use quorate_client::RequestId;
 use quorate_service::record::coordinator_seed;
 use quorate_testkit::wait::Deadline;
@@ -80,7 +80,7 @@ fn open_log(world: &TestCluster, node: u16) -> Log {
 }
 
 /// Stops the cluster, appends the entries of `payments` to each log, and starts it again.
-async fn pad(world: &mut TestCluster, templates: &[Vec<Entry>], payments: std::ops::Range<u64>) {
+async fn pad(world: &mut TestCluster, templates: &[Vec<AuditEntry>], payments: std::ops::Range<u64>) {
     world.cluster.crash_coordinator().expect("the process was running");
     for node in 1..=3 {
         world.cluster.crash_node(node).expect("the process was running");

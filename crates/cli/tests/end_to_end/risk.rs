@@ -10,7 +10,7 @@ use cli::local::free_address;
 use cli::{people, sample};
 use ed25519_dalek::SigningKey;
 use quorate_client::{Order, Prepared, State, Status};
-use quorate_policy::document::draft;
+use quorate_policy::draft;
 use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};
 

@@ -12,16 +12,8 @@ use cli::{local::free_address, sample};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::Order;
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_policy::{
-    chain::Address,
-    document::draft,
-    time::parse_utc,
-    token::{Call, Token},
-};
-use quorate_proto::{
-    books::{ChainProgress, Page, PageHash, Row, RowKind, SignedAmount},
-    internal::books::{SignedPage, SignedPages},
-};
+use quorate_policy::{chain::Address, draft, time::parse_utc, token::{Call, Token}};
+use quorate_proto::{books::{ChainProgress, BooksPage, PageHash, Row, RowKind, SignedAmount}, v1::{SignedPage, SignedPages}};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
@@ -69,7 +61,7 @@ struct BookedCluster {
     world: TestCluster,
     api: SocketAddr,
     chain: String,
-    newest: Page,
+    newest: BooksPage,
     rows: u32,
 }
 
@@ -88,7 +80,7 @@ impl BookedCluster {
         let world = TestCluster::around(cluster, dir, key).await;
         let chain = world.client.wallet(WALLET).await.expect("the wallet").chain;
         let id = world.cluster.id().to_owned();
-        let mut newest = Page::first(id, "watcher".into(), "a".repeat(32), now_ms() - 600_000);
+        let mut newest = BooksPage::first(id, "watcher".into(), "a".repeat(32), now_ms() - 600_000);
         let mut progress = ChainProgress::default();
         (progress.chain, progress.block_hash) = (chain.clone(), "1".into());
         (progress.opened_ms, progress.block_ms) = (time("01-10T00:00:00"), time("03-02T00:00:00"));
@@ -132,7 +124,7 @@ impl BookedCluster {
         let page = self.newest.encode();
         let signature = watcher_key().sign(&PageHash::of(&page).to_bytes()).to_vec().into();
         let pages = vec![SignedPage { page: page.into(), signature }];
-        let mut service = quorate_client::internal::books(&self.world.client);
+        let mut service = self.world.client.books_api();
         service.append_pages(SignedPages { pages, has_more: false }).await.expect("stored");
     }
 

@@ -128,15 +128,11 @@ fn third_party_crates_stay_within_their_bound() {
 /// A node without a chain family refuses every policy that names it.
 #[test]
 fn every_chain_family_is_included() {
-    let policy_features = |package| {
-        let policy = linked_crates(package).into_iter().find(|it| it.name == "quorate-policy");
-        policy.expect("the policy crate").features
-    };
-    assert_eq!(
-        policy_features("quorate-node-cli"),
-        policy_features("all-chains"),
-        "the node's chain families differ; give crates/node-cli a feature for each"
-    );
+    let crates = linked_crates("quorate-node-cli");
+    let policy = crates.iter().find(|it| it.name == "quorate-policy").expect("the policy crate");
+    for family in ["bitcoin", "ethereum", "opaque", "tron"] {
+        assert!(policy.features.contains(family), "make {family} a default feature of the policy");
+    }
 }
 
 /// Tests run without the flag. On a statement or a match arm, it could remove a check from the

@@ -1,10 +1,7 @@
 //! The cursor and the verifier of pages, for [`crate::fuzzing`].
 #![doc(hidden)]
 
-use quorate_proto::{
-    books::PageHash,
-    internal::books::{PagesQuery, SignedPages},
-};
+use quorate_proto::{books::PageHash, v1::{PagesQuery, SignedPages}};
 
 use super::{BooksError, RowBatch, cursor::BooksCursor, verifier};
 

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_proto::{
-    books::{Page, PageHash},
-    internal::books::{PagesQuery, SignedPage, SignedPages},
-};
+use quorate_proto::{books::{BooksPage, PageHash}, v1::{PagesQuery, SignedPage, SignedPages}};
 
 use super::{
     BooksError, RowBatch,
@@ -81,7 +78,7 @@ impl PageVerifier {
         }
 
         self.has_ended = newest.is_none() || !answer.has_more;
-        Ok(newest.map(|Page { book, issued_ms, chains, .. }| {
+        Ok(newest.map(|BooksPage { book, issued_ms, chains, .. }| {
             let is_rewound = std::mem::take(&mut self.unknown_positions) > 0;
             self.was_rewound |= is_rewound;
             let cursor = self.cursor.insert(BooksCursor { book, issued_ms, positions });
@@ -123,7 +120,7 @@ impl PageVerifier {
 
     /// Decodes pages that the watcher wrote. It starts with the last, so that it parses only bytes
     /// that a signature or the hash in an authentic page covers.
-    fn authenticate(&self, signed: &[SignedPage]) -> Result<Vec<(PageHash, Page)>, BooksError> {
+    fn authenticate(&self, signed: &[SignedPage]) -> Result<Vec<(PageHash, BooksPage)>, BooksError> {
         let (mut pages, mut covered) = (Vec::new(), None);
         for SignedPage { page, signature } in signed.iter().rev() {
             let hash = PageHash::of(page);
@@ -132,7 +129,7 @@ impl PageVerifier {
             if covered != Some(hash) && !is_signed() {
                 return Err(BooksError::BadSignature);
             }
-            let page = Page::decode(page).ok().filter(|page| is_book_id(&page.book));
+            let page = BooksPage::decode(page).ok().filter(|page| is_book_id(&page.book));
             let page = page.ok_or(BooksError::UnknownFormat)?;
             covered = page.previous;
             pages.push((hash, page));
@@ -143,7 +140,7 @@ impl PageVerifier {
 
     fn check_succession(
         &self,
-        page: &Page,
+        page: &BooksPage,
         before: Option<&PagePosition>,
         book: &str,
     ) -> Result<(), BooksError> {

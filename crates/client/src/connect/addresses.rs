@@ -1,12 +1,7 @@
 //! Calls about the address book and other known addresses.
 
 use quorate_policy::{chain::Address, statement::SignedStatement};
-use quorate_proto::{
-    internal::recipients::{
-        KnownAddressList, KnownAddressQuery, recipients_client::RecipientsClient,
-    },
-    v1::{self, address_book_client::AddressBookClient},
-};
+use quorate_proto::v1::{KnownAddressList, KnownAddressQuery, recipients_client::RecipientsClient, self, address_book_client::AddressBookClient};
 use tonic::transport::Channel;
 
 use super::{Client, MAX_RESPONSE_BYTES};
@@ -36,7 +31,12 @@ impl Client {
         self.with_timeout(self.address_book().review_addition(text)).await
     }
 
-    pub(crate) async fn find_known_addresses(
+    /// Returns the addresses that the coordinator knows, and that equal or resemble one of these.
+    ///
+    /// # Errors
+    /// There are too many addresses, or the coordinator is unavailable.
+    #[doc(hidden)]
+    pub async fn find_known_addresses(
         &self,
         addresses: &[Address],
     ) -> Result<KnownAddressList, Error> {

@@ -1,7 +1,7 @@
 //! Access to the audit logs of the nodes and the coordinator. Responses are not verified here;
 //! verify checkpoints and proofs with `quorate-audit`.
 
-use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
+use quorate_proto::v1::receipts_client::ReceiptsClient;
 use quorate_proto::v1::{self, audit_client::AuditClient};
 use tonic::transport::Channel;
 
@@ -27,7 +27,9 @@ impl Client {
         self.with_timeout(self.audit().prove_request(query(id))).await
     }
 
-    pub(crate) fn receipts_api(&self) -> ReceiptsClient<Channel> {
+    /// Returns the gRPC client of the receipts service, on the client's failover channel.
+    #[doc(hidden)]
+    pub fn receipts_api(&self) -> ReceiptsClient<Channel> {
         ReceiptsClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::deposit::wallet_id;
+use quorate_policy::wallet_selector::wallet_id;
 use quorate_proto::{channel::dial, v1};
 
 use super::{Client, DEFAULT_TIMEOUT};
@@ -71,7 +71,9 @@ impl ClusterState {
         found.ok_or_else(|| missing(&format!("request {id}; name the request when you save it")))
     }
 
-    pub(crate) fn request_ids(&self) -> impl Iterator<Item = RequestId> {
+    /// Returns the ids of the requests in a saved state.
+    #[doc(hidden)]
+    pub fn request_ids(&self) -> impl Iterator<Item = RequestId> {
         let ids = self.requests.iter().map(|saved| saved.status.request_id.as_ref().try_into());
         ids.flatten().map(RequestId::from_bytes)
     }
@@ -137,7 +139,11 @@ impl Client {
     }
 
     /// Like [`Self::cluster_state`], without the parts that a review of this request does not read.
-    pub(crate) async fn request_state(
+    ///
+    /// # Errors
+    /// As [`Client::cluster_state`].
+    #[doc(hidden)]
+    pub async fn request_state(
         &self,
         id: RequestId,
         recipients: &BTreeSet<String>,

@@ -3,18 +3,14 @@
 
 use std::str::FromStr;
 
-use quorate_proto::internal::fitness::{
-    FitnessEvidence, FitnessQuery, fitness_client::FitnessClient,
-};
-use quorate_proto::internal::members::{
-    FormerMembers, FormerMembersQuery, members_client::MembersClient,
-};
-use quorate_proto::internal::{SNAPSHOT_TIMEOUT, STALLED_WALLET};
+use quorate_proto::v1::{FitnessEvidence, FitnessQuery, fitness_client::FitnessClient};
+use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
+use quorate_proto::metadata::{SNAPSHOT_TIMEOUT, STALLED_WALLET};
 use quorate_proto::v1::{self, readiness_client::ReadinessClient, recovery_client::RecoveryClient};
 use tonic::metadata::MetadataMap;
 
 use super::Client;
-use crate::{error::Error, internal::ReadinessWarnings};
+use crate::{error::Error, connect::ReadinessWarnings};
 
 /// Parses the values of a metadata key, and skips malformed ones.
 fn parse_all<T: FromStr>(metadata: &MetadataMap, key: &'static str) -> Vec<T> {
@@ -31,7 +27,12 @@ impl Client {
         Ok(self.readiness_and_warnings().await?.0)
     }
 
-    pub(crate) async fn readiness_and_warnings(
+    /// Like [`Client::readiness`], with its warnings.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if the coordinator is unreachable.
+    #[doc(hidden)]
+    pub async fn readiness_and_warnings(
         &self,
     ) -> Result<(v1::ReadinessReport, ReadinessWarnings), Error> {
         let mut service = ReadinessClient::new(self.channel.clone());
@@ -55,7 +56,13 @@ impl Client {
         Ok(self.with_timeout(service.list_waits(v1::RecoveryQuery {})).await?.waits)
     }
 
-    pub(crate) async fn fitness_evidence(
+    /// Returns the nodes' backup statements for a random challenge, and the coordinator's failed
+    /// checks. Nothing is verified.
+    ///
+    /// # Errors
+    /// The coordinator is unreachable.
+    #[doc(hidden)]
+    pub async fn fitness_evidence(
         &self,
         challenge: &[u8; 32],
     ) -> Result<FitnessEvidence, Error> {
@@ -64,7 +71,13 @@ impl Client {
         self.with_timeout(async move { service.get_fitness_evidence(query).await }).await
     }
 
-    pub(crate) async fn former_members(&self) -> Result<Vec<FormerMembers>, Error> {
+    /// Returns the retired nodes that may still have a share of a key that pays transfers. The report
+    /// is not verified.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if the coordinator is unreachable.
+    #[doc(hidden)]
+    pub async fn former_members(&self) -> Result<Vec<FormerMembers>, Error> {
         let mut service = MembersClient::new(self.channel.clone());
         Ok(self.with_timeout(service.list_former_members(FormerMembersQuery {})).await?.keys)
     }

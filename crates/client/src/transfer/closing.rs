@@ -1,6 +1,6 @@
 //! With node pins, only verified closing commitments make a transfer void or failed.
 
-use quorate_proto::{internal::closings::TransferClosing, v1};
+use quorate_proto::v1::{TransferClosing, self};
 
 use super::{TransferState, TransferStatus, follow::by_id};
 use crate::{

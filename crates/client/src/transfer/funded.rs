@@ -2,8 +2,8 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
-use quorate_policy::{amount::Amount, chain::Asset, internal::deposit::WalletSelector};
-use quorate_proto::internal::books::{AddressBalance, AddressBalancesQuery};
+use quorate_policy::{amount::Amount, chain::Asset, wallet_selector::WalletSelector};
+use quorate_proto::v1::{AddressBalance, AddressBalancesQuery};
 
 use crate::{connect::Client, error::Error, requests::with_retries};
 

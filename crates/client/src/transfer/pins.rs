@@ -3,11 +3,8 @@
 use std::collections::BTreeSet;
 
 use ed25519_dalek::{Signature, VerifyingKey};
-use quorate_policy::{
-    cluster::{ClusterFile, MAX_NODES},
-    internal::transfers::verify_closing,
-};
-use quorate_proto::{internal::closings::TransferClosing, link::Waiver};
+use quorate_policy::{cluster::{ClusterFile, MAX_NODES}, transfers::closing::verify_closing};
+use quorate_proto::{v1::TransferClosing, link::NonSigningCommitment};
 
 use crate::{error::Error, order::malformed};
 
@@ -90,7 +87,7 @@ impl NodePins {
         closing: &TransferClosing,
     ) -> bool {
         let commitments =
-            closing.waivers.iter().take(MAX_NODES).filter_map(|it| Waiver::decode(it));
+            closing.waivers.iter().take(MAX_NODES).filter_map(|it| NonSigningCommitment::decode(it));
         let commitments = Vec::from_iter(commitments.filter(|commitment| commitment.intent == *id));
         let has_committed = |key: VerifyingKey| {
             commitments.iter().any(|commitment| {

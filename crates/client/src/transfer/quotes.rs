@@ -2,14 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::Asset,
-    document::{self, Document},
-    id::WalletId,
-    internal::{deposit::wallet_id, implementation},
-};
-use quorate_proto::internal::quotes::{QuoteQuery, ReceivedAmountQuery};
+use quorate_policy::{amount::Amount, chain::{Asset, implementation}, document::{self, Document}, id::WalletId, wallet_selector::wallet_id};
+use quorate_proto::v1::{QuoteQuery, ReceivedAmountQuery};
 use tokio::time::{Instant, sleep};
 
 use super::{TransferState, TransferStatus};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_policy::{intent::SignedIntent, internal::transfers::TransferIntent};
+use quorate_policy::{intent::SignedIntent, payload::TransferIntent};
 use quorate_proto::v1;
 
 use crate::{
@@ -187,6 +187,13 @@ pub struct TransferStatus {
 }
 
 impl TransferStatus {
+    /// Returns whether a relearnt transfer gets no attempt until its initiator submits it again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_repetition(&self) -> bool {
+        self.reasons.iter().any(|reason| reason.code == quorate_proto::states::AWAITS_REPETITION)
+    }
+
     /// Decodes a status, and checks that it is consistent and for this cluster.
     pub(crate) fn from_wire(wire: v1::TransferStatus, cluster_id: &str) -> Result<Self, Error> {
         let signed = SignedIntent::decode(&wire.signed_intent).map_err(Error::wrong_answer)?;

@@ -5,17 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset, Chain},
-    document::Document,
-    intent::SignedIntent,
-    internal::{
-        deposit::WalletSelector,
-        format_amount, network_unit,
-        transfers::{TransferIntent, prepare},
-    },
-};
+use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, document::{Document, units::format::{format_amount, network_unit}}, intent::SignedIntent, wallet_selector::WalletSelector, payload::TransferIntent, prepare::prepare};
 
 use super::{
     Transfer, TransferQuery, TransferState, TransferStatus,

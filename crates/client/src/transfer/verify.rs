@@ -1,14 +1,6 @@
 //! Checks of a transfer's status that need no access to the chain.
 
-use quorate_policy::{
-    chain::Chain,
-    intent::SignedIntent,
-    internal::{
-        implementation, token_accounts, token_address,
-        transfers::{Attempt, RetryIntent, TransferIntent},
-    },
-    transaction::Transaction,
-};
+use quorate_policy::{chain::{Chain, implementation, token_accounts, token_address}, intent::SignedIntent, payload::{Attempt, RetryIntent, TransferIntent}, transaction::Transaction};
 
 use super::{TransferState, TransferStatus};
 use crate::{

@@ -16,7 +16,7 @@ use std::{
 use quorate_core::id::KeyId;
 use quorate_policy::time;
 use quorate_proto::v1::Records;
-use quorate_signer_node::internal::{BackupSource, RecordsVersion, ShareVersions};
+use quorate_signer_node::engine::backup::source::{BackupSource, RecordsVersion, ShareVersions};
 
 use super::{
     file::{BackupAuthor, BackupFile},

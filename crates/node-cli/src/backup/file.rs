@@ -18,7 +18,7 @@ use quorate_core::{
     keys::{KeyShare, PublicKeyPackage},
 };
 use quorate_policy::{cluster::ClusterFile, time};
-use quorate_proto::internal::text;
+use quorate_proto::text;
 use quorate_signer_node::backup::{Held, Secrets};
 use rand_core::UnwrapErr;
 use serde::Deserialize;

@@ -16,7 +16,7 @@ use quorate_core::{
     backup::{self, PartsError, RecoveryPart},
     identity::ExchangeKey,
 };
-use quorate_proto::internal::text;
+use quorate_proto::text;
 use zeroize::Zeroizing;
 
 use super::{Problem, words};

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_core::identity::ExchangeKey;
-use quorate_proto::internal::{bounded, text};
-use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_proto::{bounded, text};
+use quorate_service::secrets::{SecretOwner, check_secret};
 use quorate_signer_node::seal::{Effort, Owner, SealError, Secret, unwrap_key, wrap_key};
 use serde::Deserialize;
 use zeroize::{Zeroize as _, Zeroizing};

@@ -4,10 +4,7 @@
 use std::{fmt::Display, net::SocketAddr, path::Path};
 
 use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::{
-    internal::text,
-    settings::{ConfigError, Problem},
-};
+use quorate_proto::{text, settings::{ConfigError, Problem}};
 use quorate_signer_node::{harden::Missing, internal::backup_settings};
 use serde_json::json;
 

@@ -4,13 +4,8 @@
 //! that the time is right, with a file that the node reads on its own host.
 
 use quorate_policy::time::format_utc;
-use quorate_proto::internal::ClockSample;
-use quorate_signer_node::{
-    Config,
-    clock::{Clock, Settlement},
-    engine::clock::look,
-    internal::decode_answer,
-};
+use quorate_proto::clock::ClockSample;
+use quorate_signer_node::{Config, clock::{Clock, Settlement}, engine::{clock::look, host::answer::decode_answer}};
 use serde_json::json;
 
 use crate::{

@@ -11,7 +11,7 @@ use std::{
 
 use quorate_policy::{records::RecordId, statement::SignedStatement};
 use quorate_proto::v1::{Record, Records};
-use quorate_signer_node::internal::{Answer, Outcome, RECOVER, Request};
+use quorate_signer_node::engine::recovery::request::{Answer, Outcome, ENDING, Request};
 use serde_json::json;
 
 use crate::{
@@ -44,7 +44,7 @@ pub(super) async fn run(output: Output, args: &RecoverArgs) -> Result<Reply, Fai
         request.records = pages.next().unwrap_or_default();
         request.is_last = pages.len() == 0;
         let no_spinner = Box::new(|_: &str| -> Box<dyn Send> { Box::new(()) });
-        let text = deliver(no_spinner, &args.config, RECOVER, &request.encode()).await?;
+        let text = deliver(no_spinner, &args.config, ENDING, &request.encode()).await?;
         let answer = Answer::decode(&text).ok_or_else(|| {
             Fail::failed("the node's answer cannot be read").hint("use the same build as the node")
         })?;

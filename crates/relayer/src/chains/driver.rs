@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_client::{admin::Wallet, internal::consolidation_threshold};
+use quorate_client::{admin::Wallet, transfer::sweeps::consolidation_threshold};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},

@@ -9,7 +9,7 @@ use std::{
 };
 
 use prost::Message as _;
-use quorate_client::{Ask, Client, Error, Fix, Options, Prepared, Stop, internal};
+use quorate_client::{Ask, Client, Error, Fix, Options, Prepared, Stop};
 use quorate_policy::{
     document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
     report::report_hash,
@@ -160,8 +160,8 @@ impl Cluster {
         query: v1::PollTransfersQuery,
     ) -> Result<v1::TransferWork, Error> {
         let wait = Duration::from_millis(query.wait_ms.into());
-        let mut service = internal::transfers(&self.client);
-        internal::call(&self.client, wait, service.poll_transfers(query)).await
+        let mut service = self.client.transfers_api();
+        self.client.with_extended_timeout(wait, service.poll_transfers(query)).await
     }
 
     /// Has an attempt signed, and returns the verified transaction. Retries until it expires.
@@ -194,9 +194,9 @@ impl Cluster {
         additions: &RelayerReportAdditions,
     ) -> Result<(), Error> {
         let report = self.signed_report(transfers, balances, additions).await?;
-        let mut service = internal::transfers(&self.client);
+        let mut service = self.client.transfers_api();
         let call = service.report_chain_state(report);
-        let ignored = internal::call(&self.client, Duration::ZERO, call).await?.ignored.len();
+        let ignored = self.client.with_extended_timeout(Duration::ZERO, call).await?.ignored.len();
         if ignored > 0 {
             tracing::debug!(target: LOG_TARGET, ignored, "the coordinator ignored reports");
         }
@@ -217,8 +217,8 @@ impl Cluster {
             (blocked.transfer_id.clone(), RelayerReportAdditions::default());
         let authorization = Some(self.signed_report(vec![blocked], Vec::new(), &additions).await?);
         let request = v1::WaiveRoundRequest { transfer_id, round, authorization };
-        let mut service = internal::transfers(&self.client);
-        match internal::call(&self.client, Duration::ZERO, service.waive_round(request)).await {
+        let mut service = self.client.transfers_api();
+        match self.client.with_extended_timeout(Duration::ZERO, service.waive_round(request)).await {
             Ok(status) if status.attempts.iter().any(is_signed) => {
                 Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
             }

@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use quorate_client::{Client, Error, Fix, Order, RequestId, State, internal};
+use quorate_client::{Client, Error, Fix, Order, RequestId, State, pay_once::submit, delays::Delays};
 use quorate_policy::initiator::InitiatorKey;
 use sha2::{Digest as _, Sha256};
 
@@ -46,12 +46,12 @@ impl Initiator {
         let RepeatableRequest { wallet, raw_tx, kind, purpose } = request;
         let name = hex::encode(Sha256::digest(format!("{wallet} {purpose}")));
         let mut order = Order::new(wallet, raw_tx, "", &self.id);
-        order.lifetime = internal::Delays::fetch(client).await?.extend(LIFETIME, wallet, &self.id);
+        order.lifetime = Delays::fetch(client).await?.extend(LIFETIME, wallet, &self.id);
 
         for number in 0..MAX_REQUESTS {
             order.idempotency_key = format!("{kind}:{name:.32}:{number}");
             let prepared = client.prepare_with(&order, &*self.key).await?;
-            let id = match internal::submit(client, &prepared).await? {
+            let id = match submit(client, &prepared).await? {
                 Ok(status) => return Ok(status.id),
                 Err(conflict) => conflict.holder,
             };

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_client::internal;
 use quorate_policy::{
     initiator::InitiatorKey,
     payload::{Observation, RoundEnd, SignedObservation},
@@ -257,9 +256,9 @@ async fn check(
     let signature = cluster.sign_hash(observation.signed_hash()).await;
     let signature = signature.map_err(|error| error.to_string())?;
     let signed_observation = SignedObservation { observation, signature }.encode().into();
-    let mut service = internal::transfers(&cluster.client);
+    let mut service = cluster.client.transfers_api();
     let call = service.submit_observation(v1::ObservationRequest { signed_observation });
-    let sent = internal::call(&cluster.client, Duration::ZERO, call).await;
+    let sent = cluster.client.with_extended_timeout(Duration::ZERO, call).await;
     sent.map(|_| Some(block)).map_err(|error| error.to_string())
 }
 

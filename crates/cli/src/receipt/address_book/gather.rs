@@ -6,17 +6,9 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::{Client, internal};
-use quorate_policy::{
-    document::{Document, PolicyHash},
-    governance::MAX_SIGNATURES,
-    internal::address_book::{
-        AddressRecord, ListDestination, MAX_SEARCHED_DESTINATIONS, count_past_signatures,
-    },
-    records::RecordId,
-    statement::SignedStatement,
-};
-use quorate_proto::internal::receipts as wire;
+use quorate_client::Client;
+use quorate_policy::{document::{Document, PolicyHash}, governance::MAX_SIGNATURES, records::{addresses::{AddressRecord, MAX_SEARCHED_DESTINATIONS, count_past_signatures}, RecordId}, evaluate::destinations::ListDestination, statement::SignedStatement};
+use quorate_proto::v1::{self, EntryPosition, EntrySearch, SignedRecordQuery};
 
 use super::{
     AddressRecords, Delta, Hex, ListPayment, MAX_EARLIER_POLICIES, SignedAddition, invalid,
@@ -102,7 +94,7 @@ async fn find_entries(
     policy_version: u64,
     payment: &ListPayment,
 ) -> Result<Positions, Fail> {
-    let show = |it: &ListDestination| wire::ListDestination {
+    let show = |it: &ListDestination| v1::ListDestination {
         list: it.list.to_string(),
         chain: it.chain.to_string(),
         asset: it.asset.to_string(),
@@ -113,10 +105,10 @@ async fn find_entries(
     let mut positions = Positions::new();
     for part in all.chunks(MAX_SEARCHED_DESTINATIONS) {
         let (destinations, signed_ms) = (part.to_vec(), payment.first_ms);
-        let search = wire::EntrySearch { destinations, policy_version, signed_ms };
-        let call = async { internal::receipts(client).find_entries(search).await };
-        let found = internal::call(client, Duration::ZERO, call).await?.entries;
-        for wire::EntryPosition { addition, index } in found.into_iter().take(part.len()) {
+        let search = EntrySearch { destinations, policy_version, signed_ms };
+        let call = async { client.receipts_api().find_entries(search).await };
+        let found = client.with_extended_timeout(Duration::ZERO, call).await?.entries;
+        for EntryPosition { addition, index } in found.into_iter().take(part.len()) {
             positions.entry(addition.to_vec()).or_default().extend(usize::try_from(index));
         }
     }
@@ -125,9 +117,9 @@ async fn find_entries(
 
 /// Returns the text and the signatures of an addition or a policy version.
 async fn fetch(client: &Client, id: Vec<u8>) -> Result<(String, Vec<SignedStatement>), Fail> {
-    let query = wire::SignedRecordQuery { id: id.into() };
-    let call = async { internal::receipts(client).get_signed_record(query).await };
-    let record = internal::call(client, Duration::ZERO, call).await?;
+    let query = SignedRecordQuery { id: id.into() };
+    let call = async { client.receipts_api().get_signed_record(query).await };
+    let record = client.with_extended_timeout(Duration::ZERO, call).await?;
     let signatures = record.signatures.iter().take(MAX_SIGNATURES);
     let signatures = signatures.filter_map(|bytes| SignedStatement::decode(bytes).ok());
     Ok((String::from_utf8_lossy(&record.document).into_owned(), signatures.collect()))

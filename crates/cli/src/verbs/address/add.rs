@@ -2,14 +2,9 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::internal::{
-    EntryFields, LineNote, read_address, read_entries, read_recipients,
-};
+use quorate_coordinator::address_book::{entry::{EntryFields, read_address, read_recipients}, import::{LineNote, read_entries}};
 use quorate_node_cli::{clock::now_ms, interrupt};
-use quorate_policy::{
-    internal::address_book::{Addition, AddressList, AddressListEntry, AddressRecord, Header},
-    records::RecordId,
-};
+use quorate_policy::{document::{address_book::{record::{Addition, Header}, entry::AddressListEntry}, address_list::AddressList}, records::{addresses::AddressRecord, RecordId}};
 use serde_json::{Value, json};
 
 use super::{Session, invalid_field, list_named};

@@ -1,9 +1,9 @@
 //! `quorate address list`.
 
 use quorate_client::Client;
-use quorate_coordinator::internal::{search_text, write_entries};
-use quorate_policy::internal::address_book::EntryState;
-use quorate_policy::{internal::address_book::MAX_BOOK_ENTRIES, time::format_utc};
+use quorate_coordinator::address_book::{entry::search_text, import::write_entries};
+use quorate_policy::records::addresses::EntryState;
+use quorate_policy::{records::addresses::MAX_BOOK_ENTRIES, time::format_utc};
 use quorate_proto::v1;
 use serde_json::{Value, json};
 

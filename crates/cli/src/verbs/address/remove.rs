@@ -2,16 +2,9 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::internal::{read_address, read_recipients};
+use quorate_coordinator::address_book::entry::{read_address, read_recipients};
 use quorate_node_cli::interrupt;
-use quorate_policy::{
-    chain::{Address, Chain},
-    internal::{
-        address_book::{AddressList, AddressRecord, EntryState, Header, Recipient, Removal},
-        pasted::PastedAddress,
-    },
-    statement::{Common, SignedStatement, Statement},
-};
+use quorate_policy::{chain::{Address, Chain}, document::{address_list::AddressList, address_book::{record::{Header, Removal}, entry::Recipient}}, records::addresses::{AddressRecord, EntryState}, pasted::PastedAddress, statement::{StatementHeader, SignedStatement, Statement}};
 use quorate_proto::v1;
 use serde_json::json;
 
@@ -177,7 +170,7 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     }
 
     // It has its statement's date and nonce, so that both runs with --ssh-body build the same one.
-    let draft = |common: &Common| {
+    let draft = |common: &StatementHeader| {
         let header = Header::new(&session.policy, list.id.clone(), common.issued_ms);
         AddressRecord::Removal(Removal { header, ..removal.clone() }.with_nonce(common.nonce))
     };
@@ -190,7 +183,7 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     for warning in &warnings {
         output.must_see(&format!("warning    {warning}"));
     }
-    let consent = |common: Common| Statement::Policy(draft(&common).consent(common));
+    let consent = |common: StatementHeader| Statement::Policy(draft(&common).consent(common));
     let check = |statement: &Statement| match *statement == consent(statement.common().clone()) {
         true => Ok(()),
         false => Err(Fail::invalid("the signed body is not for this removal")),

@@ -2,7 +2,7 @@
 
 use std::{fs::File, io::ErrorKind, os::unix::fs::MetadataExt as _, path::Path};
 
-use quorate_audit::{Error, Party, Query, Reader, internal::archive};
+use quorate_audit::{Error, Party, Query, Reader, archive};
 use quorate_node_cli::clock::now_ms;
 use quorate_service::sinks::position::{self, Files, Position};
 use serde_json::json;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 
-use quorate_audit::{Cursor, Reader, Record, export};
+use quorate_audit::{Cursor, Reader, IndexedEntry, export};
 use serde_json::{Value, json};
 
 use super::{
@@ -54,7 +54,7 @@ pub(super) fn search(args: &AuditSearchArgs, output: Output) -> Result<Reply, Fa
     Ok(listed(&reader, &records, output).field("next", next.into()))
 }
 
-fn listed(reader: &Reader, records: &[Record], output: Output) -> Reply {
+fn listed(reader: &Reader, records: &[IndexedEntry], output: Output) -> Reply {
     let held = reader.range();
     if records.is_empty() {
         let count = held.end.saturating_sub(held.start);
@@ -71,7 +71,7 @@ fn listed(reader: &Reader, records: &[Record], output: Output) -> Reply {
 
 /// Formats an entry as text. Its content cannot control a terminal or pass for another field or
 /// entry.
-pub(super) fn line(record: &Record) -> String {
+pub(super) fn line(record: &IndexedEntry) -> String {
     let entry = &record.entry;
     let (index, time, kind) = (record.index, export::time(entry), word(entry.kind.as_str()));
     let mut words = vec![format!("{index:>6}  {time}  {kind}")];

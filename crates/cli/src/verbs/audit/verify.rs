@@ -6,9 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_audit::{
-    Checkpoint, Cosigned, Cosigner, Error, Held, Invalid, Party, Proof, Reader, Trust, export,
-};
+use quorate_audit::{Checkpoint, Cosigned, Cosigner, Error, WitnessedLog, Invalid, Party, Proof, Reader, Trust, export};
 use quorate_policy::{cluster::ClusterFile, time::format_utc};
 use serde_json::{Value, json};
 
@@ -53,7 +51,7 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     let progress = Progress::spinner(context.output, "checking every entry");
     archives.iter().chain([&reader]).try_for_each(Reader::verify).map_err(unconfirmed)?;
     drop(progress);
-    for held in Held::read_all(&source.dir).map_err(fail)? {
+    for held in WitnessedLog::read_all(&source.dir).map_err(fail)? {
         if held.forked {
             let (log, dir) = (held.checkpoint.origin(), held.dir.display());
             warnings.push(format!(
@@ -196,7 +194,7 @@ impl Reference {
 
         let checkpoints = if path.is_dir() {
             let own = Reader::open(path).map_err(fail)?.checkpoint().clone();
-            let held = Held::read_all(path).map_err(fail)?.into_iter();
+            let held = WitnessedLog::read_all(path).map_err(fail)?.into_iter();
             held.map(|held| (held.checkpoint, held.forked)).chain([(own, false)]).collect()
         } else {
             let text = read_saved(path)?;

@@ -20,10 +20,7 @@ mod wallet;
 use std::path::Path;
 
 use quorate_core::id::Purpose;
-use quorate_policy::{
-    chain::{Chain, Family},
-    internal::implementation,
-};
+use quorate_policy::chain::{Chain, Family, implementation};
 use serde_json::json;
 use zeroize::Zeroizing;
 

@@ -3,12 +3,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate_client::{Client, Error, Fix, internal};
-use quorate_coordinator::{
-    internal::{StatementLine, StatementScope, books::PaymentReference},
-    store::RequestId,
-};
-use quorate_proto::internal::books::{RowPayment, RowPaymentsQuery};
+use quorate_client::{Client, Error, Fix};
+use quorate_coordinator::{statement::{StatementLine, StatementScope}, store::{books::PaymentReference, RequestId}};
+use quorate_proto::v1::{RowPayment, RowPaymentsQuery};
 
 use crate::fail::Fail;
 
@@ -35,9 +32,9 @@ pub(super) async fn add_payments(
     let by_row = paid.iter_mut().map(|line| (line.row.id.clone(), &mut line.references));
     let mut by_row = BTreeMap::from_iter(by_row);
 
-    let mut books = internal::books(client);
+    let mut books = client.books_api();
     for _ in 0..max_answers {
-        let answer = internal::call(client, Duration::ZERO, books.list_row_payments(query.clone()));
+        let answer = client.with_extended_timeout(Duration::ZERO, books.list_row_payments(query.clone()));
         let answer = answer.await.map_err(|error| match error {
             Error::Fix(Fix::Malformed { .. }) => {
                 Fail::failed("the coordinator is too old to list them; upgrade it")

@@ -4,8 +4,8 @@ use std::io::{self, ErrorKind, Write as _};
 
 use quorate_audit::export::printable;
 use quorate_client::books::Row;
-use quorate_coordinator::internal::ScopeError;
-use quorate_policy::internal::deposit::WalletSelector;
+use quorate_coordinator::statement::ScopeError;
+use quorate_policy::wallet_selector::WalletSelector;
 use serde_json::{Value, json};
 
 use super::source::{BooksSource, failure};

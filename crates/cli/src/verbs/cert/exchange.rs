@@ -3,11 +3,8 @@
 
 use std::{path::Path, time::Duration};
 
-use quorate_client::{Client, internal};
-use quorate_proto::{
-    channel::pki::Revocations,
-    internal::renewals::{CertificateBatch, RenewalsQuery},
-};
+use quorate_client::Client;
+use quorate_proto::{channel::pki::Revocations, v1::{CertificateBatch, RenewalsQuery}};
 use serde_json::json;
 use tonic::{Response, Status};
 
@@ -23,12 +20,12 @@ pub(super) async fn call<T>(
     client: &Client,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Fail> {
-    Ok(internal::call(client, Duration::ZERO, call).await?)
+    Ok(client.with_extended_timeout(Duration::ZERO, call).await?)
 }
 
 pub(super) async fn fetch(context: &Context, out: &Path) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
-    let mut service = internal::renewals(&client);
+    let mut service = client.renewals_api();
     let requests = call(&client, service.list_renewals(RenewalsQuery {})).await?.requests;
     let policy = String::from_utf8_lossy(&client.policy(0).await?.document).into_owned();
     let count = requests.len();
@@ -56,7 +53,7 @@ pub(super) async fn publish(context: &Context, file: &Path) -> Result<Reply, Fai
 
     let (client, count) = (context.connect("operator").await?, certificates.len());
     let (mut service, batch) =
-        (internal::renewals(&client), CertificateBatch { crl, certificates });
+        (client.renewals_api(), CertificateBatch { crl, certificates });
     let newest = call(&client, service.publish_certificates(batch)).await?.crl_number;
     if newest > number && count == 0 {
         let message = format!("revocation list {number} is older than the published list {newest}");

@@ -7,16 +7,9 @@
 
 use std::{path::Path, time::Duration};
 
-use quorate_client::{Client, Options, internal};
+use quorate_client::{Client, Options};
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{
-    channel::{
-        config::{self, Trust},
-        identity::{Leaf, Role, SpkiPin},
-        pki::Revocations,
-    },
-    internal::renewals::{CertificateQuery, RenewalSlot, list_validity},
-};
+use quorate_proto::{channel::{config::{self, Trust}, identity::{Leaf, Role, SpkiPin}, pki::Revocations}, v1::{CertificateQuery, RenewalSlot}, renewals::list_validity};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -109,7 +102,7 @@ impl Member {
         let mut pins = self.cluster.coordinator.pins.iter().zip(1..);
         let own = pins.find(|(pin, _)| *pin == self.leaf.pin.as_bytes());
         let slot = RenewalSlot { slot: own.map_or(0, |(_, slot)| slot), request };
-        let mut service = internal::renewals(client);
+        let mut service = client.renewals_api();
         call(client, service.put_renewal(slot)).await.map(drop)
     }
 
@@ -152,7 +145,7 @@ impl Member {
     /// set, sends a request, once.
     async fn step(&mut self, client: &Client, force: bool) -> Result<State, Fail> {
         let query = CertificateQuery { pin: self.awaited_pin()?.as_bytes().to_vec().into() };
-        let mut service = internal::renewals(client);
+        let mut service = client.renewals_api();
         let published = call(client, service.get_certificate(query)).await?;
         if self.install(&published.certificate, &published.crl)? {
             // The CA recognises a request that it has signed, so one that stays does no harm.

@@ -1,9 +1,9 @@
 //! Verifies and shows whether the cluster is fit for funds.
 
-use quorate_client::{Client, internal::fitness_evidence};
+use quorate_client::Client;
 use quorate_node_cli::help::wrap;
 use quorate_policy::document::PolicyHash;
-use quorate_proto::internal::verdict::{Assessment, Finding, Verdict};
+use quorate_proto::verdict::{Assessment, Finding, Verdict};
 use serde_json::{Value, json};
 
 use crate::{
@@ -33,7 +33,7 @@ async fn try_assess(context: &Context, client: &Client) -> Result<Assessment, Fa
     let mut challenge = [0; 32];
     getrandom::fill(&mut challenge)
         .map_err(|error| Fail::failed(format_args!("no random numbers: {error}")))?;
-    let evidence = fitness_evidence(client, &challenge).await?;
+    let evidence = client.fitness_evidence(&challenge).await?;
     Ok(Assessment::new(client.cluster(), recovery_key.as_ref(), &challenge, &evidence))
 }
 

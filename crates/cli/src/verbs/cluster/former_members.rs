@@ -1,6 +1,6 @@
 //! Warns of retired nodes that may still have a share of a key that pays transfers.
 
-use quorate_proto::internal::members::{FormerMember, FormerMembers};
+use quorate_proto::v1::{FormerMember, FormerMembers};
 use serde_json::{Value, json};
 
 use crate::output::printable;

@@ -1,7 +1,7 @@
 //! `quorate cluster status --nagios`: one line and an exit code, following the Monitoring Plugins
 //! guidelines.
 
-use quorate_proto::{internal::verdict::Assessment, v1};
+use quorate_proto::{verdict::Assessment, v1};
 use serde_json::json;
 
 use super::{
@@ -210,7 +210,7 @@ fn reply(findings: Findings) -> Reply {
 
 #[cfg(test)]
 mod tests {
-    use quorate_client::internal::ReadinessWarnings;
+    use quorate_client::connect::ReadinessWarnings;
 
     use super::*;
 

@@ -1,9 +1,6 @@
 //! Determines whether a payment could be signed now, for `quorate cluster status`.
 
-use quorate_client::{
-    Client,
-    internal::{ReadinessWarnings, readiness_and_warnings},
-};
+use quorate_client::{Client, connect::ReadinessWarnings};
 use quorate_proto::v1;
 use serde_json::{Value, json};
 
@@ -26,7 +23,7 @@ pub(super) async fn fetch(client: &Client) -> Result<(v1::ClusterInfo, Readiness
     if let Some(problem) = versions::of_coordinator(&info) {
         return Err(Fail::new(Exit::CheckFailed, format_args!("the coordinator {problem}")));
     }
-    let (report, warnings) = readiness_and_warnings(client).await?;
+    let (report, warnings) = client.readiness_and_warnings().await?;
     let readiness = Readiness { report, warnings };
     Ok((info, readiness, Waiting::fetch(client).await?))
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_policy::{chain::Chain, intent::Intent, internal::opaque_message};
+use quorate_policy::{chain::{Chain, opaque_message}, intent::Intent};
 use ssh_key::HashAlg;
 
 use crate::{

@@ -1,16 +1,13 @@
 //! Reports which nodes' signed transaction summaries (readings) match the local one, as text and
 //! JSON.
 
-use quorate_policy::{
-    internal::{SummaryVersion, address_book::EntryLabel, summary::version_of},
-    reading::{NodeReading, Readings, SignedReading, Verdict},
-};
+use quorate_policy::{context::SummaryVersion, document::address_book::labels::EntryLabel, reading::{summary::version_of, SignedNodeSummary}, tally::{CheckedNodeSummary, SummaryComparison, Verdict}};
 use serde_json::{Value, json};
 
 use crate::output::Output;
 
 /// Prints the number of nodes that agree, and a line for each node that does not.
-pub(super) fn show(output: Output, readings: &Readings) {
+pub(super) fn show(output: Output, readings: &SummaryComparison) {
     output.must_see(&readings.summary());
     // The summary already includes a single label.
     for label in readings.labels().iter().filter(|_| readings.labels().len() > 1) {
@@ -43,13 +40,13 @@ pub(super) fn show(output: Output, readings: &Readings) {
 }
 
 /// The JSON form. It includes each node's signed text, so that it can be stored and verified again.
-pub(super) fn object(readings: &Readings) -> Value {
-    let node = |node: &NodeReading| {
+pub(super) fn object(readings: &SummaryComparison) -> Value {
+    let node = |node: &CheckedNodeSummary| {
         let signed = node.signed.as_ref();
         json!({
             "node": node.node,
             "verdict": node.verdict.as_str(),
-            "text": signed.map(SignedReading::text),
+            "text": signed.map(SignedNodeSummary::text),
             "signature": signed.map(|signed| hex::encode(signed.signature())),
         })
     };

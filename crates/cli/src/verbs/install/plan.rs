@@ -8,7 +8,6 @@ use std::{
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::settings::{ConfigError, read_text};
 use quorate_relayer::Config as RelayerConfig;
-use quorate_signer_node::internal::backup_settings;
 use zeroize::Zeroizing;
 
 use super::{SOURCE_FILE, settings};
@@ -82,7 +81,7 @@ impl Paths {
         Ok(match role {
             Role::Node => {
                 let config = quorate_signer_node::Config::load(config).map_err(config_error)?;
-                let backups = backup_settings(&config)
+                let backups = config.backup.as_ref()
                     .map(|backup| (BACKUP_FOLDER.to_owned(), backup.folder.clone()));
                 Self {
                     index: Some(config.index),

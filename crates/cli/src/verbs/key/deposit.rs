@@ -2,9 +2,9 @@
 
 use std::{num::NonZero, thread, time::Duration};
 
-use quorate_client::{Client, DepositAddresses, internal};
-use quorate_policy::internal::deposit::children_of;
-use quorate_proto::{internal::books::WalletTotalsQuery, keys::DerivationPath};
+use quorate_client::{Client, DepositAddresses};
+use quorate_policy::document::children::children_of;
+use quorate_proto::{v1::WalletTotalsQuery, keys::DerivationPath};
 use serde_json::{Value, json};
 
 use super::WalletKey;
@@ -101,8 +101,8 @@ pub(in crate::verbs) async fn list(
 /// no connection, so a failure is no error.
 async fn last_watched_index(client: &Client, wallet: &str) -> Option<u32> {
     let (mut books, query) =
-        (internal::books(client), WalletTotalsQuery { wallet: wallet.to_owned() });
-    internal::call(client, Duration::ZERO, books.list_wallet_totals(query))
+        (client.books_api(), WalletTotalsQuery { wallet: wallet.to_owned() });
+    client.with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query))
         .await
         .ok()?
         .last_watched_index

@@ -8,7 +8,7 @@ use std::path::Path;
 use quorate_client::ceremony;
 use quorate_core::identity::IdentityKey;
 use quorate_node_cli::{backup::recovery, config::ConfigFile};
-use quorate_policy::governance::Matter;
+use quorate_policy::governance::KeyOperation;
 use quorate_proto::v1::OrderStatus;
 use quorate_signer_node::export::consent_file;
 use serde_json::json;
@@ -37,7 +37,7 @@ pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Rep
     let key = client.key(&args.key).await?;
     context.output.must_see(WARNING);
     let matter = ceremony::draft_export(&key, recipient, &args.reason)?;
-    order::place(context, &client, &Matter::Export(matter), &args.order).await
+    order::place(context, &client, &KeyOperation::Export(matter), &args.order).await
 }
 
 /// Writes one operator's consent, for one node and one order, to the node's consent directory.
@@ -52,7 +52,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         .node_id();
 
     let matter = match &args.statement {
-        Some(path) => Matter::of(people::read_statement(path)?.statement())
+        Some(path) => KeyOperation::of(people::read_statement(path)?.statement())
             .ok_or_else(|| Fail::invalid("the statement is not a key operation"))?,
         None => {
             let client = context.connect("operator").await?;

@@ -24,7 +24,7 @@ use quorate_core::secret::SecretBytes;
 use quorate_core::session::{Inbound, Ready, Session as _, Step};
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::convert::reshare::roster_of;
-use quorate_proto::internal::states::{CeremonyStage, Stateful as _};
+use quorate_proto::states::{CeremonyStage, Stateful as _};
 use quorate_proto::v1;
 use rand_core::UnwrapErr;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `quorate key refresh` and `quorate key reshare`.
 
 use quorate_client::ceremony::{self, Change};
-use quorate_policy::{governance::Matter, internal::PairSetups, statement::Plan};
+use quorate_policy::{governance::KeyOperation, statement::{pair_setups::PairSetups, Plan}};
 
 use crate::{
     args::{Dealing, OrderArgs},
@@ -39,30 +39,28 @@ pub(super) async fn run(
         keep_bans(&mut plan);
     }
 
-    order::place(context, &client, &Matter::Reshare(plan), args).await
+    order::place(context, &client, &KeyOperation::Reshare(plan), args).await
 }
 
 /// Changes a plan with fresh pair setups so that it lifts no poisoned pair's ban.
 fn keep_bans(plan: &mut Plan) {
     if PairSetups::are_used_by_first_key(plan) {
+        plan.pair_setups = PairSetups::Renewed;
         plan.request = PairSetups::renewed_request(plan.request);
     } else {
-        plan.fresh_pairs = false;
+        plan.pair_setups = PairSetups::Kept;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::statement::{
-        KeyRef,
-        reshare::{ReshareKey, Seat},
-    };
+    use quorate_policy::statement::{KeyRef, reshare::{ReshareKey, CommitteeMember}};
 
     use super::*;
 
     /// A plan in which nodes 1 and 2 deal to nodes 2 and 3.
     fn fresh_plan(scheme: &str) -> Plan {
-        let seat = |index, node| Seat { index, node, id: [0; 32] };
+        let seat = |index, node| CommitteeMember { index, node, id: [0; 32] };
         let key = KeyRef {
             key: [1; 32],
             name: "hot".to_owned(),
@@ -79,7 +77,7 @@ mod tests {
             dealers: vec![1, 2],
             members: vec![seat(1, 2), seat(2, 3)],
             new_threshold: 2,
-            fresh_pairs: true,
+            pair_setups: PairSetups::Fresh,
         }
     }
 
@@ -88,7 +86,7 @@ mod tests {
         for (scheme, expected) in [("ecdsa", PairSetups::Renewed), ("ed25519", PairSetups::Kept)] {
             let mut plan = fresh_plan(scheme);
             keep_bans(&mut plan);
-            assert_eq!(PairSetups::of(&plan), expected, "{scheme}");
+            assert_eq!(plan.pair_setups, expected, "{scheme}");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! their use.
 
 use quorate_client::PublicKey;
-use quorate_policy::descriptor::Descriptors;
+use quorate_policy::bitcoin::descriptor::Descriptors;
 use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 

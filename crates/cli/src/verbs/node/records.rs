@@ -1,7 +1,7 @@
 //! `quorate node order` and `accept`: deliver governance records to the node on this host,
 //! bypassing the coordinator.
 
-use quorate_policy::records::Record;
+use quorate_policy::records::GovernanceRecord;
 use quorate_proto::v1::{self, Records};
 use quorate_signer_node::host;
 use serde_json::json;
@@ -26,7 +26,7 @@ pub(super) async fn order_despite_suspension(
     args: &NodeRecordArgs,
 ) -> Result<Reply, Fail> {
     for record in &gather(args)?.records {
-        let record = Record::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
+        let record = GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
         let signers: Vec<&str> = record.statements().iter().map(|one| one.person()).collect();
         let (kind, id, signers) = (record.kind().first_line(), record.id(), signers.join(", "));
         context.output.must_see(&format!("{kind} {id}, signed by {signers}"));
@@ -64,7 +64,7 @@ fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
 /// Lists the kind and id of each record, for operators to compare.
 fn names(records: &Records) -> Result<Vec<String>, Fail> {
     let names = records.records.iter().map(|record| {
-        let record = Record::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
+        let record = GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
         Ok(format!("{} {}", record.kind().first_line(), record.id()))
     });
     names.collect()

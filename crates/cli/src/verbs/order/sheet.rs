@@ -5,12 +5,7 @@
 //! file. A refresh changes no node and no threshold, so its keys and summary suffice at a prompt.
 
 use quorate_core::identity::IdentityPublic;
-use quorate_policy::{
-    cluster::ClusterFile,
-    governance::Matter,
-    internal::PairSetups,
-    statement::{Common, KeyRef, Statement, reshare::Seat},
-};
+use quorate_policy::{cluster::ClusterFile, governance::KeyOperation, statement::{pair_setups::PairSetups, StatementHeader, KeyRef, Statement, reshare::CommitteeMember}};
 use serde_json::{Value, json};
 
 use crate::{
@@ -30,8 +25,8 @@ pub(super) fn lines(statement: &Statement) -> Vec<String> {
 
 /// The signed text without the signer's lines: the part that all statements share.
 #[must_use]
-pub(super) fn body(matter: &Matter, cluster: &str) -> Vec<String> {
-    let nobody = Common {
+pub(super) fn body(matter: &KeyOperation, cluster: &str) -> Vec<String> {
+    let nobody = StatementHeader {
         cluster: cluster.to_owned(),
         person: String::new(),
         credential: String::new(),
@@ -47,8 +42,8 @@ pub(super) fn body(matter: &Matter, cluster: &str) -> Vec<String> {
 /// Lists what the summary of a refresh omits: its id, and every key with its sharing and attempts.
 /// Returns `None` for any other operation.
 #[must_use]
-pub(super) fn refresh_details(matter: &Matter) -> Option<Vec<String>> {
-    let Matter::Reshare(plan) = matter else {
+pub(super) fn refresh_details(matter: &KeyOperation) -> Option<Vec<String>> {
+    let KeyOperation::Reshare(plan) = matter else {
         return None;
     };
     let keys = plan.keys.iter().map(|one| {
@@ -71,8 +66,8 @@ pub(super) fn refresh_details(matter: &Matter) -> Option<Vec<String>> {
 ///
 /// # Errors
 /// [`Exit::Security`] if they do not.
-pub(super) fn check_node_indexes(matter: &Matter, cluster: &ClusterFile) -> Result<(), Fail> {
-    let Matter::Reshare(plan) = matter else {
+pub(super) fn check_node_indexes(matter: &KeyOperation, cluster: &ClusterFile) -> Result<(), Fail> {
+    let KeyOperation::Reshare(plan) = matter else {
         return Ok(());
     };
     for seat in plan.holders.iter().chain(&plan.members) {
@@ -96,10 +91,10 @@ pub(super) fn check_node_indexes(matter: &Matter, cluster: &ClusterFile) -> Resu
 
 /// Returns whether two orders are equal apart from the request id, which is new in each draft.
 #[must_use]
-pub(super) fn equal_except_request_id(one: &Matter, other: &Matter) -> bool {
+pub(super) fn equal_except_request_id(one: &KeyOperation, other: &KeyOperation) -> bool {
     // A reshare's request id also selects whether bans are lifted.
-    if let (Matter::Reshare(one), Matter::Reshare(other)) = (one, other)
-        && PairSetups::of(one) != PairSetups::of(other)
+    if let (KeyOperation::Reshare(one), KeyOperation::Reshare(other)) = (one, other)
+        && one.pair_setups != other.pair_setups
     {
         return false;
     }
@@ -107,22 +102,22 @@ pub(super) fn equal_except_request_id(one: &Matter, other: &Matter) -> bool {
     let mut one = one.clone();
     let request = other.request();
     match &mut one {
-        Matter::Export(it) => it.request = request,
-        Matter::Reshare(it) => it.request = request,
-        Matter::Retire(it) => it.request = request,
+        KeyOperation::Export(it) => it.request = request,
+        KeyOperation::Reshare(it) => it.request = request,
+        KeyOperation::Retire(it) => it.request = request,
     }
     one == *other
 }
 
 /// An order's fields as JSON.
 #[must_use]
-pub(super) fn object(matter: &Matter) -> Value {
+pub(super) fn object(matter: &KeyOperation) -> Value {
     match matter {
-        Matter::Export(it) => json!({
+        KeyOperation::Export(it) => json!({
             "keys": [key(&it.key)], "recipient": hex::encode(it.recipient), "reason": it.reason,
         }),
-        Matter::Retire(it) => json!({"keys": [key(&it.key)], "reason": it.reason}),
-        Matter::Reshare(plan) => {
+        KeyOperation::Retire(it) => json!({"keys": [key(&it.key)], "reason": it.reason}),
+        KeyOperation::Reshare(plan) => {
             let keys: Vec<Value> = plan
                 .keys
                 .iter()
@@ -138,8 +133,8 @@ pub(super) fn object(matter: &Matter) -> Value {
             json!({
                 "keys": keys, "holders": seats(&plan.holders), "threshold": plan.threshold,
                 "dealers": plan.dealers, "members": seats(&plan.members),
-                "new_threshold": plan.new_threshold, "fresh_pairs": plan.fresh_pairs,
-                "pair_setups": PairSetups::of(plan).as_str(),
+                "new_threshold": plan.new_threshold, "fresh_pairs": plan.pair_setups != PairSetups::Kept,
+                "pair_setups": plan.pair_setups.as_str(),
             })
         }
     }
@@ -152,7 +147,7 @@ fn key(key: &KeyRef) -> Value {
     })
 }
 
-fn seats(seats: &[Seat]) -> Vec<Value> {
+fn seats(seats: &[CommitteeMember]) -> Vec<Value> {
     seats
         .iter()
         .map(

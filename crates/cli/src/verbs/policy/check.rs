@@ -2,16 +2,7 @@
 
 use std::path::Path;
 
-use quorate_policy::{
-    cluster::ClusterFile,
-    document::{Document, PolicyHash},
-    governance::{GovernanceError, check_keepers},
-    internal::{
-        governor_mismatches, lint_budgets, lint_change_bounds, lint_change_branches, lint_defaults,
-        lint_limit_chains, lint_overlaps, lint_semantics, transfers::lint_transfers,
-    },
-    lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
-};
+use quorate_policy::{cluster::ClusterFile, document::{Document, PolicyHash}, governance::{GovernanceError, check_quota_holders}, compare::first_governors::governor_mismatches, lint::{budgets::lint_budgets, wallets::{lint_change_bounds, lint_change_branches}, defaults::lint_defaults, limits::lint_limit_chains, overlaps::lint_overlaps, semantics::lint_semantics, transfers::lint_transfers, Advice, Level, Nodes, credentials, lint, waits_on_solana}};
 use serde_json::{Value, json};
 
 use super::{ceilings, document_errors, founders, networks, read};
@@ -104,7 +95,7 @@ pub(super) fn cluster_of(
 ) -> Result<Option<ClusterFile>, Fail> {
     let cluster = cluster(context, document);
     if let Some(cluster) = &cluster {
-        check_keepers(document, cluster).map_err(|error| match error {
+        check_quota_holders(document, cluster).map_err(|error| match error {
             GovernanceError::Document(error) => document_errors(path, &error),
             other => Fail::new(Exit::CheckFailed, other),
         })?;

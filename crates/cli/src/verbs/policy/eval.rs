@@ -3,16 +3,7 @@
 mod inputs;
 
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{
-    document::PolicyHash,
-    evaluate::{Explanation, Facts, Fraction, Missing, Reason, explain},
-    intent::SignedIntent,
-    internal::{
-        dry_run::{Outflow, outflow_of, with_restrictions},
-        transfers::is_ready,
-    },
-    ledger::Ledger,
-};
+use quorate_policy::{document::{PolicyHash, restriction::in_force::with_restrictions}, evaluate::{Explanation, Facts, Fraction, Missing, Reason, explain, explanation::{Outflow, outflow_of}, transfers::is_ready}, intent::SignedIntent, ledger::Ledger};
 use serde_json::{Value, json};
 
 use crate::{
@@ -93,7 +84,7 @@ fn with_outflow(reply: Reply, outflow: &Outflow) -> Reply {
 }
 
 fn instant(name: &str, text: &str) -> Result<u64, Fail> {
-    quorate_policy::internal::parse_instant(text)
+    quorate_policy::time::instant::parse_instant(text)
         .map_err(|e| Fail::invalid(format_args!("{name} {text}: {e}")))
 }
 

@@ -1,9 +1,6 @@
 //! `quorate policy explain`: says who may pay what, and who approves beyond that.
 
-use quorate_policy::{
-    internal::{ExplainedEntry, explain_policy, lint_budgets, lint_limit_chains, lint_overlaps},
-    lint::{Advice, lint},
-};
+use quorate_policy::{compare::explanation::{ExplainedEntry, explain_policy}, lint::{budgets::lint_budgets, limits::lint_limit_chains, overlaps::lint_overlaps, Advice, lint}};
 use serde_json::{Value, json};
 
 use super::{check, read_draft};

@@ -1,14 +1,7 @@
 //! The founders in a first policy. Every host has compared the founding file, so a founder has
 //! exactly the name, role and key that it lists, and needs no check code.
 
-use quorate_policy::{
-    credential::CredentialKey,
-    document::{
-        Document,
-        compare::{NewKey, cautions},
-    },
-    internal::transfers::{is_top_up_machine, relayers},
-};
+use quorate_policy::{credential::CredentialKey, document::{Document, relayer::{is_top_up_machine, relayers}}, compare::{NewKey, cautions}};
 
 use crate::{
     context::Context,

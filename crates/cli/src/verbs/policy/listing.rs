@@ -1,6 +1,6 @@
 //! `quorate wallet list` and `quorate approver list`: parts of the active policy, as tables.
 
-use quorate_policy::internal::deposit::children_of;
+use quorate_policy::document::children::children_of;
 use quorate_proto::keys::DerivationPath;
 use serde_json::json;
 

@@ -3,11 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::Client;
-use quorate_policy::{
-    chain::Address,
-    document::Document,
-    internal::address_book::{self, Addition, WarningKind},
-};
+use quorate_policy::{chain::Address, document::{Document, address_book::record::Addition}, records::addresses::{self, WarningKind}};
 use quorate_proto::v1::AdditionReview;
 
 use super::sign::FETCH_TIMEOUT;
@@ -36,7 +32,7 @@ pub(super) async fn warnings(
 
     let known =
         policy.into_iter().flat_map(Document::addresses).map(|it| (it.to, it.label.as_str()));
-    let local = address_book::warnings(&addition.entries, known).into_iter().map(|it| {
+    let local = addresses::warnings(&addition.entries, known).into_iter().map(|it| {
         ((it.kind == WarningKind::SimilarLabel, it.index), (it.other_address, it.other_label))
     });
     // Similar addresses sort first, so that similar labels cannot crowd them out.

@@ -5,22 +5,7 @@
 use std::path::Path;
 
 use quorate_client::Client;
-use quorate_policy::{
-    document::{
-        Document, PolicyHash,
-        compare::{Difference, compare, describe},
-        restriction,
-    },
-    governance::Change,
-    id::{ClusterId, PolicyId},
-    internal::{
-        address_book::{AddressRecord, RecordKind},
-        check_senders_kept,
-    },
-    records::RecordId,
-    statement::{Common, Lift, MAX_LIFTED, PolicyConsent, Statement},
-    time::{Period, format_utc},
-};
+use quorate_policy::{document::{Document, PolicyHash, restriction, address_book::record::RecordKind}, compare::{Difference, compare, describe}, governance::Change, id::{ClusterId, PolicyId}, records::{addresses::AddressRecord, RecordId}, installed::senders::check_senders_kept, statement::{StatementHeader, NamedUnfreeze, MAX_LIFTED, PolicyConsent, Statement}, time::{Period, format_utc}};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -327,7 +312,7 @@ impl Review {
     }
 
     /// Builds the statement that consents to this change.
-    pub(in crate::verbs) fn consent(&self, common: Common) -> Statement {
+    pub(in crate::verbs) fn consent(&self, common: StatementHeader) -> Statement {
         match &self.subject {
             Subject::Document { policy_id, version } => Statement::Policy(PolicyConsent {
                 common,
@@ -337,7 +322,7 @@ impl Review {
             }),
             Subject::AddressRecord(record) => Statement::Policy(record.consent(common)),
             Subject::Unfreeze(freezes) => {
-                Statement::Lift(Lift { common, freezes: freezes.clone() })
+                Statement::Lift(NamedUnfreeze { common, freezes: freezes.clone() })
             }
         }
     }

@@ -2,17 +2,7 @@
 //! people.
 
 use quorate_client::restrictions::Listed;
-use quorate_policy::{
-    document::{
-        Document,
-        compare::{NewKey, cautions},
-    },
-    id::{CredentialId, PrincipalId},
-    internal::{
-        check_senders_kept, check_tightening, deposit::max_change_index_of, governor_mismatches,
-    },
-    records::RecordId,
-};
+use quorate_policy::{document::{Document, change_bound::max_change_index_of}, compare::{NewKey, cautions, first_governors::governor_mismatches}, id::{CredentialId, PrincipalId}, installed::senders::check_senders_kept, governance::check_tightening, records::RecordId};
 use quorate_proto::v1::{ClusterInfo, Suspended};
 
 use super::{check, founders, networks, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};

@@ -2,7 +2,7 @@
 //! which need an approver's or an operator's certificate.
 
 use quorate_client::Client;
-use quorate_policy::{governance::Matter, statement::SignedStatement};
+use quorate_policy::{governance::KeyOperation, statement::SignedStatement};
 use quorate_proto::v1::WaitingItem;
 
 use crate::{
@@ -103,7 +103,7 @@ pub(super) async fn send(
     args: &ProposalSendArgs,
     statements: &[SignedStatement],
 ) -> Result<Option<Reply>, Fail> {
-    let is_ours = |signed: &SignedStatement| Matter::of(signed.statement()).is_some();
+    let is_ours = |signed: &SignedStatement| KeyOperation::of(signed.statement()).is_some();
     if statements.iter().all(is_ours) {
         let client = context.connect("operator").await?;
         let reply = order::submit(context, &client, statements, args.dry_run, args.no_wait).await;

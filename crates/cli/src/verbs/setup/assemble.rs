@@ -231,7 +231,7 @@ pub(super) fn run(args: &SetupAssembleArgs) -> Result<Reply, Fail> {
             unfreeze_delay: "0s".to_owned(),
             quorum,
             exports: 0,
-            keepers: cluster.nodes.iter().map(|node| node.index).collect(),
+            quota_holders: cluster.nodes.iter().map(|node| node.index).collect(),
             people: founders.people,
             // Replaced by the machines below.
             initiator: [0; 32],

@@ -3,12 +3,7 @@
 use std::path::Path;
 
 use quorate_client::Client;
-use quorate_policy::{
-    document::Document,
-    governance::{Change, classify},
-    records::Record,
-    time::format_utc,
-};
+use quorate_policy::{document::Document, governance::{Change, classify}, records::GovernanceRecord, time::format_utc};
 use quorate_proto::convert::waiting::WaitingChange;
 use serde_json::{Value, json};
 
@@ -95,9 +90,9 @@ async fn waiting(context: &Context, client: &Client) -> Result<Vec<WaitingChange
 }
 
 /// The governance records, which only approvers and operators may read.
-async fn records(context: &Context) -> Option<Vec<Record>> {
+async fn records(context: &Context) -> Option<Vec<GovernanceRecord>> {
     let export = context.connect("operator").await.ok()?.records().await.ok()?;
-    export.records.iter().map(|record| Record::try_from(record).ok()).collect()
+    export.records.iter().map(|record| GovernanceRecord::try_from(record).ok()).collect()
 }
 
 /// Returns the veto commands. A new freeze vetoes an unfreeze. Resubmitting the active policy as

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_client::{Client, Error, internal};
+use quorate_client::{Client, Error};
 use quorate_policy::time::format_utc;
-use quorate_proto::internal::books::{WalletTotal, WalletTotalsQuery};
+use quorate_proto::v1::{WalletTotal, WalletTotalsQuery};
 use serde_json::json;
 
 use crate::{
@@ -19,8 +19,8 @@ pub(super) async fn wallet_totals(
     wallet: &str,
 ) -> Result<Vec<WalletTotal>, Error> {
     let (mut books, query) =
-        (internal::books(client), WalletTotalsQuery { wallet: wallet.to_owned() });
-    Ok(internal::call(client, Duration::ZERO, books.list_wallet_totals(query)).await?.totals)
+        (client.books_api(), WalletTotalsQuery { wallet: wallet.to_owned() });
+    Ok(client.with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query)).await?.totals)
 }
 
 pub(super) async fn run(context: &Context, wallet: &str) -> Result<Reply, Fail> {

@@ -7,17 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Client;
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{
-    chain::{Address, Asset, Chain},
-    document::Document,
-    internal::{
-        address_book::{AddressListEntry, ListId, Recipient},
-        deposit::wallet_id,
-        dry_run::with_restrictions,
-        trial::{Outcome, Payment, Trial},
-    },
-    time::Period,
-};
+use quorate_policy::{chain::{Address, Asset, Chain}, document::{Document, address_book::entry::{AddressListEntry, Recipient}, address_list::ListId, restriction::in_force::with_restrictions}, wallet_selector::wallet_id, trial::{Outcome, Payment, Trial}, time::Period};
 use quorate_proto::v1;
 
 use super::results::PayoutRow;

@@ -5,15 +5,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_client::{
-    Client, Error, Fix, Prepared, Retry, TransferStatus,
-    internal::{awaits_repetition, without_node_pins},
-    transfer::{CLOSING_UNVERIFIED, TransferQuery},
-};
+use quorate_client::{Client, Error, Fix, Prepared, Retry, TransferStatus, transfer::{CLOSING_UNVERIFIED, TransferQuery}};
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{
-    chain::Address, document::Document, initiator::InitiatorKey, internal::recipients::Payee,
-};
+use quorate_policy::{chain::Address, document::Document, initiator::InitiatorKey, recipients::Payee};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -78,7 +72,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         let mut query = TransferQuery::default();
         query.limit = RECENT_TRANSFERS;
         // The coordinator can omit transfers from a list, so verifying its closings gains nothing.
-        let unpinned = without_node_pins(&client);
+        let unpinned = client.without_node_pins();
         let (recent, _) = retrying(|| read_pages(&unpinned, query.clone())).await?;
         refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }
@@ -259,7 +253,7 @@ async fn find_resend(client: Client, row: PayoutRow) -> Result<PayoutRow, Error>
 
 /// Returns a row's transfer if a restored coordinator waits for its repetition.
 fn relearnt(row: &PayoutRow) -> Option<&TransferStatus> {
-    row.status.as_ref().filter(|status| awaits_repetition(status))
+    row.status.as_ref().filter(|status| status.awaits_repetition())
 }
 
 async fn submit(

@@ -14,7 +14,6 @@ mod targets;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use quorate_client::internal::without_node_pins;
 use quorate_node_cli::signals::StopSignals;
 use quorate_policy::initiator::InitiatorKey;
 use serde_json::json;
@@ -81,7 +80,7 @@ impl Sweeper<'_> {
     async fn run_pass(&self) -> Result<Reply, Fail> {
         // A client with node pins fetches the nodes' proof for each void or failed transfer. The
         // sweeper refunds nobody, so it saves those calls.
-        let client = without_node_pins(&self.context.connect("client").await?);
+        let client = self.context.connect("client").await?.without_node_pins();
         let policy = active_policy(&client).await?;
         let wallets = select_wallets(&policy, &self.args.wallet, &self.thresholds)?;
         let lifetime = Lifetime::new(&client, self.args.valid_for).await?;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_client::{Client, Options};
-use quorate_policy::{document::Document, internal::transfers::relayer_key};
+use quorate_policy::document::{Document, relayer::relayer_key};
 
 use crate::{
     enrollment::{PolicyFragment, ServiceRole},

@@ -51,7 +51,6 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     }
 
     // An opaque wallet selects the form of its key's addresses.
-    if cfg!(feature = "opaque") {
         let (head, wallet) = document.split_once("[[wallet]]").expect("a wallet");
         let (key, _) = wallet.split_once("chain = ").expect("a chain");
         let opaque = format!(
@@ -62,5 +61,4 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
         expect(by_key, 6, REFUSED);
         serve(&opaque, 0);
         expect(by_key, 0, ["\"confirmed\":false", "required nodes confirm the policy"]);
-    }
 }

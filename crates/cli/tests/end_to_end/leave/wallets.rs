@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use prost::Message as _;
-use quorate_policy::records::Testimony;
+use quorate_policy::records::GovernanceAttestation;
 use quorate_proto::v1::Records;
 use quorate_testkit::archives;
 use serde_json::json;
@@ -79,8 +79,8 @@ fn only_a_policy_that_a_node_of_the_backups_applied_names_wallets() {
     let dir = archive();
     edit_records(dir.path(), |file| {
         for bytes in &mut file.testimonies {
-            let attestation = Testimony::decode(bytes).expect("an attestation");
-            *bytes = Testimony { said_ms: 0, ..attestation }.encode().into();
+            let attestation = GovernanceAttestation::decode(bytes).expect("an attestation");
+            *bytes = GovernanceAttestation { said_ms: 0, ..attestation }.encode().into();
         }
     });
     assert_refused(dir.path(), &eth, 3, "no .records file has a policy");

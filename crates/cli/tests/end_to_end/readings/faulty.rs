@@ -6,25 +6,8 @@ use std::{process::Command, sync::Arc};
 use cli::{local::LocalCluster, people, sample};
 use quorate_client::connect::Options;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
-use quorate_policy::{
-    document::PolicyHash,
-    internal::SummaryVersion,
-    reading::Reading,
-    statement::{PolicyConsent, Statement},
-};
-use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{Target, connect},
-        identity::SpkiPin,
-    },
-    internal::summary_version,
-    v1::{
-        self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient,
-        node_reader_client::NodeReaderClient,
-    },
-    versions::{GREETING, Versions},
-};
+use quorate_policy::{document::PolicyHash, context::SummaryVersion, reading::NodeSummary, statement::{PolicyConsent, Statement}};
+use quorate_proto::{channel::{config::Files, dial::{Target, connect}, identity::SpkiPin}, metadata::summary_version, v1::{self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient, node_reader_client::NodeReaderClient}, versions::{GREETING, Versions}};
 use quorate_signer_node::{
     Config, Engine, clock,
     seal::{Kind, Label, Owner, Secret},
@@ -68,8 +51,8 @@ pub(crate) async fn install_first(cluster: &LocalCluster, text: &str) {
 pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
     let identity = Arc::new(identity(cluster, &with_copied_store(cluster, "identity")));
     let config = with_copied_store(cluster, "faulty");
-    let boot = clock::Reading::kernel_boot();
-    let engine = Engine::open(&config, Arc::new(move || clock::Reading::take(boot)));
+    let boot = clock::ClockSample::kernel_boot();
+    let engine = Engine::open(&config, Arc::new(move || clock::ClockSample::take(boot)));
     let engine = engine.expect("the node");
     let channel = dial(cluster, 3).await;
     let mut tasks = JoinSet::new();
@@ -121,7 +104,7 @@ fn corrupt(
     identity: &IdentityKey,
 ) -> Option<v1::SignedReading> {
     let pays = |lamports: u64| honest.text.contains(&format!("transfer {lamports} "));
-    let parse = |text: &str| Reading::parse(text.as_bytes()).expect("a reading");
+    let parse = |text: &str| NodeSummary::parse(text.as_bytes()).expect("a reading");
     let mut text = honest.text.replace("to payee", "to another");
     if pays(NO_ANSWER) {
         return None;

@@ -12,10 +12,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_service::{
-    internal::{caller_with_limit, post_below},
-    outbound::{Caller, Target},
-};
+use quorate_service::outbound::{large::{caller_with_limit, post_below}, Caller, Target};
 use quorate_testkit::http::{HttpStub, response};
 use serde_json::{Value, json};
 

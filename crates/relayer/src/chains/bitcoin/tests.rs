@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ::bitcoin::{CompressedPublicKey, Network, Psbt};
 use ed25519_dalek::SigningKey;
 use futures_util::future::join_all;
-use quorate_client::{admin::Wallet, internal::consolidation_key};
+use quorate_client::{admin::Wallet, transfer::sweeps::consolidation_key};
 use quorate_policy::intent::{Intent, SignedIntent};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use quorate_client::{Error, Fix, internal};
+use quorate_client::{Error, Fix, transfer::quotes::policy_wallet};
 use quorate_policy::{
     chain::Asset,
     document::{children::children_of, relayer::relayer_of},
@@ -39,9 +39,9 @@ impl Relayer {
                 continue;
             }
 
-            let mut service = internal::quotes(client);
+            let mut service = client.quotes_api();
             let query = WantedQuotesQuery { relayer: self.cluster.id.clone(), wait_ms: WAIT_MS };
-            match internal::call(client, wait, service.list_wanted_quotes(query)).await {
+            match client.with_extended_timeout(wait, service.list_wanted_quotes(query)).await {
                 Ok(list) => {
                     let queries = list.queries.iter().take(MAX_WANTED);
                     for query in queries.filter_map(|query| self.check_query(query)) {
@@ -60,7 +60,7 @@ impl Relayer {
     fn check_query(&self, query: &QuoteQuery) -> Option<(String, Asset)> {
         let policy = self.cluster.policy();
         let selector = WalletSelector::parse(&query.wallet).ok()?;
-        let wallet = internal::policy_wallet(&policy, selector.wallet).ok()?;
+        let wallet = policy_wallet(&policy, selector.wallet).ok()?;
         if relayer_of(&policy, selector.wallet)?.id.as_str() != self.cluster.id {
             return None;
         }

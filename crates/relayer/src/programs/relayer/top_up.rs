@@ -5,10 +5,7 @@
 
 use std::sync::Arc;
 
-use quorate_client::{
-    Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
-    internal::{Delays, Quote, awaits_repetition, default_fee_cap, policy_wallet, recent_quote},
-};
+use quorate_client::{Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus, delays::Delays, transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote}};
 use quorate_policy::{
     amount::Amount,
     chain::Asset,
@@ -107,7 +104,7 @@ impl GasStation {
                 }
                 // A restored coordinator holds this top-up until it is submitted again. The
                 // transfer still lacks gas, so it is still wanted.
-                Ok(status) if awaits_repetition(&status) => {
+                Ok(status) if status.awaits_repetition() => {
                     client.submit_transfer(&Prepared::from_bytes(&status.signed_intent)?).await?;
                     return Ok(TopUp::Pending);
                 }

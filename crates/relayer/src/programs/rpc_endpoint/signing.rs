@@ -6,11 +6,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::{
-    Client, Error, Fix, Order, Released, RequestId, State, Status,
-    admin::Wallet,
-    internal::{self, KeyConflict},
-};
+use quorate_client::{Client, Error, Fix, Order, Released, RequestId, State, Status, admin::Wallet, pay_once::{self, KeyConflict}};
 use quorate_policy::{
     digest::{Tag, hash},
     initiator::InitiatorKey,
@@ -162,6 +158,6 @@ impl Signer {
         let mut order = Order::new(&wallet.id, raw.to_vec(), key, &self.initiator);
         order.lifetime = self.lifetime;
         let prepared = self.client.prepare_with(&order, &*self.key).await?;
-        Ok(internal::submit(&self.client, &prepared).await?.map(|status| status.id))
+        Ok(pay_once::submit(&self.client, &prepared).await?.map(|status| status.id))
     }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use prost::Message as _;
-use quorate_client::{Error, admin::Wallet, internal};
+use quorate_client::{Error, admin::Wallet};
 use quorate_policy::report::allowance_report_hash;
 use quorate_proto::v1;
 use tokio::time::Instant;
@@ -107,10 +107,10 @@ impl WatchedWallet {
         .encode_to_vec();
 
         let signature = cluster.sign_hash(allowance_report_hash(&report)).await?.to_vec().into();
-        let mut service = internal::allowances(client);
+        let mut service = client.allowances_api();
         let call = service
             .report_allowances(v1::SignedAllowanceReport { report: report.into(), signature });
-        Ok(internal::call(client, Duration::ZERO, call).await?.allowances)
+        Ok(client.with_extended_timeout(Duration::ZERO, call).await?.allowances)
     }
 
     async fn revoke(

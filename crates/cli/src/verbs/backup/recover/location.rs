@@ -6,14 +6,7 @@
 use std::{collections::BTreeSet, fmt};
 
 use quorate_core::{hd::DerivationPath, id::NodeId, keys::PublicKeyPackage};
-use quorate_policy::{
-    chain::Chain,
-    document::Document,
-    internal::{
-        deposit::{CHANGE_BOUNDS, ChildRange, children_of, max_change_index_of},
-        implementation,
-    },
-};
+use quorate_policy::{chain::{Chain, implementation}, document::{Document, change_bound::{CHANGE_BOUNDS, max_change_index_of}, children::children_of}, child_range::ChildRange};
 
 use super::{policies, wallet::MAX_DEPOSITS};
 use crate::{
@@ -303,7 +296,7 @@ mod tests {
             unfreeze_delay: "0s".to_owned(),
             quorum: 2,
             exports: 0,
-            keepers: vec![1, 2, 3],
+            quota_holders: vec![1, 2, 3],
             people: vec![person("alice", 1), person("bob", 2)],
             initiator: key(3),
             wallets: vec![SampleWallet::solana(wallet, key_id, ("payee", key(4)), (9, 5), "1s")],

@@ -11,11 +11,8 @@ use std::{
 };
 
 use quorate_core::{id::NodeId, identity::IdentityPublic};
-use quorate_policy::{
-    document::Document,
-    records::{Record, Testimony},
-};
-use quorate_proto::internal::disk::folder_of;
+use quorate_policy::{document::Document, records::{GovernanceRecord, GovernanceAttestation}};
+use quorate_proto::disk::folder_of;
 
 use super::backups::{self, RECORDS};
 use crate::{fail::Fail, output::Output, verbs::policy::records};
@@ -31,7 +28,7 @@ pub(super) fn read(
         let author = file.author().map(|(cluster, identity)| (cluster.to_owned(), identity));
         nodes.extend(author.filter(|it| !nodes.contains(it)));
     }
-    let attester = |it: &Testimony| {
+    let attester = |it: &GovernanceAttestation| {
         let mut nodes = nodes.iter().filter(|_| it.is_applied_only());
         let found = nodes.find(|(cluster, node)| node.verify(&it.digest(cluster), &it.signature));
         found.map(|(_, node)| node.node_id())
@@ -41,13 +38,13 @@ pub(super) fn read(
     for path in list(paths)? {
         let skip = |fail: &Fail| output.must_see(&format!("skipped {}", fail.message));
         let Ok(file) = records::read(&path).inspect_err(skip) else { continue };
-        for attestation in file.testimonies.iter().flat_map(|it| Testimony::decode(it)) {
+        for attestation in file.testimonies.iter().flat_map(|it| GovernanceAttestation::decode(it)) {
             let Some(node) = attester(&attestation) else { continue };
             for id in attestation.entries.into_keys() {
                 attested.entry(id).or_default().insert(node);
             }
         }
-        for record in file.records.iter().flat_map(Record::try_from) {
+        for record in file.records.iter().flat_map(GovernanceRecord::try_from) {
             if let Some(version) = record.version() {
                 let parse = || (path.clone(), Document::parse(&version.document).ok());
                 found.entry(record.id()).or_insert_with(parse);

@@ -5,8 +5,8 @@ use std::path::Path;
 use quorate_core::export::{ExportError, Opened, RefusedGift, open};
 use quorate_core::identity::ExchangeKey;
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::governance::Matter;
-use quorate_policy::statement::{Exportation, SignedStatement};
+use quorate_policy::governance::KeyOperation;
+use quorate_policy::statement::{KeyExport, SignedStatement};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -29,7 +29,7 @@ pub(super) struct ExportFile {
 
 /// A parsed file from `key export-fetch`.
 pub(crate) struct EncryptedExport {
-    pub(crate) matter: Exportation,
+    pub(crate) matter: KeyExport,
     pub(crate) package: PublicKeyPackage,
     /// The digest of the key operation, to which the shares are bound.
     reason: [u8; 32],
@@ -54,7 +54,7 @@ impl EncryptedExport {
         let bytes = |text: &str| hex::decode(text).map_err(|_| bad("not hexadecimal"));
         let statement = SignedStatement::decode(&bytes(&file.statement)?)
             .map_err(|error| bad(&error.to_string()))?;
-        let matter = Matter::of(statement.statement())
+        let matter = KeyOperation::of(statement.statement())
             .ok_or_else(|| bad("the statement is not a key operation"))?;
         let matter = exportation(matter)?;
 
@@ -87,10 +87,10 @@ impl EncryptedExport {
     }
 }
 
-pub(super) fn exportation(matter: Matter) -> Result<Exportation, Fail> {
+pub(super) fn exportation(matter: KeyOperation) -> Result<KeyExport, Fail> {
     match matter {
-        Matter::Export(matter) => Ok(matter),
-        Matter::Reshare(_) | Matter::Retire(_) => Err(Fail::invalid("the order is not an export")),
+        KeyOperation::Export(matter) => Ok(matter),
+        KeyOperation::Reshare(_) | KeyOperation::Retire(_) => Err(Fail::invalid("the order is not an export")),
     }
 }
 

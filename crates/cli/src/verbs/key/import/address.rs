@@ -6,7 +6,7 @@ use bitcoin::NetworkKind;
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::{PublicKey, Secp256k1};
 use quorate_core::id::Purpose;
-use quorate_policy::{address, internal::families};
+use quorate_policy::{address, chain::families};
 use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};

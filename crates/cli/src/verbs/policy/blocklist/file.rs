@@ -2,8 +2,8 @@
 
 use std::{fs::File, io::Read as _, path::Path};
 
-use quorate_coordinator::internal::Table;
-use quorate_proto::internal::bounded::read_open;
+use quorate_coordinator::address_book::table::Table;
+use quorate_proto::bounded::read_open;
 
 use super::{
     ascii, json, ofac,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::chain::{Address, Misspelt};
+use quorate_policy::chain::{Address, SpellingError};
 
 /// The maximum number of rows, and of addresses.
 pub(super) const MAX_ENTRIES: usize = 500_000;
@@ -165,8 +165,8 @@ impl ParsedList {
 /// Parses an address in any letter case, and returns whether its checksum is wrong.
 pub(super) fn read_address(text: &str) -> Option<(Address, bool)> {
     match Address::read(text) {
-        Ok(address) | Err(Misspelt::Case(address)) => Some((address, false)),
-        Err(Misspelt::Checksum(address)) => Some((address, true)),
+        Ok(address) | Err(SpellingError::Case(address)) => Some((address, false)),
+        Err(SpellingError::Checksum(address)) => Some((address, true)),
         Err(_) => None,
     }
 }

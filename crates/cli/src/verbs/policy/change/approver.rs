@@ -2,12 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    document::{Document, Voter},
-    id::{CredentialId, GroupId},
-    internal::{RuleKeys, rule_keys},
-    statement::MACHINE_CREDENTIAL,
-};
+use quorate_policy::{document::{Document, Voter}, id::{CredentialId, GroupId}, rule_keys::{RuleKeys, rule_keys}, statement::MACHINE_CREDENTIAL};
 
 use super::{
     Draft,

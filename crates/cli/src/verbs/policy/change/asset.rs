@@ -1,11 +1,6 @@
 //! `quorate wallet asset add`: lets a wallet pay a token as it pays its coin.
 
-use quorate_policy::{
-    chain::{Asset, Kind},
-    document::{Destinations, Document, Effect, Rule, Wallet},
-    internal::{Units, all_kinds, kind_class, rule_keys, token_at},
-    time::Period,
-};
+use quorate_policy::{chain::{Asset, Kind, all_kinds, kind_class, token_at}, document::{Destinations, Document, Effect, Rule, Wallet, units::Units}, rule_keys::rule_keys, time::Period};
 
 use super::{
     Draft,
@@ -49,15 +44,15 @@ pub(in crate::verbs) async fn run(
     let matches = NewTable::default()
         .with("wallet", string(&wallet.id))
         .with("kind", string(kind))
-        .with("to", destinations(document, like))
-        .with_optional("initiator", initiators(document, like));
+        .with("to", destinations(like))
+        .with_optional("initiator", initiators(like));
 
     let payments = Payments {
         prefix: rule_prefix(wallet, &args.name),
         asset,
         matches,
         like: grants::rules_of(document, wallet)
-            .filter(|rule| grants::covers(document, (rule, like), wallet, Asset::Native))
+            .filter(|rule| grants::covers((rule, like), wallet, Asset::Native))
             .collect(),
         large: Conditions::of(document, large),
     };
@@ -154,7 +149,7 @@ fn coin_rule<'d>(
         grants::moves(rule, wallet, Asset::Native)
             && matches.kinds.as_ref().is_none_or(|kinds| kinds.contains(&Kind::Transfer))
             && matches.amount_over.is_none()
-            && matches.contracts.is_none()
+            && !matches.contracts.is_specified()
     }));
 
     let only = |is_left_out: &dyn Fn(&Rule) -> bool| {
@@ -181,20 +176,19 @@ fn coin_rule<'d>(
 }
 
 /// Copies a rule's initiators. A group stays a group, so that both rules follow its members.
-fn initiators(document: &Document, rule: &Rule) -> Option<String> {
-    let keys = rule_keys(document).find(|keys| *keys.id == rule.id)?;
-    match keys.initiator_group {
+fn initiators(rule: &Rule) -> Option<String> {
+    match &rule.initiator_group {
         Some(group) => Some(NewTable::default().with("group", string(group)).inline()),
-        None => keys.initiators.map(strings),
+        None => rule.matches.initiators.as_ref().map(strings),
     }
 }
 
-fn destinations(document: &Document, rule: &Rule) -> String {
-    match (document.list_of(rule), &rule.matches.to) {
-        (Some(list), _) => NewTable::default().with("list", string(&list.id)).inline(),
-        (None, Destinations::Addresses(addresses)) => strings(addresses),
-        (None, Destinations::Allowlist) => string("allowlist"),
-        (None, Destinations::Any) => string("any"),
+fn destinations(rule: &Rule) -> String {
+    match &rule.matches.to {
+        Destinations::List(list) => NewTable::default().with("list", string(list)).inline(),
+        Destinations::Addresses(addresses) => strings(addresses),
+        Destinations::Allowlist => string("allowlist"),
+        Destinations::Any => string("any"),
     }
 }
 
@@ -247,7 +241,7 @@ fn notes(
         "each entry of list {0} names its assets; once this change is in force, add the token's recipients with `quorate address add ADDRESS --list {0} --asset {name}`",
         list.id
     )));
-    if document.list_of(like).is_none() && like.matches.to == Destinations::Any {
+    if like.matches.to == Destinations::Any {
         notes.push(spending::any_recipient_note(&wallet.id, &args.spending));
     }
 
@@ -272,7 +266,7 @@ fn notes(
             && !grants::is_for_top_ups(document, rule)
             && rule.matches.amount_over.is_none()
             && grants::moves(rule, wallet, Asset::Native)
-            && !grants::covers(document, (rule, like), wallet, Asset::Native)
+            && !grants::covers((rule, like), wallet, Asset::Native)
             && !kinds(rule, asset)
     });
 

@@ -1,6 +1,6 @@
 //! Chooses the `max_change_index` of a new wallet.
 
-use quorate_policy::internal::implementation;
+use quorate_policy::chain::implementation;
 
 use crate::{
     args::change::WalletAddArgs,

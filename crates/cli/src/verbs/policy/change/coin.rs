@@ -1,10 +1,6 @@
 //! Names the coin of an EVM chain, for which the policy knows no symbol by itself.
 
-use quorate_policy::{
-    chain::{Asset, Chain},
-    document::Document,
-    internal::{Units, WrittenAmount, implementation},
-};
+use quorate_policy::{chain::{Asset, Chain, implementation}, document::{Document, units::{Units, written::WrittenAmount}}};
 
 use super::{
     Draft,

@@ -5,12 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{
-    chain::{Asset, Kind},
-    document::{Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet},
-    id::MachineId,
-    internal::{deposit::children_of, implementation, transfers::is_top_up_machine},
-};
+use quorate_policy::{chain::{Asset, Kind, implementation}, document::{Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet, children::children_of, relayer::is_top_up_machine}, id::MachineId};
 
 use super::listed;
 use crate::fail::{Exit, Fail};
@@ -39,7 +34,7 @@ fn kinds(rule: &Rule, wallet: &Wallet) -> impl Iterator<Item = Kind> {
     let Match { kinds, selectors, .. } = &rule.matches;
     wallet.kinds.iter().copied().filter(move |kind| {
         !matches!(kind, Kind::Message | Kind::TypedData)
-            && (*kind == Kind::ContractCall) == selectors.is_some()
+            && (*kind == Kind::ContractCall) == selectors.is_specified()
             && includes(kinds.as_ref(), kind)
     })
 }
@@ -72,7 +67,7 @@ pub(super) fn is_for_sweeps(document: &Document, rule: &Rule, wallet: &Wallet) -
             Destinations::Allowlist => {
                 document.addresses().iter().all(|it| it.chain != wallet.chain)
             }
-            Destinations::Any => false,
+            Destinations::Any | Destinations::List(_) => false,
         }
 }
 
@@ -103,21 +98,19 @@ pub(super) fn is_sweeper_or_gas(document: &Document, machine: &MachineId) -> boo
 /// Returns whether `wide` provably matches every transfer of the asset from the wallet that
 /// `narrow` matches, so that its limits apply to them.
 pub(super) fn covers(
-    document: &Document,
     (wide, narrow): (&Rule, &Rule),
     wallet: &Wallet,
     asset: Asset,
 ) -> bool {
-    let list = |rule| document.list_of(rule).map(|list| &list.id);
     let (outer, inner) = (&wide.matches, &narrow.matches);
     let initiators = outer.initiators.as_ref().is_none_or(|all| {
         inner.initiators.as_ref().is_some_and(|initiators| initiators.is_subset(all))
     });
     let mut moving = kinds(narrow, wallet).filter(|kind| kind.moves(&asset));
     initiators
-        && (outer.to == Destinations::Any || (outer.to == inner.to && list(wide) == list(narrow)))
-        && outer.contracts.is_none()
-        && inner.contracts.is_none()
+        && (outer.to == Destinations::Any || outer.to == inner.to)
+        && !outer.contracts.is_specified()
+        && !inner.contracts.is_specified()
         && outer.amount_over <= inner.amount_over
         && includes(outer.assets.as_ref(), &asset)
         && moving.all(|kind| includes(outer.kinds.as_ref(), &kind))

@@ -13,11 +13,7 @@ mod rule;
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_policy::{
-    chain::{Address, Chain, Kind},
-    document::{Document, Wallet},
-    internal::family_of_address,
-};
+use quorate_policy::{chain::{Address, Chain, Kind, family_of_address}, document::{Document, Wallet}};
 use serde_json::{Value, json};
 
 use self::{
@@ -240,8 +236,8 @@ fn needs_no_rule(
     let (document, wallet) = policy?;
     let existing = grants::rules_of(document, wallet).find(|rule| {
         let matches = &rule.matches;
-        matches.selectors.as_ref().is_some_and(|all| all.contains(&selector))
-            && matches.contracts.as_ref().is_some_and(|all| !all.is_disjoint(&target.contracts))
+        matches.selectors.names(&selector)
+            && matches.contracts.named().is_some_and(|all| !all.is_disjoint(&target.contracts))
     })?;
     Some(format!("rule {} already names it; edit or remove that rule", existing.id))
 }

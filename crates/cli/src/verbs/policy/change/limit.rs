@@ -2,13 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::Asset,
-    document::{Document, Limit, Rule, Scope, Wallet},
-    internal::Units,
-    time::Period,
-};
+use quorate_policy::{amount::Amount, chain::Asset, document::{Document, Limit, Rule, Scope, Wallet, units::Units}, time::Period};
 
 use super::{
     Draft, coin,
@@ -201,7 +195,7 @@ fn notes(document: &Document, wallet: &Wallet, limit: &NewLimit) -> Vec<String> 
     let (enforcing, others): (Vec<&Rule>, Vec<&Rule>) =
         grants::rules_of(document, wallet).partition(|rule| enforces(rule));
     let is_covered = |rule: &Rule| {
-        enforcing.iter().any(|wide| grants::covers(document, (wide, rule), wallet, limit.asset))
+        enforcing.iter().any(|wide| grants::covers((wide, rule), wallet, limit.asset))
     };
 
     let exempt = others.into_iter().filter(|it| {

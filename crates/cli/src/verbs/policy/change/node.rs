@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_client::Client;
 use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::{
-    internal::states::{KeyStatus, Stateful as _},
-    v1::{ClusterInfo, KeyHolder, KeyInfo},
-};
+use quorate_proto::{states::{KeyStatus, Stateful as _}, v1::{ClusterInfo, KeyHolder, KeyInfo}};
 
 use super::{Draft, editor::array, spending};
 use crate::{
@@ -99,7 +96,7 @@ pub(in crate::verbs) async fn replace_quota_holder(
 
 fn quota_holders(document: &Document, cluster: &ClusterFile) -> BTreeSet<u16> {
     let all = || cluster.nodes.iter().map(|node| node.index).collect();
-    let holders: BTreeSet<u16> = document.keepers().cloned().unwrap_or_else(all);
+    let holders: BTreeSet<u16> = document.quota_holders().cloned().unwrap_or_else(all);
     holders.difference(document.retired_nodes()).copied().collect()
 }
 

@@ -7,18 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::{Asset, Kind},
-    document::{Document, Effect, Limit, Rule, Scope, Wallet},
-    id::{MachineId, WalletId},
-    internal::{
-        Units,
-        deposit::children_of,
-        implementation,
-        transfers::{is_top_up_machine, relayer_of, relayers},
-    },
-};
+use quorate_policy::{amount::Amount, chain::{Asset, Kind, implementation}, document::{Document, Effect, Limit, Rule, Scope, Wallet, units::Units, children::children_of, relayer::{is_top_up_machine, relayer_of, relayers}}, id::{MachineId, WalletId}};
 use quorate_proto::keys::DerivationPath;
 
 use super::{

@@ -3,14 +3,8 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{PublicKey, keys};
-use quorate_policy::{
-    chain::{Asset, Chain, Kind},
-    document::{Document, Scope},
-    internal::{
-        Units, address_book::ListId, implementation, rule_keys, transfers::is_top_up_machine,
-    },
-};
-use quorate_proto::internal::states::{KeyStatus, Stateful as _};
+use quorate_policy::{chain::{Asset, Chain, Kind, implementation}, document::{Document, Scope, units::Units, address_list::ListId, relayer::is_top_up_machine}, rule_keys::rule_keys};
+use quorate_proto::states::{KeyStatus, Stateful as _};
 use serde_json::Value;
 
 use super::{

@@ -3,12 +3,7 @@
 use std::path::Path;
 
 use quorate_client::{Client, PublicKey};
-use quorate_policy::{
-    document::{Document, restriction::Restriction},
-    intent::Intent,
-    internal::deposit::resolve_sender,
-    transaction::{Scheme, WalletKeys},
-};
+use quorate_policy::{document::{Document, restriction::Restriction}, intent::Intent, deposit::resolve_sender, transaction::{Scheme, WalletKeys}};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::{

@@ -10,10 +10,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_client::{
-    Client,
-    internal::{FundedAddress, MAX_CONSOLIDATED_COINS, funded_addresses},
-};
+use quorate_client::{Client, transfer::{funded::{FundedAddress, funded_addresses}, sweeps::MAX_CONSOLIDATED_COINS}};
 use quorate_policy::{
     chain::{Asset, Chain},
     document::Document,

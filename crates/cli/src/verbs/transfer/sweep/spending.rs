@@ -6,10 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_client::{
-    Client, TransferStatus, internal::consolidation_threshold, transfer::TransferQuery,
-};
-use quorate_policy::{chain::Asset, internal::deposit::WalletSelector};
+use quorate_client::{Client, TransferStatus, transfer::{sweeps::consolidation_threshold, TransferQuery}};
+use quorate_policy::{chain::Asset, wallet_selector::WalletSelector};
 
 use super::keys::is_open;
 use crate::{

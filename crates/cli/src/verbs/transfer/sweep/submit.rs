@@ -13,10 +13,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::{
-    Transfer,
-    internal::{FundedAddress, Quote, consolidation_key, new_quote, written_amount},
-};
+use quorate_client::{Transfer, transfer::{funded::FundedAddress, quotes::{Quote, new_quote}, sweeps::{consolidation_key, written_amount}}};
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{amount::Amount, chain::Asset};
 use tokio::task::JoinSet;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_client::{TransferStatus, internal::FundedAddress};
+use quorate_client::{TransferStatus, transfer::funded::FundedAddress};
 use quorate_policy::{amount::Amount, chain::Asset};
 use serde_json::{Value, json};
 

@@ -5,12 +5,7 @@
 
 use std::fmt::Display;
 
-use quorate_policy::{
-    amount::Amount,
-    chain::Asset,
-    document::{Document, Wallet},
-    internal::{Units, WrittenAmount, deposit::children_of, network_unit, transfers::relayer_of},
-};
+use quorate_policy::{amount::Amount, chain::Asset, document::{Document, Wallet, units::{Units, written::WrittenAmount, format::network_unit}, children::children_of, relayer::relayer_of}};
 
 use crate::fail::{Exit, Fail};
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cli::{local::LocalCluster, sample::GROUP};
-use quorate_audit::{Entry, Kind, Log, LogKey, Options};
+use quorate_audit::{AuditEntry, Kind, Log, LogKey, Options};
 use serde_json::Value;
 
 use crate::end_to_end::{
@@ -63,7 +63,7 @@ fn pad_log(cluster: &LocalCluster, node: u16) {
 
     let now_ms = UNIX_EPOCH.elapsed().expect("a time").as_millis().try_into().expect("a time");
     for _ in 0..SEGMENT {
-        log.append(Entry::new(Kind::new("padding"), now_ms));
+        log.append(AuditEntry::new(Kind::new("padding"), now_ms));
     }
     log.close().expect("closed");
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{Ask, Error, Fix, internal};
+use quorate_client::{Ask, Error, Fix};
 use quorate_proto::{
     books::PageHash,
     v1::{NewestPage, PagesQuery, SignedPage, SignedPages},
@@ -136,9 +136,9 @@ async fn own_hash_at(watcher: &Watcher, number: u64) -> Stored<Option<PageHash>>
 }
 
 async fn append(cluster: &Cluster, pages: Vec<SignedPage>) -> Result<NewestPage, Error> {
-    let mut service = internal::books(&cluster.client);
+    let mut service = cluster.client.books_api();
     let call = service.append_pages(SignedPages { pages, has_more: false });
-    internal::call(&cluster.client, Duration::ZERO, call).await
+    cluster.client.with_extended_timeout(Duration::ZERO, call).await
 }
 
 /// Returns the coordinator's pages after the one with this hash, or from the first. A limit of zero
@@ -149,7 +149,7 @@ pub(super) async fn pages_after(
     limit: u32,
 ) -> Result<SignedPages, Error> {
     let after = after.map(|hash| hash.to_bytes().to_vec()).unwrap_or_default().into();
-    let mut service = internal::books(&cluster.client);
+    let mut service = cluster.client.books_api();
     let call = service.list_pages(PagesQuery { after, limit });
-    internal::call(&cluster.client, Duration::ZERO, call).await
+    cluster.client.with_extended_timeout(Duration::ZERO, call).await
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use alloy_json_abi::{Param, StateMutability};
-use quorate_policy::internal::Signature;
+use quorate_policy::calls::signature::Signature;
 use serde_json::Value;
 
 use super::function::{Function, Interface, Skipped, plain};

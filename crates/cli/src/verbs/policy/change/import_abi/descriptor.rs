@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use quorate_policy::chain::{Address, Chain, Misspelt, Selector};
+use quorate_policy::chain::{Address, Chain, SpellingError, Selector};
 use serde_json::Value;
 
 use self::fields::FieldReader;
@@ -134,7 +134,7 @@ fn deduct_expanded_size(budget: u64, descriptor: &Value, value: &Value, hops: u8
 /// Reads an address in one letter case, or with a valid checksum.
 fn read_address(value: &Value) -> Option<Address> {
     match Address::read(value.as_str()?) {
-        Ok(address) | Err(Misspelt::Case(address)) => Some(address),
+        Ok(address) | Err(SpellingError::Case(address)) => Some(address),
         Err(_) => None,
     }
 }

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{
-    chain::{Asset, Kind},
-    internal::{Signature, all_kinds, kind_class, token_at},
-};
+use quorate_policy::{chain::{Asset, Kind, all_kinds, kind_class, token_at}, calls::signature::Signature};
 
 use super::super::{
     editor::{NewTable, array, string, strings},
