@@ -212,7 +212,7 @@ class Demo:
             f'[books]\ncalls_per_day = {MAX_CALLS_PER_DAY}\n[chain.local]\nid = "{CHAIN}"\npoll_interval = "1s"\n'
             f'[endpoint.anvil]\nchain = "local"\nurl = "http://127.0.0.1:{proxy.server_port}"\ncalls_per_second = 1000\n'
         )
-        watcher = subprocess.Popen([self.quorate, "relayer", "watch", "--config", config], stdout=subprocess.DEVNULL)
+        watcher = subprocess.Popen([self.quorate, "watcher", "run", "--config", config], stdout=subprocess.DEVNULL)
         self.pids.append(watcher.pid)
         return watcher
 

@@ -33,7 +33,7 @@ Results = dict[tuple[str, str, int], Measurement]
 
 def measure(program: str, scheme: str, concurrency: int, seconds: int) -> Measurement:
     load = f"--concurrency {concurrency} --seconds {seconds} --requests 1000000"
-    report = trial.run(program, f"bench --local --scheme {scheme} {load}")
+    report = trial.run(program, f"cluster bench --local --scheme {scheme} {load}")
     latency = report["latency_ms"]
     return Measurement(report["per_second"], latency["p50"], latency["p99"])
 

@@ -47,7 +47,7 @@ class Watcher:
             f'[watch]\nlookahead = {addresses}\nallowance_interval = "1d"\n[metrics]\nlisten = "127.0.0.1:{self.port}"\n'
             f'[chain.local]\nid = "ethereum:31337"\n[endpoint.anvil]\nchain = "local"\nurl = "{url}"\n'
         )
-        self.process = subprocess.Popen([quorate, "relayer", "watch", "--config", config], stdout=subprocess.DEVNULL)
+        self.process = subprocess.Popen([quorate, "watcher", "run", "--config", config], stdout=subprocess.DEVNULL)
 
     def height(self) -> float:
         try:

@@ -95,7 +95,12 @@ fn add_addresses(folder: &Path, entries: u32) {
             let v1::Record { document, statements: signatures } = (&record).into();
             let install = v1::InstallPolicy { document, signatures };
             let body = Some(coordinator_frame::Body::InstallPolicy(install));
-            let frame = v1::CoordinatorFrame { version: quorate_signer_node::engine::FRAME_VERSION, call_id: 1, body };
+            let frame = v1::CoordinatorFrame {
+                version: quorate_signer_node::engine::FRAME_VERSION,
+                call_id: 1,
+                body,
+                ..Default::default()
+            };
             let answer = engine.call(frame).await.and_then(|frame| frame.body);
             assert!(matches!(answer, Some(node_frame::Body::PolicyState(_))), "{answer:?}");
         }

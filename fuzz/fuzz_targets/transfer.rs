@@ -10,7 +10,6 @@ use quorate_policy::payload::{Payload, RoundEnd, RoundKey, SignedObservation, tr
 use quorate_policy::solana::marker::Marker;
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, decode};
 use quorate_policy::transfers::closing::ClosingCommitment;
-use quorate_proto::non_signing::NonSigningSubject;
 
 fn check_summary(payload: &Payload, raw: &[u8], chain: Chain, keys: &dyn WalletKeys, path: &[u32]) {
     let Ok(decoded) = decode(chain, raw, keys, path) else {

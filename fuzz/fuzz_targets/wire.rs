@@ -8,7 +8,6 @@ use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use quorate_proto::convert::{self, protocol};
 use quorate_proto::v1::{self, Failure, FailureCode};
-use quorate_proto::v1::{CoordinatorFrame, NodeFrame};
 use quorate_proto::{limits, link};
 use quorate_proto::{metadata::key_holder, v1::TransferClosing};
 use tonic::Status;

@@ -314,12 +314,14 @@ mod tests {
             version: u32::MAX,
             call_id: u64::MAX,
             body: Some(coordinator_frame::Body::Tunnel(tunnel(TUNNEL_DATA))),
-        ..Default::default() };
+            ..Default::default()
+        };
         let back = v1::NodeFrame {
             version: u32::MAX,
             call_id: u64::MAX,
             body: Some(node_frame::Body::Tunnel(tunnel(TUNNEL_DATA))),
-        ..Default::default() };
+            ..Default::default()
+        };
         assert!(there.encoded_len() <= COORDINATOR_FRAME && there.check().is_ok());
         assert!(back.encoded_len() <= NODE_FRAME && back.check().is_ok());
         let more = v1::NodeFrame {

@@ -1,4 +1,4 @@
-//! Enums for the states that the released messages carry as strings.
+//! Enums for the states that messages carry as strings.
 //!
 //! A message keeps its string, so a name from another build is stored and forwarded unchanged. Such
 //! a name parses to `None`, which equals no state.

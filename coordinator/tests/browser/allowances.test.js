@@ -38,7 +38,7 @@ test("allowances", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async
   cluster.kill("watch");
   await cluster.killCoordinator();
   await cluster.startCoordinator();
-  const list = async () => (await cluster.run(`allowance list --wallet eth-hot --rpc ${rpc_url}`)).wallets[0];
+  const list = async () => (await cluster.run(`wallet allowance list --wallet eth-hot --rpc ${rpc_url}`)).wallets[0];
   const { address: owner, allowances: initial } = await list();
   assert.deepEqual(initial, []);
 
@@ -70,7 +70,7 @@ test("allowances", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async
 
   // The policy needs the address with its checksum.
   const nft = (await list()).allowances.find((/** @type {{standard: string}} */ it) => it.standard === "operator").token;
-  const [watcher, revoker] = [await cluster.run("person keygen watcher --machine"), await cluster.run("person keygen revoker --machine")];
+  const [watcher, revoker] = [await cluster.run("approver keygen watcher --machine"), await cluster.run("approver keygen revoker --machine")];
   const revocations = 'wallet = "eth-hot", kind = "erc20_approve", initiator = "revoker"';
   const tables = `
 [[guardian]]
@@ -149,7 +149,7 @@ match = { ${revocations}, asset = "erc20:${nft}", amount_over = "0 PUNK" }
   });
 
   await t.test("--all revokes the others within a limit of one base unit, and skips the unknown token", async () => {
-    const { revoked, skipped } = await cluster.run(`allowance revoke --wallet eth-hot --all --rpc ${rpc_url} ${REVOKER}`);
+    const { revoked, skipped } = await cluster.run(`wallet allowance revoke --wallet eth-hot --all --rpc ${rpc_url} ${REVOKER}`);
     assert.deepEqual([revoked.map((/** @type {{standard: string}} */ it) => it.standard), skipped], [["permit2", "operator"], 1]);
     await until(async () => (await read(collection, SELECTORS.isApprovedForAll, MARKET)) === 0n);
     assert.equal(await read(PERMIT2, SELECTORS.permit2Allowance, usdc, SWAPPER), 0n);

@@ -27,9 +27,9 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
   for (const id of waiting) await cluster.as("carol", `reject ${id} --yes`);
   const { http, token } = cluster.told;
 
-  let people = (await cluster.run("person keygen agent --machine")).policy;
+  let people = (await cluster.run("approver keygen agent --machine")).policy;
   for (const [name, group] of Object.entries(GROUPS)) {
-    const { policy } = await cluster.run(`person keygen ${name}`);
+    const { policy } = await cluster.run(`approver keygen ${name}`);
     people += policy.replace("groups = []", `groups = ["${group}"]`);
   }
   const cora = await Person.at(browser, http);
@@ -58,7 +58,7 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     assert.ok(["included", "final"].includes(state), `${state}: ${detail}`);
   }
   /** @param {string} person @param {Record<string, any>} transfer */
-  const approve = (person, transfer) => cluster.run(`approve ${transfer.transfer_id} --yes --person ${person} --credential key --key ${person}.key`);
+  const approve = (person, transfer) => cluster.run(`approve ${transfer.transfer_id} --yes --person ${person} --credential key --signing-key ${person}.key`);
   /** Returns a command's output for people. @param {string} words */
   const printed = (words) => spawnSync(QUORATE, `${words} --cluster c/cluster.toml`.split(" "), { cwd: cluster.dir, encoding: "utf8" }).stdout;
   const milliether = async () => BigInt(await cluster.rpc("eth_getBalance", PAYEE, "latest")) / 10n ** 15n;

@@ -55,7 +55,7 @@ export class Cluster {
   }
 
   /** @param {string} person @param {string} words A command that they sign with their key file. */
-  as = (person, words) => this.run(`${words} --person ${person} --credential key --key c/people/${person}.key`);
+  as = (person, words) => this.run(`${words} --person ${person} --credential key --signing-key c/people/${person}.key`);
 
   /** Has alice and bob change the policy in a terminal. @param {(text: string) => string} edit */
   async changePolicy(edit) {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::governance::KeyOperation;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_proto::v1;
 use quorate_testkit::wait::Deadline;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::governance::KeyOperation;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_proto::v1::{self, FailureCode};
 
 use crate::lifecycle::world::World;

@@ -8,7 +8,6 @@ use quorate_cluster_testkit::cluster::{
     CLUSTER, SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, reserve_port,
 };
 use quorate_cluster_testkit::people::{common, sign_statement, signed_policy};
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
 use quorate_policy::{
@@ -331,7 +330,7 @@ impl World {
             members: members.iter().copied().collect(),
             threshold,
             dealers: dealers.iter().copied().collect(),
-            pair_setups: PairSetups::Kept,
+            fresh_pairs: false,
         };
         draft.plan(&self.roster()).expect("a plan")
     }

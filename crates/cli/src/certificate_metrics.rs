@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use quorate_service::metrics::{tls::report_tls_files, Exporter, Scrape, Settings};
+use quorate_service::metrics::{Exporter, Scrape, Settings, tls::report_tls_files};
 
 use crate::{context::Context, fail::Fail, output::Reply};
 

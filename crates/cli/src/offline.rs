@@ -8,7 +8,11 @@ use std::{
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::connect::ClusterState;
-use quorate_policy::{document::{Document, PolicyHash}, records::{GovernanceRecord, RecordId}, statement::{MAX_LIFTED, Statement}};
+use quorate_policy::{
+    document::{Document, PolicyHash},
+    records::{GovernanceRecord, RecordId},
+    statement::{MAX_LIFTED, Statement},
+};
 use quorate_proto::v1;
 
 use crate::{bounded, disk, fail::Fail};

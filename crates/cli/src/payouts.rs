@@ -10,8 +10,25 @@ mod unread;
 use std::collections::BTreeMap;
 
 use quorate_client::{Transfer, TransferStatus};
-use quorate_coordinator::address_book::{table::{Row, Table}, entry::read_recipient};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain, implementation}, document::{Document, units::{written::WrittenAmount, format::network_unit}}, id::WalletId, intent::{MAX_IDEMPOTENCY_KEY, MAX_NOTE}, deposit::SenderError, wallet_selector::wallet_id, prepare::{Prepared, prepare}, payload::TransferIntent, text::{check_line, composed}};
+use quorate_coordinator::address_book::{
+    entry::read_recipient,
+    table::{Row, Table},
+};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain, implementation},
+    deposit::SenderError,
+    document::{
+        Document,
+        units::{format::network_unit, written::WrittenAmount},
+    },
+    id::WalletId,
+    intent::{MAX_IDEMPOTENCY_KEY, MAX_NOTE},
+    payload::TransferIntent,
+    prepare::{Prepared, prepare},
+    text::{check_line, composed},
+    wallet_selector::wallet_id,
+};
 use sha2::{Digest as _, Sha256};
 
 use self::{

@@ -4,7 +4,7 @@ use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duratio
 
 use ed25519_dalek::SigningKey;
 use quorate_node_cli::{clock::now_ms, interrupt};
-use quorate_policy::statement::{StatementHeader, Signature, SignedStatement, Statement};
+use quorate_policy::statement::{Signature, SignedStatement, Statement, StatementHeader};
 use quorate_proto::{bounded::read_open, text::to_utf8};
 use zeroize::Zeroizing;
 

@@ -11,7 +11,10 @@ mod time;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::{address_book::table::{Row, Table, TableError}, statement::Valuation};
+use quorate_coordinator::{
+    address_book::table::{Row, Table, TableError},
+    statement::Valuation,
+};
 use quorate_policy::amount::Amount;
 use quorate_proto::books::SignedAmount;
 

@@ -1,6 +1,10 @@
 //! The value of `--to` for a transaction that the CLI builds itself.
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, pasted::PastedAddress};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    pasted::PastedAddress,
+};
 
 use crate::fail::Fail;
 

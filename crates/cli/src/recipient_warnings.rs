@@ -4,7 +4,12 @@ use std::{collections::BTreeSet, time::Duration};
 
 use quorate_client::Client;
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{chain::Address, document::Document, recipients::{AddressSource, KnownAddresses, Payee, RecipientWarning}, text::appearance::MarkedAddress};
+use quorate_policy::{
+    chain::Address,
+    document::Document,
+    recipients::{AddressSource, KnownAddresses, Payee, RecipientWarning},
+    text::appearance::MarkedAddress,
+};
 use quorate_proto::limits::MAX_COMPARED_ADDRESSES;
 use serde_json::{Value, json};
 

@@ -2,7 +2,12 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use quorate_policy::{chain::{Chain, implementation}, cluster::ClusterFile, credential::CredentialKey, time};
+use quorate_policy::{
+    chain::{Chain, implementation},
+    cluster::ClusterFile,
+    credential::CredentialKey,
+    time,
+};
 
 /// The group that all sample approvers belong to.
 pub const GROUP: &str = "treasury";

@@ -5,7 +5,17 @@ use std::{
     fmt,
 };
 
-use quorate_policy::{chain::{Chain, Family, opaque_payload}, records::{pages::{AttestationSet, export_cursor}, MAX_ENTRIES, GovernanceRecord, RecordId, GovernanceAttestation}, document::address_book::record::RecordKind, context::{DecodeContext, SummaryVersion}, family::WalletRef, decode::request::decode_payload, message, statement::SignedStatement, transaction::{self, Scheme, Transaction, WalletKeys}};
+use quorate_policy::{
+    chain::{Chain, Family, opaque_payload},
+    document::address_book::record::RecordKind,
+    message,
+    records::{
+        GovernanceAttestation, GovernanceRecord, MAX_ENTRIES, RecordId,
+        pages::{AttestationSet, export_cursor},
+    },
+    statement::SignedStatement,
+    transaction::{self, Scheme, Transaction, WalletKeys},
+};
 use quorate_proto::{keys::DerivationPath, v1};
 
 use crate::{
@@ -316,10 +326,12 @@ impl Client {
                 return Ok(v1::Records { records, testimonies: attestations });
             }
 
-            let attestations = more.testimonies.iter().filter_map(|it| GovernanceAttestation::decode(it).ok());
+            let attestations =
+                more.testimonies.iter().filter_map(|it| GovernanceAttestation::decode(it).ok());
             pages.extend(attestations.filter(GovernanceAttestation::is_page));
             for sent in more.records {
-                let record = GovernanceRecord::try_from(&sent).map_err(|it| Error::from_failure(&it))?;
+                let record =
+                    GovernanceRecord::try_from(&sent).map_err(|it| Error::from_failure(&it))?;
                 let id = record.id();
                 if !received.insert(id) {
                     return Err(Error::wrong_answer("the export repeats a record; export again"));

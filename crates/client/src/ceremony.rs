@@ -8,8 +8,17 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use quorate_policy::{cluster::ClusterFile, governance::KeyOperation, statement::{KeyExport, Plan, Retirement, SignedStatement}};
-use quorate_proto::{convert::reshare::{self, PlanError}, states::{CeremonyStage, KeyStatus, Stateful as _}, keys::PublicKeyPackage, v1};
+use quorate_policy::{
+    cluster::ClusterFile,
+    governance::KeyOperation,
+    statement::{KeyExport, Plan, Retirement, SignedStatement},
+};
+use quorate_proto::{
+    convert::reshare::{self, PlanError},
+    keys::PublicKeyPackage,
+    states::{CeremonyStage, KeyStatus, Stateful as _},
+    v1,
+};
 
 use crate::{
     admin::encode,

@@ -16,7 +16,24 @@ use std::{
 };
 
 use quorate_policy::{cluster::ClusterFile, context::SummaryVersion};
-use quorate_proto::{channel::{config::Files, dial::{self, DialError, Target}, event::HandshakeRefusal, identity::SpkiPin}, v1::{books_client::BooksClient, quotes_client::QuotesClient, budgets_client::BudgetsClient, TransferClosing, closings_client::ClosingsClient, renewals_client::RenewalsClient, self, allowances_client::AllowancesClient, operator_client::OperatorClient, quorate_client::QuorateClient, readings_client::ReadingsClient, restrictions_client::RestrictionsClient, transfers_client::TransfersClient}, bounded, metadata::summary_version};
+use quorate_proto::{
+    bounded,
+    channel::{
+        config::Files,
+        dial::{self, DialError, Target},
+        event::HandshakeRefusal,
+        identity::SpkiPin,
+    },
+    metadata::summary_version,
+    v1::{
+        self, TransferClosing, allowances_client::AllowancesClient, books_client::BooksClient,
+        budgets_client::BudgetsClient, closings_client::ClosingsClient,
+        operator_client::OperatorClient, quorate_client::QuorateClient,
+        quotes_client::QuotesClient, readings_client::ReadingsClient,
+        renewals_client::RenewalsClient, restrictions_client::RestrictionsClient,
+        transfers_client::TransfersClient,
+    },
+};
 use tonic::transport::Channel;
 
 pub use self::offline::ClusterState;
@@ -103,8 +120,7 @@ pub struct Client {
     timeout: Duration,
     wallets: Arc<Mutex<BTreeMap<String, Wallet>>>,
     /// The last known range of each wallet that has deposit addresses.
-    pub(crate) child_ranges:
-        Arc<Mutex<BTreeMap<String, quorate_policy::child_range::ChildRange>>>,
+    pub(crate) child_ranges: Arc<Mutex<BTreeMap<String, quorate_policy::child_range::ChildRange>>>,
     pub(crate) node_pins: Option<NodePins>,
     /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
@@ -334,14 +350,16 @@ impl Client {
             }
             Some(DialError::Refused { why, .. }) => {
                 let cause = match why {
-                    HandshakeRefusal::Certificate(text) | HandshakeRefusal::Tls(text) => text.clone(),
+                    HandshakeRefusal::Certificate(text) | HandshakeRefusal::Tls(text) => {
+                        text.clone()
+                    }
                     HandshakeRefusal::Identity(error) => error.to_string(),
                     HandshakeRefusal::Deadline => "timed out".to_owned(),
                     HandshakeRefusal::NoHttp2 => "the peer does not support HTTP/2".to_owned(),
                     HandshakeRefusal::Io(kind) => kind.to_string(),
-                    HandshakeRefusal::Evicted | HandshakeRefusal::TooManyOfIdentity(_) | HandshakeRefusal::TooManyInTotal => {
-                        "too many connections".to_owned()
-                    }
+                    HandshakeRefusal::Evicted
+                    | HandshakeRefusal::TooManyOfIdentity(_)
+                    | HandshakeRefusal::TooManyInTotal => "too many connections".to_owned(),
                 };
                 let message = format!("TLS handshake with {} failed: {cause}", self.address);
                 Fix::NotAuthorised { message }.into()
@@ -377,7 +395,9 @@ fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
         }
         // The connection broke, for example because the coordinator stopped. Our certificate was
         // not rejected.
-        DialError::Refused { addr, why: HandshakeRefusal::Io(kind) } => Error::unreachable(addr, kind),
+        DialError::Refused { addr, why: HandshakeRefusal::Io(kind) } => {
+            Error::unreachable(addr, kind)
+        }
         DialError::Refused { .. } => Fix::NotAuthorised { message: error.to_string() }.into(),
         DialError::Connect { addr, kind } => Error::unreachable(addr, kind),
         DialError::TimedOut { addr, .. } => Error::unreachable(addr, error),

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_policy::{document::{Document, Rule}, rule_keys::escalation_rules, lifetime::lifetime_with_delay};
+use quorate_policy::{
+    document::{Document, Rule},
+    lifetime::lifetime_with_delay,
+    rule_keys::escalation_rules,
+};
 
 use crate::{connect::Client, error::Error, requests::with_retries};
 

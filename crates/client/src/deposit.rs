@@ -13,7 +13,12 @@
 
 use std::{fmt, ops::RangeInclusive};
 
-use quorate_policy::{document::{Document, children::children_of}, id::WalletId, child_range::ChildRange, wallet_selector::WalletSelector};
+use quorate_policy::{
+    child_range::ChildRange,
+    document::{Document, children::children_of},
+    id::WalletId,
+    wallet_selector::WalletSelector,
+};
 use quorate_proto::keys::DerivationPath;
 
 use crate::{

@@ -24,7 +24,12 @@ mod text;
 
 use std::fmt;
 
-use quorate_policy::{chain::{Chain, Family, families, implementation}, intent::MAX_RAW_TX, hooks::FileContents, message};
+use quorate_policy::{
+    chain::{Chain, Family, families, implementation},
+    hooks::FileContents,
+    intent::MAX_RAW_TX,
+    message,
+};
 
 use crate::{
     admin::Wallet,

@@ -10,7 +10,11 @@ use std::fmt;
 use quorate_policy::address::{self, AddressError};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 #[cfg(feature = "bitcoin")]
-use quorate_policy::{chain::Chain, bitcoin::descriptor::{of, Descriptors}, transaction::Scheme};
+use quorate_policy::{
+    bitcoin::descriptor::{Descriptors, of},
+    chain::Chain,
+    transaction::Scheme,
+};
 use quorate_proto::keys::{DerivationPath, HdError, PublicKeyPackage};
 use quorate_proto::{link::KeyRecord, v1};
 

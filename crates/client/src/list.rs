@@ -4,7 +4,7 @@ use quorate_proto::v1;
 
 use crate::{
     connect::Client,
-    error::{Error, Retry},
+    error::Error,
     status::Status,
 };
 
@@ -40,7 +40,7 @@ impl Client {
     /// Returns one page of requests. New submissions do not shift later pages.
     ///
     /// # Errors
-    /// [`Error::Retry`] if the coordinator is unavailable, or too old to filter by time.
+    /// [`Error::Retry`] if the coordinator is unavailable.
     pub async fn list_page(&self, query: &Query) -> Result<Page, Error> {
         let wanted = v1::ListRequestsQuery {
             state: query.state.clone(),
@@ -65,8 +65,7 @@ fn page_of(query: &Query, requests: Vec<Status>, next: Vec<u8>) -> Result<Page, 
         !early && !late
     };
     if !requests.iter().all(within) {
-        let message = "this coordinator version cannot filter by time; upgrade it".to_owned();
-        return Err(Retry::Unavailable { message }.into());
+        return Err(Error::wrong_answer("a request outside the time range"));
     }
     if requests.is_empty() && !next.is_empty() {
         return Err(Error::wrong_answer("an empty page that is not the last"));

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_policy::{conflict::{self, ConflictKey}, intent::{Intent, SignedIntent}, payload::PayloadKind};
+use quorate_policy::{
+    conflict::{self, ConflictKey},
+    intent::{Intent, SignedIntent},
+    payload::PayloadKind,
+};
 use quorate_proto::{metadata::key_holder, v1};
 
 use crate::{

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{initiator::InitiatorKey, statement::{StatementHeader, MACHINE_CREDENTIAL, SignedStatement}};
+use quorate_policy::{
+    initiator::InitiatorKey,
+    statement::{MACHINE_CREDENTIAL, SignedStatement, StatementHeader},
+};
 use quorate_proto::{clock::wall_ms, v1};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Streaming;
@@ -305,7 +308,10 @@ where
 }
 
 /// Returns the common fields of a statement that an initiator signs now.
-pub(crate) fn initiator_common(cluster_id: &str, initiator: &str) -> Result<StatementHeader, Error> {
+pub(crate) fn initiator_common(
+    cluster_id: &str,
+    initiator: &str,
+) -> Result<StatementHeader, Error> {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).map_err(|error| Retry::Unavailable {
         message: format!("failed to get randomness from the operating system: {error}"),

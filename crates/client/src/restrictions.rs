@@ -3,7 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::{document::{MAX_GUARDIANS, restriction::Restriction}, id::MachineId, records::{RESTRICTION_QUOTA, RecordId, RestrictionStorage}, statement::SignedStatement};
+use quorate_policy::{
+    document::{MAX_GUARDIANS, restriction::Restriction},
+    id::MachineId,
+    records::{RESTRICTION_QUOTA, RecordId, RestrictionStorage},
+    statement::SignedStatement,
+};
 use quorate_proto::v1;
 
 use crate::{admin::encode, connect::Client, error::Error};

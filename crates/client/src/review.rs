@@ -1,6 +1,23 @@
 //! Review of a request by an approver: fetch its bytes, decode them locally, and sign a decision.
 
-use quorate_policy::{approval::{Approval, Decision}, chain::Chain, cluster::{ClusterFile, MAX_NODES}, document::{Document, PolicyHash}, intent::Intent, context::{DecodeContext, SummaryVersion}, family::WalletRef, decode::request::decode_payload, reading::{summary::{Summaries, Summary, details, version_of}, TransactionSummary, SignedNodeSummary}, evaluate::approval_times::has_approval_delay, tally::SummaryComparison, statement::{StatementHeader, Statement}, transaction::Transaction};
+use quorate_policy::{
+    approval::{Approval, Decision},
+    chain::Chain,
+    cluster::{ClusterFile, MAX_NODES},
+    context::{DecodeContext, SummaryVersion},
+    decode::request::decode_payload,
+    document::{Document, PolicyHash},
+    evaluate::approval_times::has_approval_delay,
+    family::WalletRef,
+    intent::Intent,
+    reading::{
+        SignedNodeSummary, TransactionSummary,
+        summary::{Summaries, Summary, details, version_of},
+    },
+    statement::{Statement, StatementHeader},
+    tally::SummaryComparison,
+    transaction::Transaction,
+};
 
 use crate::{
     admin::Wallet,

@@ -43,7 +43,17 @@ mod verify;
 
 use std::time::Duration;
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, initiator::InitiatorKey, intent::SignedIntent, document::units::{Units, written::WrittenAmount}, wallet_selector::WalletSelector, pasted::parse_bare, payload::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent}, statement::{Cancel, SignedStatement, Statement}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    document::units::{Units, written::WrittenAmount},
+    initiator::InitiatorKey,
+    intent::SignedIntent,
+    pasted::parse_bare,
+    payload::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent},
+    statement::{Cancel, SignedStatement, Statement},
+    wallet_selector::WalletSelector,
+};
 use quorate_proto::v1;
 
 pub use self::{

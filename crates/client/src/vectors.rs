@@ -9,7 +9,13 @@ mod wallets;
 use std::{env, fs, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{chain::Address, conflict::ConflictKey, intent::{MAX_IDEMPOTENCY_KEY, MAX_LIFETIME_MS, MAX_NOTE, SignedIntent}, statement::{Cancel, StatementHeader, LateBlockhash, SignedStatement, Statement}, token::{Call, Token}};
+use quorate_policy::{
+    chain::Address,
+    conflict::ConflictKey,
+    intent::{MAX_IDEMPOTENCY_KEY, MAX_LIFETIME_MS, MAX_NOTE, SignedIntent},
+    statement::{Cancel, LateBlockhash, SignedStatement, Statement, StatementHeader},
+    token::{Call, Token},
+};
 use quorate_proto::keys::Purpose;
 use serde_json::{Value, json};
 

@@ -1,6 +1,11 @@
 //! Verifies the coordinator's answer before it reaches the caller.
 
-use quorate_policy::{chain::{Chain, implementation}, intent::SignedIntent, payload::Payload, message};
+use quorate_policy::{
+    chain::{Chain, implementation},
+    intent::SignedIntent,
+    message,
+    payload::Payload,
+};
 
 use crate::{
     admin::Wallet,

@@ -97,7 +97,8 @@ pub enum Problem {
 
 impl Problem {
     /// Returns the suggested next step.
-    const fn hint(&self) -> &'static str {
+    #[must_use]
+    pub const fn hint(&self) -> &'static str {
         match self {
             Self::Malformed(_)
             | Self::Changed(_)

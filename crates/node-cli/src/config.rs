@@ -9,7 +9,10 @@ use std::{
 };
 
 use quorate_keystore::UntrustedPath;
-use quorate_proto::{text, settings::{ConfigError, MAX_FILE_BYTES, Problem}};
+use quorate_proto::{
+    settings::{ConfigError, MAX_FILE_BYTES, Problem},
+    text,
+};
 
 use crate::fail::Fail;
 

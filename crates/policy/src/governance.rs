@@ -23,11 +23,11 @@ pub mod records;
 pub use self::classify::{Classification, UnsafeTightening, check_tightening, classify};
 pub use self::error::{FreezeError, GovernanceError};
 pub use self::freeze::Phase;
+#[cfg(not(quorate_node_only))]
+pub use self::install::install;
 pub use self::install::{MAX_SIGNATURES, SignedDocument, check_quota_holders};
 pub use self::key_operation::{
     KeyOperation, KeyOperationError, MAX_STATEMENTS, REFRESH_SLACK_MS, SCHEDULED_ATTEMPTS,
     ScheduledRefreshError, authorise, refresh_every, scheduled_refresh,
 };
-#[cfg(not(quorate_node_only))]
-pub use self::install::install;
 pub use crate::rules::installed::{Change, Installed};

@@ -5,13 +5,13 @@
 
 use ed25519_dalek::SigningKey;
 use proptest::prelude::*;
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::approval::{Approval, Decision, Mismatch, display_digest, summary_lines};
 use quorate_policy::chain::Address;
 use quorate_policy::codec::CodecError;
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::intent::{Intent, IntentError, SignedIntent};
 use quorate_policy::solana::{Version, build, decode};
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::{
     Cancel, Export, Freeze, KeyExport, KeyRef, LateBlockhash, MAX_BODY, MAX_LIFETIME_MS, Plan,
     PolicyConsent, Reshare, Retire, Retirement, Signature, SignatureError, SignedStatement,

@@ -1,6 +1,7 @@
 //! Seeds of the `statement` target: the statements about keys, blockhashes, freezes and credentials.
 
 use quorate_policy::records::RecordId;
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::reshare::{CommitteeMember, ReshareKey};
 use quorate_policy::statement::{
     Export, KeyExport, KeyRef, LateBlockhash, NamedUnfreeze, Plan, Reshare, Retire, Retirement,
@@ -83,7 +84,7 @@ fn reshare(members: &[u8], new_threshold: u16) -> Statement {
         dealers: vec![1, 2],
         members: (1..).zip(members).map(seat).collect(),
         new_threshold,
-        fresh_pairs: new_threshold > 2,
+        pair_setups: if new_threshold > 2 { PairSetups::Fresh } else { PairSetups::Kept },
     };
     Statement::Reshare(Reshare { common: common(), plan })
 }

@@ -8,9 +8,14 @@ use crate::{Seeds, named};
 
 pub fn seeds() -> Seeds {
     let id = |byte: u8| vec![byte; 32].into();
-    let node = |body| v1::NodeFrame { version: 1, call_id: 7, body: Some(body) }.encode_to_vec();
-    let coordinator =
-        |body| v1::CoordinatorFrame { version: 1, call_id: 7, body: Some(body) }.encode_to_vec();
+    let node = |body| {
+        v1::NodeFrame { version: 1, call_id: 7, body: Some(body), ..Default::default() }
+            .encode_to_vec()
+    };
+    let coordinator = |body| {
+        v1::CoordinatorFrame { version: 1, call_id: 7, body: Some(body), ..Default::default() }
+            .encode_to_vec()
+    };
     let failure = v1::Failure {
         code: v1::FailureCode::Limit.into(),
         message: "no room".to_owned(),

@@ -140,8 +140,7 @@ pub enum ConfigError {
 
 /// The local certificate and key.
 pub struct Credential {
-    /// Keeps the released type unwind-safe. This is sound because the key is never mutated.
-    certified: std::panic::AssertUnwindSafe<Arc<CertifiedKey>>,
+    certified: Arc<CertifiedKey>,
     leaf: Leaf,
 }
 
@@ -180,7 +179,7 @@ impl Credential {
             return Err(ConfigError::KeyMismatch);
         }
 
-        let certified = std::panic::AssertUnwindSafe(Arc::new(CertifiedKey::new(chain, signer)));
+        let certified = Arc::new(CertifiedKey::new(chain, signer));
         Ok(Self { certified, leaf })
     }
 

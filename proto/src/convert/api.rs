@@ -47,4 +47,3 @@ impl From<FieldError> for Status {
         Failure::from(error).into()
     }
 }
-

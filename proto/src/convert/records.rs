@@ -53,7 +53,7 @@ impl TryFrom<&v1::Record> for GovernanceRecord {
 
         // A policy version has a document, and a governance action has only statements.
         if record.document.is_empty() {
-            return Self::order(signatures)
+            return Self::action(signatures)
                 .ok_or_else(|| malformed("its statements do not form one governance action"));
         }
         Ok(Self::Policy(SignedDocument { document: record.document.to_vec(), signatures }))

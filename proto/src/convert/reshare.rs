@@ -13,7 +13,6 @@
 mod draft;
 
 use prost::bytes::Bytes;
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::{
     Misuse,
     id::{Attempt, Epoch, NodeId, PartyIndex, RequestId, SharingId},
@@ -22,6 +21,7 @@ use quorate_core::{
     reshare::{Proposal, Request},
     roster::{Member, Roster},
 };
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::{
     cluster::ClusterFile,
     statement::{KeyRef, Plan, reshare::CommitteeMember},

@@ -21,7 +21,7 @@ const RECORDS_FIELD: u32 = 1;
 /// Every message carries all attestations of its records. A node that lost its store has since
 /// issued shorter attestations, so its earlier ones count only when they arrive with the records.
 ///
-/// A message fits [`REQUEST`], which older coordinators require, unless the attestations take half
+/// A message fits [`REQUEST`] unless the attestations take half
 /// of that or one record does not fit beside them. It always fits [`RECORDS`] if the export's own
 /// messages did.
 #[must_use]

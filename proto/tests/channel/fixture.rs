@@ -253,7 +253,12 @@ impl NodeLink for Service {
                 }
                 _ => None,
             };
-            Ok(v1::CoordinatorFrame { version: frame.version, call_id: frame.call_id, body ,..Default::default() })
+            Ok(v1::CoordinatorFrame {
+                version: frame.version,
+                call_id: frame.call_id,
+                body,
+                ..Default::default()
+            })
         });
         Ok(Response::new(Box::pin(back)))
     }

@@ -54,7 +54,8 @@ impl Link {
             version: 1,
             call_id: 7,
             body: Some(v1::node_frame::Body::Tunnel(v1::Tunnel::default())),
-        ..Default::default() };
+            ..Default::default()
+        };
         if self.send.send(frame).await.is_err() {
             return false;
         }

@@ -1,8 +1,7 @@
 //! Routes coordinator calls and peer messages to the components that handle them.
 //!
 //! A *link* is the connection to one coordinator. Peer messages arrive over it inside tunnel
-//! frames, and their first byte selects the component. The calls keep their released names: `Waive`
-//! asks for a non-signing commitment, `GiveBack` for a refund and `RoomQuery` for the quota in use.
+//! frames, and their first byte selects the component.
 //! An `Announce` with `parts` asks for a quota reservation.
 
 use std::time::Instant;

@@ -35,7 +35,8 @@ struct Outbox {
 
 impl Outbox {
     fn send(&self, body: node_frame::Body) {
-        let frame = NodeFrame { version: self.version, call_id: 0, body: Some(body) ,..Default::default() };
+        let frame =
+            NodeFrame { version: self.version, call_id: 0, body: Some(body), ..Default::default() };
         if let Err(TrySendError::Full(_)) = self.sender.try_send(frame) {
             tracing::warn!("coordinator queue is full; dropped a frame");
         }

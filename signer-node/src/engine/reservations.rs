@@ -24,9 +24,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::{MAX_ROUNDS, RoundEnd};
 use quorate_proto::link::{NonSigningCommitment, ReservationProof};
 use quorate_proto::non_signing::NonSigningSubject;
-use quorate_proto::v1::{
-    self, Announce, Kept, QuotaQuery, Receipt as AcknowledgementFrame,
-};
+use quorate_proto::v1::{self, Announce, Kept, QuotaQuery, Receipt as AcknowledgementFrame};
 use quorate_proto::v1::{Close, Closing, RoundEvidence};
 
 use crate::config::Limits;

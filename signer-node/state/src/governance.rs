@@ -311,7 +311,9 @@ fn record_refused(error: &RecordError) -> NodeRefusal {
             FailureCode::NotYet,
             "retry once this node has been running for the policy's full delay",
         ),
-        RecordError::Freeze(_) | RecordError::KeyOperation(_) | RecordError::UnknownCredential { .. } => (
+        RecordError::Freeze(_)
+        | RecordError::KeyOperation(_)
+        | RecordError::UnknownCredential { .. } => (
             FailureCode::NotAuthorised,
             "one person of a freeze group stops or suspends, a quorum of the unfreeze clause resumes",
         ),

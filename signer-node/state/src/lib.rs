@@ -1,7 +1,7 @@
 //! The state from which a signer node decides whether to sign: governance, keys, limits and
 //! requests.
 //!
-//! This crate has no stable API of its own; `quorate-signer-node` re-exports the released types.
+//! This crate has no stable API.
 //!
 //! # Invariants
 //!

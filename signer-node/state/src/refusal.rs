@@ -24,7 +24,6 @@ impl NodeRefusal {
     }
 }
 
-// The node needs these, but they are not part of its released API.
 impl NodeRefusal {
     /// Creates a refusal with a hint at the next step.
     pub fn new(code: FailureCode, message: impl Into<String>, hint: &str) -> Self {

@@ -161,8 +161,12 @@ async fn a71_frames_from_unknown_nodes_or_for_others_change_nothing() {
                 data: vec![1; 64].into(),
                 reset,
             };
-            let frame =
-                v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) ,..Default::default() };
+            let frame = v1::CoordinatorFrame {
+                version: 1,
+                call_id: 0,
+                body: Some(Call::Tunnel(frame)),
+                ..Default::default()
+            };
             assert!(cluster.send(0, frame).await.is_none());
         }
     }
@@ -177,8 +181,12 @@ async fn a71_frames_from_unknown_nodes_or_for_others_change_nothing() {
             data: vec![1; 64].into(),
             reset: false,
         };
-        let frame =
-            v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) ,..Default::default() };
+        let frame = v1::CoordinatorFrame {
+            version: 1,
+            call_id: 0,
+            body: Some(Call::Tunnel(frame)),
+            ..Default::default()
+        };
         cluster.send(victim, frame).await;
     }
     cluster.finish(&order).await;

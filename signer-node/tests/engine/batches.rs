@@ -24,7 +24,8 @@ impl Cluster {
             version: FRAME_VERSION,
             call_id,
             body: Some(call.clone()),
-        ..Default::default() });
+            ..Default::default()
+        });
         let answers = self.engine(node).call_batch(frames.collect()).await;
         let ids: Vec<u64> = answers.iter().map(|answer| answer.call_id).collect();
         assert_eq!(ids, Vec::from_iter((1..).take(calls.len())));

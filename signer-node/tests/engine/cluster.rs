@@ -264,7 +264,8 @@ impl Cluster {
                                 version: FRAME_VERSION,
                                 call_id: 0,
                                 body: Some(Call::Tunnel(tunnel)),
-                            ..Default::default() };
+                                ..Default::default()
+                            };
                             if let Some(target) = target {
                                 let _ = target
                                     .runtime
@@ -385,7 +386,12 @@ impl Cluster {
     }
 
     pub(crate) async fn call(&self, node: usize, body: Call) -> Result<Answer, Failure> {
-        let frame = CoordinatorFrame { version: FRAME_VERSION, call_id: 7, body: Some(body) ,..Default::default() };
+        let frame = CoordinatorFrame {
+            version: FRAME_VERSION,
+            call_id: 7,
+            body: Some(body),
+            ..Default::default()
+        };
         let answer = self.send(node, frame).await.expect("a call with a number is answered");
         assert_eq!((answer.version, answer.call_id), (FRAME_VERSION, 7));
         match answer.body.unwrap() {

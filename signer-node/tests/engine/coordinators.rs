@@ -69,7 +69,8 @@ impl Second {
                 version: SECOND_VERSION,
                 call_id: 0,
                 body: Some(Call::Tunnel(piece)),
-            ..Default::default() };
+                ..Default::default()
+            };
             target.call_over(SECOND, frame).await;
         }
     }

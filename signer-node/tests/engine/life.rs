@@ -338,7 +338,8 @@ async fn invalid_calls_are_refused() {
         version: quorate_proto::versions::Versions::OURS.highest() + 1,
         call_id: 1,
         body: Some(Call::StatusQuery(v1::StatusQuery {})),
-    ..Default::default() };
+        ..Default::default()
+    };
     let Some(Answer::Failure(failure)) = cluster.send(0, other).await.unwrap().body else {
         panic!("answered")
     };

@@ -450,7 +450,10 @@ async fn a_node_waives_nothing_that_nobody_of_the_cluster_asked_for() {
 #[tokio::test]
 async fn nodes_that_join_a_cluster_in_use_have_no_quota_for_one_window() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster = Cluster::with_stores(dir, 3, 3, |path, unlock, id| create_joining_store(path, unlock, id, None)).await;
+    let cluster = Cluster::with_stores(dir, 3, 3, |path, unlock, id| {
+        create_joining_store(path, unlock, id, None)
+    })
+    .await;
     for node in 0..3 {
         cluster.until_vouched(node).await;
     }

@@ -25,7 +25,12 @@ const LONG_TIMEOUT: &str = "patience = \"120s\"";
 const CONFIRMED: &str = "patience = \"120s\", confirmations = 2";
 
 fn frame(body: Call) -> v1::CoordinatorFrame {
-    v1::CoordinatorFrame { version: FRAME_VERSION, call_id: 1, body: Some(body) ,..Default::default() }
+    v1::CoordinatorFrame {
+        version: FRAME_VERSION,
+        call_id: 1,
+        body: Some(body),
+        ..Default::default()
+    }
 }
 
 /// A cluster whose first node has the settings under test.

@@ -499,9 +499,7 @@ async fn transfers_do_not_count_against_the_limit_for_waiting_requests() {
         (cluster.pay(SOL, 5), false),
     ] {
         let call = v1::Announce { signed_intent: signed.encode().into(), ..Default::default() };
-        let answer =
-            answer_of(&engine, frames::Call::Body(Call::Announce(call)))
-                .await;
+        let answer = answer_of(&engine, frames::Call::Body(Call::Announce(call))).await;
         assert_eq!(matches!(answer, Some(frames::Answer::Body(_))), is_admitted, "{answer:?}");
     }
     engine.close().await;

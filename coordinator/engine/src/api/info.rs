@@ -33,7 +33,7 @@ impl Readiness for Api {
     ) -> Result<Response<v1::ReadinessReport>, Status> {
         self.admit_caller(request.extensions())?;
 
-        // The warnings go into the metadata, because released messages cannot grow.
+        // Clients of 0.1.7 read the warnings from the metadata.
         let mut response = Response::new(self.engine.supervisor.readiness());
         let stalled = self.engine.requests.stalled_wallets();
         for wallet in stalled.iter().filter_map(|wallet| wallet.parse().ok()) {

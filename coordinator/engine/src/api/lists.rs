@@ -2,7 +2,7 @@
 
 use quorate_coordinator_store::{
     state::State,
-    store::lists::{Page, ListCursor, Query},
+    store::lists::{ListCursor, Page, Query},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
 

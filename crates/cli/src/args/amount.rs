@@ -1,6 +1,9 @@
 //! `--amount` of `quorate request submit` and `explain`.
 
-use quorate_policy::{chain::{Asset, Chain}, document::units::{Units, written::WrittenAmount}};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::units::{Units, written::WrittenAmount},
+};
 
 /// Converts an amount of SOL, the only asset that `--to` transfers.
 pub(super) fn lamports(text: &str) -> Result<u64, String> {

@@ -3,7 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, Subcommand, ValueEnum, builder::ArgPredicate};
-use quorate_policy::{chain::{Address, Asset, Chain}, id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId}, document::{units::written::WrittenAmount, change_bound::CHANGE_BOUNDS}, child_range::ChildRange, time::Period};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    child_range::ChildRange,
+    document::{change_bound::CHANGE_BOUNDS, units::written::WrittenAmount},
+    id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
+    time::Period,
+};
 
 use super::{
     NonceAccountCommand,
@@ -114,8 +120,7 @@ pub(crate) struct SpendingArgs {
     /// The time that such a payment waits [default: as for the wallet's coin, or 30m]
     #[arg(long, value_name = "DURATION", value_parser = Period::parse)]
     pub(crate) delay: Option<Period>,
-    /// The start of that time. Older backends cannot parse a policy with `approval` [default: as
-    /// for the wallet's coin, or submission]
+    /// The start of that time [default: as for the wallet's coin, or submission]
     #[arg(long, value_name = "EVENT")]
     pub(crate) delay_from: Option<DelayStart>,
     /// Accept that existing rules will allow more, outside the new limit and approvals

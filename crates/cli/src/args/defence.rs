@@ -3,7 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_policy::{chain::{Address, Asset, Kind, SpellingError}, id::{CredentialId, MachineId, PrincipalId, RuleId, WalletId}, document::units::written::WrittenAmount, pasted::{PastedAddress, parse_bare, trim}, statement::MACHINE_CREDENTIAL, time::Period};
+use quorate_policy::{
+    chain::{Address, Asset, Kind, SpellingError},
+    document::units::written::WrittenAmount,
+    id::{CredentialId, MachineId, PrincipalId, RuleId, WalletId},
+    pasted::{PastedAddress, parse_bare, trim},
+    statement::MACHINE_CREDENTIAL,
+    time::Period,
+};
 
 use super::offline::WithState;
 

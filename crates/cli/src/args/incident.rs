@@ -3,7 +3,10 @@
 use std::{path::PathBuf, str::FromStr};
 
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_policy::{id::{CredentialId, PersonId}, time::{instant::parse_instant, Period}};
+use quorate_policy::{
+    id::{CredentialId, PersonId},
+    time::{Period, instant::parse_instant},
+};
 
 /// The maximum length of a name, reason or contact, in bytes.
 const MAX_TEXT: usize = 1000;

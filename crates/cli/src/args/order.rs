@@ -66,7 +66,7 @@ pub(crate) struct Dealing {
     /// the others]
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     pub(crate) dealers: Vec<u16>,
-    /// Renew the ECDSA pair setups even with older nodes or a poisoned pair, whose ban this lifts
+    /// Renew the ECDSA pair setups even with a poisoned pair, whose ban this lifts
     #[arg(long)]
     pub(crate) fresh_pairs: bool,
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate_policy::time::{instant::parse_instant, Period};
+use quorate_policy::time::{Period, instant::parse_instant};
 
 /// `quorate policy try`.
 #[derive(Debug, Args)]

@@ -4,7 +4,11 @@ use std::{fmt, path::PathBuf};
 
 use clap::{Args, Subcommand};
 use quorate_node_cli::args::RunArgs;
-use quorate_policy::{id::{ClusterId, PrincipalId, WalletId}, document::units::written::WrittenAmount, time::Period};
+use quorate_policy::{
+    document::units::written::WrittenAmount,
+    id::{ClusterId, PrincipalId, WalletId},
+    time::Period,
+};
 
 use super::change::ChangeArgs;
 use crate::enrollment::ServiceRole;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, builder::Resettable};
-use quorate_policy::statement::{StatementHeader, MACHINE_CREDENTIAL, Statement};
+use quorate_policy::statement::{MACHINE_CREDENTIAL, Statement, StatementHeader};
 use serde_json::json;
 
 use super::{OrderArgs, PersonArgs};

@@ -10,7 +10,10 @@ use quorate_client::Client;
 use quorate_client::ceremony::{self, Change};
 use quorate_policy::governance::KeyOperation;
 use quorate_policy::statement::reshare::MAX_KEYS;
-use quorate_proto::{states::{OperationState, Stateful as _}, v1::KeyInfo};
+use quorate_proto::{
+    states::{OperationState, Stateful as _},
+    v1::KeyInfo,
+};
 use serde_json::json;
 
 use super::rate;

@@ -1,7 +1,13 @@
 //! Derives evidence for each requirement from the state of an installation.
 
 use quorate_audit::{Kind, Query, Reader};
-use quorate_policy::{document::{Destinations, Document, Effect, Requirement}, compare::Value, id::RuleId, rule_keys::rule_keys, time::format_utc};
+use quorate_policy::{
+    compare::Value,
+    document::{Destinations, Document, Effect, Requirement},
+    id::RuleId,
+    rule_keys::rule_keys,
+    time::format_utc,
+};
 use quorate_proto::v1;
 
 use crate::{configuration::Configuration, output::printable};

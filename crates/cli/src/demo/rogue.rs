@@ -15,8 +15,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use quorate_policy::{id::ClusterId, context::SummaryVersion, statement::SignedStatement};
-use quorate_proto::{channel::{acceptor::{self, Options}, config::Files}, metadata::summary_version, v1::{Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer, ReadingCall, Sign, coordinator_frame::Body as Ask, node_frame::Body as Answer, node_link_server::{NodeLink, NodeLinkServer}, node_reader_server::{NodeReader, NodeReaderServer}}, versions::{GREETING, Versions}};
+use quorate_policy::{context::SummaryVersion, id::ClusterId, statement::SignedStatement};
+use quorate_proto::{
+    channel::{
+        acceptor::{self, Options},
+        config::Files,
+    },
+    metadata::summary_version,
+    v1::{
+        Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer,
+        ReadingCall, Sign,
+        coordinator_frame::Body as Ask,
+        node_frame::Body as Answer,
+        node_link_server::{NodeLink, NodeLinkServer},
+        node_reader_server::{NodeReader, NodeReaderServer},
+    },
+    versions::{GREETING, Versions},
+};
 use tokio::{
     net::TcpListener,
     sync::{mpsc, oneshot},
@@ -163,7 +178,12 @@ impl Rogue {
         if let Ok(mut waiting) = link.waiting.lock() {
             waiting.insert(call_id, answer);
         }
-        let frame = CoordinatorFrame { version: FRAME_VERSION, call_id, body: Some(body) };
+        let frame = CoordinatorFrame {
+            version: FRAME_VERSION,
+            call_id,
+            body: Some(body),
+            ..Default::default()
+        };
         link.frames.send(Ok(frame)).await.map_err(|_| gone("the link is closed"))?;
         match tokio::time::timeout(RESPONSE_TIMEOUT, answered).await {
             Ok(Ok(answer)) => Ok(answer),
@@ -336,6 +356,7 @@ async fn serve(
         version: GREETING,
         call_id: 0,
         body: Some(Ask::Challenge(Challenge { nonce: vec![7; 32].into(), version: FRAME_VERSION })),
+        ..Default::default()
     };
     frames.send(Ok(challenge)).await.map_err(|_| Status::cancelled("gone"))?;
     let Some(Answer::HelloProof(_)) = from_node.message().await?.and_then(|f| f.body) else {

@@ -10,7 +10,15 @@ use std::{
 
 use quorate_node_cli::interrupt;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{channel::{config::Files, identity::{Leaf, Role}}, bounded::read_open, disk::write_and_rename, settings::sync_folder_of};
+use quorate_proto::{
+    bounded::read_open,
+    channel::{
+        config::Files,
+        identity::{Leaf, Role},
+    },
+    disk::write_and_rename,
+    settings::sync_folder_of,
+};
 use zeroize::Zeroizing;
 
 use super::{Party, TlsKey, TrustRoot, read_text, root::certificates};

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_audit::{AuditEntry, Origin, Party, Proof, IndexedEntry, Trust};
+use quorate_audit::{AuditEntry, IndexedEntry, Origin, Party, Proof, Trust};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 

@@ -83,6 +83,7 @@ impl Manifest {
         let file = bounded::read(&dir.join(SIGNATURE), most)?;
         let text = String::from_utf8_lossy(&file);
         let is_signed = match key {
+            CredentialKey::Passkey(_) => false,
             CredentialKey::Ssh(line) => sshsig::verify(line, &self.text, &text).is_ok(),
             CredentialKey::Ed25519(key) => {
                 let signature = <[u8; 64] as hex::FromHex>::from_hex(text.trim_end()).ok();

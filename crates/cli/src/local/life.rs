@@ -13,7 +13,10 @@ use quorate_node_cli::{
     output::Output,
 };
 use quorate_policy::{cluster::ClusterFile, document::PolicyHash, governance::KeyOperation, time};
-use quorate_proto::{states::{OperationState, Stateful as _}, v1::OrderStatus};
+use quorate_proto::{
+    states::{OperationState, Stateful as _},
+    v1::OrderStatus,
+};
 use quorate_signer_node::{Config, backup::Secrets};
 
 use super::LocalCluster;

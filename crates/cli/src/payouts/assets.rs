@@ -1,7 +1,13 @@
 //! The asset of a row. Every cell that names an asset must name the same one.
 
-use quorate_coordinator::address_book::{table::Row, entry::read_recipient};
-use quorate_policy::{chain::{Address, Asset, Chain, SpellingError, token_at}, document::{Document, units::{Units, format::network_unit}}};
+use quorate_coordinator::address_book::{entry::read_recipient, table::Row};
+use quorate_policy::{
+    chain::{Address, Asset, Chain, SpellingError, token_at},
+    document::{
+        Document,
+        units::{Units, format::network_unit},
+    },
+};
 
 use super::{
     columns::{Column, Columns, is_among},

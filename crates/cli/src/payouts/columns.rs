@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::address_book::{table::{Row, Table, heading_words}, entry::read_address};
+use quorate_coordinator::address_book::{
+    entry::read_address,
+    table::{Row, Table, heading_words},
+};
 
 use super::{quoted, unread::ignore_flag};
 

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator::address_book::{table::Row, entry::read_address};
-use quorate_policy::{chain::{Asset, Chain, token_at}, document::{Document, units::format::network_unit}};
+use quorate_coordinator::address_book::{entry::read_address, table::Row};
+use quorate_policy::{
+    chain::{Asset, Chain, token_at},
+    document::{Document, units::format::network_unit},
+};
 
 use super::{
     amounts::AmountCell,

@@ -8,7 +8,21 @@ mod gather;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::admin::Wallet;
-use quorate_policy::{document::{Document, PolicyHash, Rule, address_book::{record::Addition, entry::AddressListEntry}}, governance::MAX_SIGNATURES, id::PersonId, context::SummaryVersion, records::{addresses::{AddressRecord, count_past_signatures}, RecordId}, evaluate::destinations::{ListDestination, list_destinations}, statement::SignedStatement};
+use quorate_policy::{
+    context::SummaryVersion,
+    document::{
+        Document, PolicyHash, Rule,
+        address_book::{entry::AddressListEntry, record::Addition},
+    },
+    evaluate::destinations::{ListDestination, list_destinations},
+    governance::MAX_SIGNATURES,
+    id::PersonId,
+    records::{
+        RecordId,
+        addresses::{AddressRecord, count_past_signatures},
+    },
+    statement::SignedStatement,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -9,7 +9,10 @@ use std::{
 use quorate_audit::{Kind, Reader};
 use quorate_client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
 use quorate_coordinator::state::State;
-use quorate_policy::{document::Document, intent::SignedIntent, reading::summary::version_of, transfers::initiator::embedded_intents, statement::SignedStatement};
+use quorate_policy::{
+    document::Document, intent::SignedIntent, reading::summary::version_of,
+    statement::SignedStatement, transfers::initiator::embedded_intents,
+};
 use quorate_proto::v1;
 
 use super::{

@@ -1,7 +1,15 @@
 //! Verifies a receipt's statements individually. The policy decides whether they are sufficient.
 
 use quorate_client::{RequestId, admin::Wallet};
-use quorate_policy::{approval::Decision, document::{Document, PolicyHash}, evaluate::late_blockhash, gate::{SignedGateAnswer, question}, intent::SignedIntent, reading::summary::{Summary, SummaryError, accepts_v1}, statement::{Assurance, SignedStatement, Statement}};
+use quorate_policy::{
+    approval::Decision,
+    document::{Document, PolicyHash},
+    evaluate::late_blockhash,
+    gate::{SignedGateAnswer, question},
+    intent::SignedIntent,
+    reading::summary::{Summary, SummaryError, accepts_v1},
+    statement::{Assurance, SignedStatement, Statement},
+};
 
 use super::attestation::Attestation;
 
@@ -96,8 +104,9 @@ impl ApprovalContext {
 
         let mut requests = [&self.request].into_iter().chain(&self.embedded);
         if let Some(gate) = self.document.gate()
-            && let Some((said, about)) =
-                requests.find_map(|it| Some((SignedGateAnswer::read(gate, &it.signed.digest(), signed)?, it)))
+            && let Some((said, about)) = requests.find_map(|it| {
+                Some((SignedGateAnswer::read(gate, &it.signed.digest(), signed)?, it))
+            })
         {
             let intent = about.signed.intent();
             let is_answer = |it: &Summary| said.verifies(gate, &question(intent, &it.transaction));

@@ -3,7 +3,30 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{PublicKey, Released, RequestId, Status, admin::Wallet};
-use quorate_policy::{amount::Amount, conflict::ConflictKey, document::{Document, PolicyHash}, evaluate::{Explanation, Facts, Fraction, Outline, Reason, explanation::{explain_as, explain_with}, approval_times::{approval_delays, has_approval_delay, time_key_of}}, intent::{Intent, SignedIntent}, limit_counter::LimitCounter, context::SummaryVersion, records::addresses::set_entries_in_force, deposit::resolve_sender, reading::{summary::{Summary, version_of}, TransactionSummary}, payload::PayloadKind, transfers::initiator::embedded_intents, ledger::{EarlierRequest, LedgerView, ScopeKey}, statement::SignedStatement, time::Period};
+use quorate_policy::{
+    amount::Amount,
+    conflict::ConflictKey,
+    context::SummaryVersion,
+    deposit::resolve_sender,
+    document::{Document, PolicyHash},
+    evaluate::{
+        Explanation, Facts, Fraction, Outline, Reason,
+        approval_times::{approval_delays, has_approval_delay, time_key_of},
+        explanation::{explain_as, explain_with},
+    },
+    intent::{Intent, SignedIntent},
+    ledger::{EarlierRequest, LedgerView, ScopeKey},
+    limit_counter::LimitCounter,
+    payload::PayloadKind,
+    reading::{
+        TransactionSummary,
+        summary::{Summary, version_of},
+    },
+    records::addresses::set_entries_in_force,
+    statement::SignedStatement,
+    time::Period,
+    transfers::initiator::embedded_intents,
+};
 use quorate_proto::{keys::DerivationPath, v1};
 
 use super::{

@@ -6,7 +6,12 @@ mod remove;
 
 use quorate_client::Client;
 use quorate_coordinator::address_book::entry::{FieldError, select_list};
-use quorate_policy::{document::{Document, PolicyHash, address_list::AddressList, address_book::record::RecordKind}, records::addresses::AddressRecord, statement::SignedStatement, time::format_utc};
+use quorate_policy::{
+    document::{Document, PolicyHash, address_book::record::RecordKind, address_list::AddressList},
+    records::addresses::AddressRecord,
+    statement::SignedStatement,
+    time::format_utc,
+};
 use serde_json::json;
 
 use crate::{

@@ -6,7 +6,16 @@ use std::{
 };
 
 use quorate_client::admin::Wallet;
-use quorate_policy::{amount::Amount, chain::{Address, Chain, token_at}, document::{Document, units::format::{format_amount, network_unit}}, pasted::{PastedAddress, trim}, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Chain, token_at},
+    document::{
+        Document,
+        units::format::{format_amount, network_unit},
+    },
+    pasted::{PastedAddress, trim},
+    time::format_utc,
+};
 use quorate_relayer::{Allowance, AllowanceList, Allowances, Initiator};
 use serde_json::{Value, json};
 

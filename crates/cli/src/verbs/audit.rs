@@ -9,7 +9,7 @@ mod verify;
 
 use std::time::Duration;
 
-use quorate_audit::{Error, Kind, Query, Reader, IndexedEntry};
+use quorate_audit::{Error, IndexedEntry, Kind, Query, Reader};
 use quorate_node_cli::clock::now_ms;
 use serde_json::json;
 

@@ -6,7 +6,11 @@ use quorate_client::{
     Client, RequestId,
     budgets::{BudgetList, BudgetStatus},
 };
-use quorate_policy::{document::Document, digits::group_digits, time::{Period, format_utc}};
+use quorate_policy::{
+    digits::group_digits,
+    document::Document,
+    time::{Period, format_utc},
+};
 use serde_json::{Value, json};
 
 use crate::output::printable;

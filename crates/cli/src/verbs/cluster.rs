@@ -8,7 +8,10 @@ mod upgrade;
 pub(super) mod versions;
 
 use quorate_policy::time::format_utc;
-use quorate_proto::{states::{PairSetupState, Stateful as _}, v1};
+use quorate_proto::{
+    states::{PairSetupState, Stateful as _},
+    v1,
+};
 use serde_json::{Value, json};
 
 use super::{offline, trial, waiting::MAX_IN_STATUS};

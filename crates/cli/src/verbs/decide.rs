@@ -6,7 +6,14 @@ pub(super) mod opaque;
 mod readings;
 
 use quorate_client::{Client, RequestId, Review, State, status::Reason};
-use quorate_policy::{approval::Decision, evaluate::Code, statement::{header::outlast_delay, SignedStatement, Statement}, recipients::Payee, payload::RetryIntent, tally::SummaryComparison};
+use quorate_policy::{
+    approval::Decision,
+    evaluate::Code,
+    payload::RetryIntent,
+    recipients::Payee,
+    statement::{SignedStatement, Statement, header::outlast_delay},
+    tally::SummaryComparison,
+};
 use serde_json::json;
 
 use self::{names::Names, opaque::ExpectedFile};

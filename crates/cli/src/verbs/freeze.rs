@@ -3,7 +3,13 @@
 use std::{collections::BTreeSet, path::Path};
 
 use quorate_client::{Client, Error, stops::deliver_freeze};
-use quorate_policy::{records::{GovernanceRecord, RecordId}, statement::{StatementHeader, Freeze, NamedUnfreeze, MAX_LIFTED, SignedStatement, Statement, Unfreeze}, time::format_utc};
+use quorate_policy::{
+    records::{GovernanceRecord, RecordId},
+    statement::{
+        Freeze, MAX_LIFTED, NamedUnfreeze, SignedStatement, Statement, StatementHeader, Unfreeze,
+    },
+    time::format_utc,
+};
 use quorate_proto::v1::FreezeState;
 use serde_json::{Value, json};
 

@@ -16,7 +16,11 @@ use quorate_client::{
 };
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{cluster::ClusterFile, document::Wallet, governance::KeyOperation};
-use quorate_proto::{states::{KeyStatus, ShareState, Stateful as _}, keys::DerivationPath, v1::KeyInfo};
+use quorate_proto::{
+    keys::DerivationPath,
+    states::{KeyStatus, ShareState, Stateful as _},
+    v1::KeyInfo,
+};
 use serde_json::{Value, json};
 
 use self::{wallet_chains::WalletChains, watch::WatchOnlyWallet};

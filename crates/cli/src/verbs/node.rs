@@ -10,8 +10,15 @@ use quorate_node_cli::{
     clock::now_ms,
     commands::{self, init::StoreKind},
 };
-use quorate_policy::{cluster::{ClusterFile, MAX_NODES, is_majority}, governance::KeyOperation};
-use quorate_proto::{channel::pki::{Authority, Validity}, states::{KeyStatus, ShareState, Stateful as _}, v1::{KeyHolder, KeyInfo, NodeInfo}};
+use quorate_policy::{
+    cluster::{ClusterFile, MAX_NODES, is_majority},
+    governance::KeyOperation,
+};
+use quorate_proto::{
+    channel::pki::{Authority, Validity},
+    states::{KeyStatus, ShareState, Stateful as _},
+    v1::{KeyHolder, KeyInfo, NodeInfo},
+};
 use serde_json::{Value, json};
 
 pub(super) use self::waits::Waits;

@@ -9,8 +9,14 @@ use std::{
 };
 
 use quorate_client::{Client, ceremony};
-use quorate_policy::{governance::KeyOperation, statement::{SignedStatement, Statement}};
-use quorate_proto::{states::{OperationState, Stateful as _}, v1::{OrderKey, OrderStatus}};
+use quorate_policy::{
+    governance::KeyOperation,
+    statement::{SignedStatement, Statement},
+};
+use quorate_proto::{
+    states::{OperationState, Stateful as _},
+    v1::{OrderKey, OrderStatus},
+};
 use serde_json::{Value, json};
 
 use crate::{

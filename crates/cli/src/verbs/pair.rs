@@ -9,7 +9,10 @@ use std::collections::BTreeSet;
 use quorate_client::ceremony::{self, Change};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::{cluster::ClusterFile, governance::KeyOperation, time::format_utc};
-use quorate_proto::{states::{KeyStatus, PairSetupState, Stateful as _}, v1::{ClusterInfo, KeyInfo, PairState}};
+use quorate_proto::{
+    states::{KeyStatus, PairSetupState, Stateful as _},
+    v1::{ClusterInfo, KeyInfo, PairState},
+};
 use serde_json::{Value, json};
 
 use super::order;

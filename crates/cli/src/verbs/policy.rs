@@ -3,7 +3,11 @@
 use std::path::Path;
 
 use quorate_client::{Client, Error, Fix};
-use quorate_policy::{document::{Document, DocumentError, PolicyHash, incomplete::Draft}, statement::SignedStatement, time::format_utc};
+use quorate_policy::{
+    document::{Document, DocumentError, PolicyHash, incomplete::Draft},
+    statement::SignedStatement,
+    time::format_utc,
+};
 use quorate_proto::v1::{NodePolicy, PolicyInfo};
 use serde_json::{Value, json};
 

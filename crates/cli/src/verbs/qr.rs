@@ -209,7 +209,7 @@ fn scan(context: &Context, args: &QrScanArgs) -> Result<Reply, Fail> {
 fn next_step(resource: &Resource, path: &Path) -> Option<(String, Vec<RequestId>)> {
     let file = shell_word(path);
     if resource.resource_type == ResourceType::State {
-        let requests = offline::decode_state(&resource.file)?.request_ids();
+        let requests: Vec<_> = offline::decode_state(&resource.file)?.request_ids().collect();
         let commands: Vec<String> = requests.iter().map(|id| approve_command(*id, path)).collect();
         let text = if commands.is_empty() {
             format!("sign with it offline by adding: --state {file} --out FILE")

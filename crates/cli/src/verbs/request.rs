@@ -14,7 +14,16 @@ use quorate_client::{
     input,
     status::{Needs, Reason},
 };
-use quorate_policy::{amount::Amount, chain::{Address, Chain}, document::Document, intent::SignedIntent, wallet_selector::WalletSelector, solana::OPEN, statement::{Cancel, Statement}, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Chain},
+    document::Document,
+    intent::SignedIntent,
+    solana::OPEN,
+    statement::{Cancel, Statement},
+    time::format_utc,
+    wallet_selector::WalletSelector,
+};
 use serde_json::{Value, json};
 
 use super::{

@@ -3,7 +3,17 @@
 use std::{io, path::Path, time::Duration};
 
 use quorate_client::{Client, RequestId};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, units::{Units, format::{format_amount, network_unit}}}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{
+        Document,
+        units::{
+            Units,
+            format::{format_amount, network_unit},
+        },
+    },
+};
 use quorate_relayer::{
     ChainReserves, FundedAddresses, Initiator, PendingSignature, ProofOutcome, RESERVES_STATEMENT,
     ReserveProof, ReserveReport, is_provable,

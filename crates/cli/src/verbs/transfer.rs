@@ -10,10 +10,19 @@ mod sweep;
 
 use std::time::Duration;
 
-use quorate_client::{Client, Error, Fix, RequestId, Retry, State, Transfer, TransferState, TransferStatus, transfer::{sweeps::unit_of_all, TransferQuery}};
+use quorate_client::{
+    Client, Error, Fix, RequestId, Retry, State, Transfer, TransferState, TransferStatus,
+    transfer::{TransferQuery, sweeps::unit_of_all},
+};
 use quorate_coordinator::address_book::entry::read_address;
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{document::{Document, PolicyHash, units::written::WrittenAmount}, initiator::InitiatorKey, pasted::PastedAddress, prepare::pasted_recipient, time::format_utc};
+use quorate_policy::{
+    document::{Document, PolicyHash, units::written::WrittenAmount},
+    initiator::InitiatorKey,
+    pasted::PastedAddress,
+    prepare::pasted_recipient,
+    time::format_utc,
+};
 use serde_json::json;
 
 use super::request::parse_id;

@@ -6,7 +6,18 @@ use std::{
 };
 
 use cli::{local::LocalCluster, people, sample};
-use quorate_policy::{chain::{Address, Asset, Chain}, document::{Document, PolicyHash, address_book::{record::{Addition, Header, Removal}, entry::{AddressListEntry, Recipient}}}, records::{addresses::AddressRecord, RecordId}, statement::{StatementHeader, PolicyConsent, SignedStatement, Statement}};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::{
+        Document, PolicyHash,
+        address_book::{
+            entry::{AddressListEntry, Recipient},
+            record::{Addition, Header, Removal},
+        },
+    },
+    records::{RecordId, addresses::AddressRecord},
+    statement::{PolicyConsent, SignedStatement, Statement, StatementHeader},
+};
 use quorate_proto::{limits::record_pages, v1};
 
 use crate::end_to_end::{

@@ -222,7 +222,7 @@ async fn link(cluster: &cli::local::LocalCluster, identity: &Path, hello: Hello)
     let pins = entry.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
     let target = Target::new(files, id, &entry.addr, &entry.server_name, pins);
     let channel = dial::connect(target).await.expect("the channel opens");
-    let frame = |body| NodeFrame { version: 1, call_id: 0, body: Some(body) };
+    let frame = |body| NodeFrame { version: 1, call_id: 0, body: Some(body), ..Default::default() };
     let frames = vec![
         frame(Body::Hello(hello)),
         frame(Body::HelloProof(HelloProof { signature: vec![2; 64].into() })),

@@ -50,7 +50,8 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     let root = world.cluster.layout().root();
     let bob = connect(root, "approver", "bob").await;
     let key = bob.keys().await.expect("the keys").remove(0);
-    let draft = || KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    let draft =
+        || KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     assert!(!bob.records().await.expect("the records").records.is_empty());
 
     // The name must be that of a person in the policy.

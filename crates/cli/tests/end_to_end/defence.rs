@@ -11,7 +11,14 @@ use cli::local::free_address;
 use cli::{people, sample, transactions::solana::transfer};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Prepared, State};
-use quorate_policy::{approval::Decision, document::Document, draft, gate::{Answer, SignedGateAnswer}, intent::SignedIntent, token::{Call, Token}};
+use quorate_policy::{
+    approval::Decision,
+    document::Document,
+    draft,
+    gate::{Answer, SignedGateAnswer},
+    intent::SignedIntent,
+    token::{Call, Token},
+};
 use quorate_proto::v1::NodeInfo;
 use quorate_testkit::http::{HttpStub, StubRequest, response};
 use quorate_testkit::wait::Deadline;

@@ -6,7 +6,14 @@ mod spellings;
 
 use std::fs;
 
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, PolicyHash, Rule, change_bound::max_change_index_of}, draft::successor, lint::{Level, lint}, time::Period};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{Document, PolicyHash, Rule, change_bound::max_change_index_of},
+    draft::successor,
+    lint::{Level, lint},
+    time::Period,
+};
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 

@@ -21,7 +21,20 @@ use http_body_util::{BodyExt as _, Full};
 use prost::{Message as _, bytes::Bytes};
 use quorate_client::{Options, ceremony::Change};
 use quorate_core::identity::IdentityKey;
-use quorate_proto::{channel::{acceptor, dial, identity::SpkiPin}, link::backups::backup_digest, v1::{FitnessEvidence, FitnessQuery, NodeStatement, fitness_client::FitnessClient, fitness_server::{Fitness, FitnessServer}, BackupReport, members_server::MembersServer, PolicyInfo, operator_server::OperatorServer, proposals_server::ProposalsServer, readiness_server::ReadinessServer, recovery_server::RecoveryServer}};
+use quorate_proto::{
+    channel::{acceptor, dial, identity::SpkiPin},
+    link::backups::backup_digest,
+    v1::{
+        BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo,
+        fitness_client::FitnessClient,
+        fitness_server::{Fitness, FitnessServer},
+        members_server::MembersServer,
+        operator_server::OperatorServer,
+        proposals_server::ProposalsServer,
+        readiness_server::ReadinessServer,
+        recovery_server::RecoveryServer,
+    },
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

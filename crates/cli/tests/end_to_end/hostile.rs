@@ -12,7 +12,10 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     statement::{Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze},
 };
-use quorate_proto::v1::{FailureCode, InstallPolicy, GovernanceAction, coordinator_frame::Body as Ask, node_frame::Body as Answer};
+use quorate_proto::v1::{
+    FailureCode, GovernanceAction, InstallPolicy, coordinator_frame::Body as Ask,
+    node_frame::Body as Answer,
+};
 use quorate_testkit::edit::EditText as _;
 
 use crate::end_to_end::world::{TestCluster, poll};

@@ -7,7 +7,10 @@ use std::{
 
 use cli::{local::LocalCluster, people, sample};
 use prost::Message as _;
-use quorate_policy::{records::{MAX_ENTRIES, GovernanceRecord, RecordId}, statement::{Freeze, NamedUnfreeze, SignedStatement, Statement}};
+use quorate_policy::{
+    records::{GovernanceRecord, MAX_ENTRIES, RecordId},
+    statement::{Freeze, NamedUnfreeze, SignedStatement, Statement},
+};
 use quorate_proto::v1;
 
 use crate::end_to_end::{

@@ -8,7 +8,13 @@ use std::fs;
 use cli::{fail::Exit, people, sample};
 use quorate_client::{Error, Prepared, Review, State, Stop};
 use quorate_coordinator::store::{Sqlite, Store as _};
-use quorate_policy::{approval::{Approval, Decision}, chain::Address, reading::{NodeSummary, SignedNodeSummary}, tally::Verdict::{self, Agrees, Behind, Differs, SetAside, Silent}, statement::{SignedStatement, Statement}};
+use quorate_policy::{
+    approval::{Approval, Decision},
+    chain::Address,
+    reading::{NodeSummary, SignedNodeSummary},
+    statement::{SignedStatement, Statement},
+    tally::Verdict::{self, Agrees, Behind, Differs, SetAside, Silent},
+};
 use quorate_proto::v1::{
     self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient,
 };

@@ -80,7 +80,11 @@ fn open_log(world: &TestCluster, node: u16) -> Log {
 }
 
 /// Stops the cluster, appends the entries of `payments` to each log, and starts it again.
-async fn pad(world: &mut TestCluster, templates: &[Vec<AuditEntry>], payments: std::ops::Range<u64>) {
+async fn pad(
+    world: &mut TestCluster,
+    templates: &[Vec<AuditEntry>],
+    payments: std::ops::Range<u64>,
+) {
     world.cluster.crash_coordinator().expect("the process was running");
     for node in 1..=3 {
         world.cluster.crash_node(node).expect("the process was running");

@@ -12,8 +12,16 @@ use cli::{local::free_address, sample};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::Order;
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_policy::{chain::Address, draft, time::parse_utc, token::{Call, Token}};
-use quorate_proto::{books::{ChainProgress, BooksPage, PageHash, Row, RowKind, SignedAmount}, v1::{SignedPage, SignedPages}};
+use quorate_policy::{
+    chain::Address,
+    draft,
+    time::parse_utc,
+    token::{Call, Token},
+};
+use quorate_proto::{
+    books::{BooksPage, ChainProgress, PageHash, Row, RowKind, SignedAmount},
+    v1::{SignedPage, SignedPages},
+};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::skip;
 use serde_json::{Value, json};

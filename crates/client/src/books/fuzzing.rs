@@ -1,7 +1,10 @@
 //! The cursor and the verifier of pages, for [`crate::fuzzing`].
 #![doc(hidden)]
 
-use quorate_proto::{books::PageHash, v1::{PagesQuery, SignedPages}};
+use quorate_proto::{
+    books::PageHash,
+    v1::{PagesQuery, SignedPages},
+};
 
 use super::{BooksError, RowBatch, cursor::BooksCursor, verifier};
 

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_proto::{books::{BooksPage, PageHash}, v1::SignedPage};
+use quorate_proto::{
+    books::{BooksPage, PageHash},
+    v1::SignedPage,
+};
 use serde_json::{Value, json};
 
 use super::*;
@@ -98,7 +101,9 @@ impl Branch {
     fn add_page(&mut self, key: &SigningKey, total: usize, most: usize, now_ms: u64) {
         let mut page = match self.0.last() {
             Some((hash, page, _)) => page.next(*hash, now_ms),
-            None => BooksPage::first(CLUSTER.to_owned(), "watcher".to_owned(), "0".repeat(32), now_ms),
+            None => {
+                BooksPage::first(CLUSTER.to_owned(), "watcher".to_owned(), "0".repeat(32), now_ms)
+            }
         };
         page.rows.extend((self.deposits()..total).take(most).map(|number| {
             let mut row = Row::default();

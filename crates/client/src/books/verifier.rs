@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_proto::{books::{BooksPage, PageHash}, v1::{PagesQuery, SignedPage, SignedPages}};
+use quorate_proto::{
+    books::{BooksPage, PageHash},
+    v1::{PagesQuery, SignedPage, SignedPages},
+};
 
 use super::{
     BooksError, RowBatch,
@@ -120,7 +123,10 @@ impl PageVerifier {
 
     /// Decodes pages that the watcher wrote. It starts with the last, so that it parses only bytes
     /// that a signature or the hash in an authentic page covers.
-    fn authenticate(&self, signed: &[SignedPage]) -> Result<Vec<(PageHash, BooksPage)>, BooksError> {
+    fn authenticate(
+        &self,
+        signed: &[SignedPage],
+    ) -> Result<Vec<(PageHash, BooksPage)>, BooksError> {
         let (mut pages, mut covered) = (Vec::new(), None);
         for SignedPage { page, signature } in signed.iter().rev() {
             let hash = PageHash::of(page);

@@ -1,7 +1,10 @@
 //! Calls about the address book and other known addresses.
 
 use quorate_policy::{chain::Address, statement::SignedStatement};
-use quorate_proto::v1::{KnownAddressList, KnownAddressQuery, recipients_client::RecipientsClient, self, address_book_client::AddressBookClient};
+use quorate_proto::v1::{
+    self, KnownAddressList, KnownAddressQuery, address_book_client::AddressBookClient,
+    recipients_client::RecipientsClient,
+};
 use tonic::transport::Channel;
 
 use super::{Client, MAX_RESPONSE_BYTES};

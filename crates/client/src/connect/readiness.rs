@@ -3,14 +3,14 @@
 
 use std::str::FromStr;
 
-use quorate_proto::v1::{FitnessEvidence, FitnessQuery, fitness_client::FitnessClient};
-use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
 use quorate_proto::metadata::{SNAPSHOT_TIMEOUT, STALLED_WALLET};
 use quorate_proto::v1::{self, readiness_client::ReadinessClient, recovery_client::RecoveryClient};
+use quorate_proto::v1::{FitnessEvidence, FitnessQuery, fitness_client::FitnessClient};
+use quorate_proto::v1::{FormerMembers, FormerMembersQuery, members_client::MembersClient};
 use tonic::metadata::MetadataMap;
 
 use super::Client;
-use crate::{error::Error, connect::ReadinessWarnings};
+use crate::{connect::ReadinessWarnings, error::Error};
 
 /// Parses the values of a metadata key, and skips malformed ones.
 fn parse_all<T: FromStr>(metadata: &MetadataMap, key: &'static str) -> Vec<T> {
@@ -62,10 +62,7 @@ impl Client {
     /// # Errors
     /// The coordinator is unreachable.
     #[doc(hidden)]
-    pub async fn fitness_evidence(
-        &self,
-        challenge: &[u8; 32],
-    ) -> Result<FitnessEvidence, Error> {
+    pub async fn fitness_evidence(&self, challenge: &[u8; 32]) -> Result<FitnessEvidence, Error> {
         let mut service = FitnessClient::new(self.channel.clone());
         let query = FitnessQuery { challenge: challenge.to_vec().into() };
         self.with_timeout(async move { service.get_fitness_evidence(query).await }).await

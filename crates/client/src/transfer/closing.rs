@@ -1,6 +1,6 @@
 //! With node pins, only verified closing commitments make a transfer void or failed.
 
-use quorate_proto::v1::{TransferClosing, self};
+use quorate_proto::v1::{self, TransferClosing};
 
 use super::{TransferState, TransferStatus, follow::by_id};
 use crate::{

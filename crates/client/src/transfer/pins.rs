@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use ed25519_dalek::{Signature, VerifyingKey};
-use quorate_policy::{cluster::{ClusterFile, MAX_NODES}, transfers::closing::verify_closing};
-use quorate_proto::{v1::TransferClosing, link::NonSigningCommitment};
+use quorate_policy::{
+    cluster::{ClusterFile, MAX_NODES},
+    transfers::closing::verify_closing,
+};
+use quorate_proto::{link::NonSigningCommitment, v1::TransferClosing};
 
 use crate::{error::Error, order::malformed};
 
@@ -86,8 +89,11 @@ impl NodePins {
         id: &[u8; 32],
         closing: &TransferClosing,
     ) -> bool {
-        let commitments =
-            closing.waivers.iter().take(MAX_NODES).filter_map(|it| NonSigningCommitment::decode(it));
+        let commitments = closing
+            .waivers
+            .iter()
+            .take(MAX_NODES)
+            .filter_map(|it| NonSigningCommitment::decode(it));
         let commitments = Vec::from_iter(commitments.filter(|commitment| commitment.intent == *id));
         let has_committed = |key: VerifyingKey| {
             commitments.iter().any(|commitment| {

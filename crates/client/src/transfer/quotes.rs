@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_policy::{amount::Amount, chain::{Asset, implementation}, document::{self, Document}, id::WalletId, wallet_selector::wallet_id};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, implementation},
+    document::{self, Document},
+    id::WalletId,
+    wallet_selector::wallet_id,
+};
 use quorate_proto::v1::{QuoteQuery, ReceivedAmountQuery};
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,18 @@
 
 use std::time::Duration;
 
-use quorate_policy::{amount::Amount, chain::{Address, Asset, Chain}, document::{Document, units::format::{format_amount, network_unit}}, intent::SignedIntent, wallet_selector::WalletSelector, payload::TransferIntent, prepare::prepare};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    document::{
+        Document,
+        units::format::{format_amount, network_unit},
+    },
+    intent::SignedIntent,
+    payload::TransferIntent,
+    prepare::prepare,
+    wallet_selector::WalletSelector,
+};
 
 use super::{
     Transfer, TransferQuery, TransferState, TransferStatus,

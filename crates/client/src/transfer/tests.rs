@@ -3,8 +3,11 @@
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use ed25519_dalek::SigningKey;
-use quorate_policy::{cluster::ClusterFile, payload::{Attempt, Claim}};
-use quorate_proto::{v1::TransferClosing, keys::DerivationPath};
+use quorate_policy::{
+    cluster::ClusterFile,
+    payload::{Attempt, Claim},
+};
+use quorate_proto::{keys::DerivationPath, v1::TransferClosing};
 use serde_json::Value;
 
 use super::*;

@@ -1,6 +1,11 @@
 //! Checks of a transfer's status that need no access to the chain.
 
-use quorate_policy::{chain::{Chain, implementation, token_accounts, token_address}, intent::SignedIntent, payload::{Attempt, RetryIntent, TransferIntent}, transaction::Transaction};
+use quorate_policy::{
+    chain::{Chain, implementation, token_accounts, token_address},
+    intent::SignedIntent,
+    payload::{Attempt, RetryIntent, TransferIntent},
+    transaction::Transaction,
+};
 
 use super::{TransferState, TransferStatus};
 use crate::{

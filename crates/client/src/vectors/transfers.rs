@@ -1,7 +1,12 @@
 //! Test vectors for the payloads of transfers and retries.
 
 use ed25519_dalek::SigningKey;
-use quorate_policy::{amount::Amount, chain::{Address, Asset}, intent::{Intent, SignedIntent}, payload::{RetryIntent, RoundKey, TransferIntent}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    intent::{Intent, SignedIntent},
+    payload::{RetryIntent, RoundKey, TransferIntent},
+};
 use serde_json::{Value, json};
 
 use super::{CLUSTER, INITIATOR, NOW_MS, SEED};

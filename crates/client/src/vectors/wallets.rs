@@ -15,7 +15,7 @@ use quorate_core::{
     id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId},
     keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints},
 };
-use quorate_policy::transaction::{EcdsaHash, ecdsa_hash, Scheme, Task};
+use quorate_policy::transaction::{EcdsaHash, Scheme, Task, ecdsa_hash};
 use quorate_proto::{keys::DerivationPath, v1};
 use serde_json::{Value, json};
 

@@ -13,7 +13,9 @@ use std::{
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::v1::Records;
-use quorate_signer_node::engine::{backup::records::BackupRecords, recovery::request::MAX_SUPPLIED_BYTES};
+use quorate_signer_node::engine::{
+    backup::records::BackupRecords, recovery::request::MAX_SUPPLIED_BYTES,
+};
 
 use super::shelf;
 use crate::{disk, fail::Fail, output::Output};

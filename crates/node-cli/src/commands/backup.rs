@@ -8,7 +8,12 @@ use std::{
 
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::{cluster::ClusterFile, time};
-use quorate_signer_node::{OpenError, backup::{RestoreError, Secrets}, engine::backup::records::{export_with_records, restore_with_records}, store::StoreError};
+use quorate_signer_node::{
+    OpenError,
+    backup::{RestoreError, Secrets},
+    engine::backup::records::{export_with_records, restore_with_records},
+    store::StoreError,
+};
 use serde_json::{Value, json};
 
 use crate::{

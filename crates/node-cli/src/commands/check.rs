@@ -4,8 +4,11 @@
 use std::{fmt::Display, net::SocketAddr, path::Path};
 
 use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::{text, settings::{ConfigError, Problem}};
-use quorate_signer_node::{harden::Missing, internal::backup_settings};
+use quorate_proto::{
+    settings::{ConfigError, Problem},
+    text,
+};
+use quorate_signer_node::harden::Missing;
 use serde_json::json;
 
 use crate::{
@@ -159,7 +162,7 @@ fn node(path: &Path, user: &User) -> Vec<String> {
         }
 
         problems.extend(user.service_problems(&files, &config.store));
-        if let Some(backup) = backup_settings(&config) {
+        if let Some(backup) = config.backup.as_ref() {
             problems.extend(check_backup_folder(&backup.folder, user).err());
         }
     }

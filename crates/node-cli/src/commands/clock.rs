@@ -5,7 +5,11 @@
 
 use quorate_policy::time::format_utc;
 use quorate_proto::clock::ClockSample;
-use quorate_signer_node::{Config, clock::{Clock, Settlement}, engine::{clock::look, host::answer::decode_answer}};
+use quorate_signer_node::{
+    Config,
+    clock::{Clock, Settlement},
+    engine::{clock::look, host::answer::decode_answer},
+};
 use serde_json::json;
 
 use crate::{

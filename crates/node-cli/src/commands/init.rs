@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use quorate_policy::{cluster::ClusterFile, document::PolicyHash, id::ClusterId};
-use quorate_signer_node::{config::Unlock, init::{PublicIdentity, create_store, create_joining_store}};
+use quorate_signer_node::{
+    config::Unlock,
+    init::{PublicIdentity, create_joining_store, create_store},
+};
 use serde_json::json;
 
 use crate::{args::InitArgs, disk, fail::Fail, output::Reply, seed};

@@ -11,7 +11,7 @@ use std::{
 
 use quorate_policy::{records::RecordId, statement::SignedStatement};
 use quorate_proto::v1::{Record, Records};
-use quorate_signer_node::engine::recovery::request::{Answer, Outcome, ENDING, Request};
+use quorate_signer_node::engine::recovery::request::{Answer, ENDING, Outcome, Request};
 use serde_json::json;
 
 use crate::{

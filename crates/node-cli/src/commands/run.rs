@@ -2,7 +2,9 @@
 
 use quorate_keystore::Cause;
 use quorate_service::systemd::Supervision;
-use quorate_signer_node::{OpenError, RunError, run_with_backups, seal::SealError, store::StoreError};
+use quorate_signer_node::{
+    OpenError, RunError, run_with_backups, seal::SealError, store::StoreError,
+};
 
 use crate::{Outcome, args::RunArgs, backup::automatic, config::ConfigFile, service};
 

@@ -180,7 +180,10 @@ fn verify_successor(
 ///
 /// # Errors
 /// [`GovernanceError::Document`].
-pub fn check_quota_holders(document: &Document, cluster: &ClusterFile) -> Result<(), GovernanceError> {
+pub fn check_quota_holders(
+    document: &Document,
+    cluster: &ClusterFile,
+) -> Result<(), GovernanceError> {
     document.check_retired_exist(cluster)?;
     let Some(holders) = document.quota_holders() else {
         return Ok(());

@@ -72,7 +72,9 @@ impl GovernanceRecord {
         statements.retain(|signed| Some(signed.statement().kind()) == kind);
         match Self::action(statements.clone()) {
             Some(order) => vec![order],
-            None => statements.into_iter().filter_map(|signed| Self::action(vec![signed])).collect(),
+            None => {
+                statements.into_iter().filter_map(|signed| Self::action(vec![signed])).collect()
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 //! No change that lets more be paid, sooner or with fewer approvals is a tightening.
 
 use quorate_policy::chain::Asset;
-use quorate_policy::governance::{check_tightening, Change, classify};
+use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_testkit::edit::EditText as _;
 
 use crate::decisions::support::*;

@@ -6,7 +6,7 @@ use quorate_policy::chain::{Address, Asset};
 use quorate_policy::context::SummaryVersion;
 use quorate_policy::decode::request::decode_request;
 use quorate_policy::evaluate::{Code, Verdict};
-use quorate_policy::governance::{check_tightening, Change, Installed, classify};
+use quorate_policy::governance::{Change, Installed, check_tightening, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::reading::summary::Summary;
 use quorate_policy::records::RecordSet;

@@ -2,8 +2,7 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
-    Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument,
-    classify, install,
+    Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument, classify, install,
 };
 use quorate_policy::records::{GovernanceRecord, Moment, RecordError, RecordSet};
 use quorate_policy::statement::{PolicyConsent, SignedStatement, Statement};
@@ -247,10 +246,7 @@ fn only_a_tighter_version_replaces_a_pending_tightening() {
     // Neither a looser version nor a tighter one that starts later, which would postpone the
     // tightening.
     for other in [version("\"900\"", "2026-12-05"), version("\"400\"", "2026-12-06")] {
-        assert!(matches!(
-            policies.install(&other, NOW),
-            Err(GovernanceError::Pending { .. })
-        ));
+        assert!(matches!(policies.install(&other, NOW), Err(GovernanceError::Pending { .. })));
     }
     for from in ["2026-12-05", "2026-12-04"] {
         assert!(policies.install(&version("\"400\"", from), NOW).is_ok());
@@ -609,7 +605,8 @@ fn freezing_takes_one_signer_and_unfreezing_a_quorum_and_delay() {
 #[test]
 fn a_freeze_needs_an_authorised_signer() {
     let book = running();
-    let check = |signed: &SignedStatement| act(&book, std::slice::from_ref(signed), NOW).unwrap_err();
+    let check =
+        |signed: &SignedStatement| act(&book, std::slice::from_ref(signed), NOW).unwrap_err();
     assert_eq!(
         check(&freeze("alice", "laptop", NOW)),
         FreezeError::NotEntitled { name: "alice".to_owned() }

@@ -2,8 +2,8 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{
-    KeyOperation, KeyOperationError, SCHEDULED_ATTEMPTS, ScheduledRefreshError, authorise, classify,
-    refresh_every, scheduled_refresh,
+    KeyOperation, KeyOperationError, SCHEDULED_ATTEMPTS, ScheduledRefreshError, authorise,
+    classify, refresh_every, scheduled_refresh,
 };
 use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::reshare::{LAST_ATTEMPT, ReshareKey};
@@ -107,7 +107,11 @@ fn a_reshare_statement_has_fields_and_a_description() {
 
 #[test]
 fn a_renewal_that_lifts_no_ban_has_one_text() {
-    let plan = Plan { request: PairSetups::renewed_request([8; 32]), pair_setups: PairSetups::Renewed, ..reshare() };
+    let plan = Plan {
+        request: PairSetups::renewed_request([8; 32]),
+        pair_setups: PairSetups::Renewed,
+        ..reshare()
+    };
     let matter = KeyOperation::Reshare(plan);
     let good = text(&matter);
     assert_eq!(KeyOperation::of(&Statement::parse(good.as_bytes()).unwrap()), Some(matter));

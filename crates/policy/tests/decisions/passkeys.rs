@@ -125,8 +125,10 @@ fn refused(text: &str, expected: &str) {
 fn a_passkey_round_trips_and_errors_name_their_key() {
     let id = CredentialId::parse("phone").unwrap();
     let full = passkey("heidi").with_credential_id(&[0xff; 1023]).unwrap().with_synced(true);
-    let text =
-        document(&format!("[[person]]\nid = \"heidi\"\ncredential = [{{ id = \"{id}\", {} }}]\n", CredentialKey::from(&full).toml_pairs().join(", ")));
+    let text = document(&format!(
+        "[[person]]\nid = \"heidi\"\ncredential = [{{ id = \"{id}\", {} }}]\n",
+        CredentialKey::from(&full).toml_pairs().join(", ")
+    ));
     let key = CredentialKey::from(&full);
     assert_eq!(CredentialKey::parse(key.kind(), &key.to_string()).unwrap(), key);
     assert!(CredentialKey::parse("ssh", &key.to_string()).is_err());

@@ -354,13 +354,9 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
     let honest = |node| said(node, b"now", "desk");
     let lie = || said(3, b"now", "payroll");
     let compare = |lines, signed: &[SignedNodeSummary], drained| {
-        SummaryComparison::compare(
-            &three_nodes(),
-            PolicyHash::of(b"now"),
-            lines,
-            signed,
-            |node| node == drained,
-        )
+        SummaryComparison::compare(&three_nodes(), PolicyHash::of(b"now"), lines, signed, |node| {
+            node == drained
+        })
     };
     for (signed, drained, expected) in [
         (vec![honest(1); 3], 0, [Agrees, Silent, Silent]),

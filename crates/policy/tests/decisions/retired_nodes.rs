@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::governance::{check_tightening, Change, check_quota_holders, classify};
+use quorate_policy::governance::{Change, check_quota_holders, check_tightening, classify};
 use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, Origin, RecordSet, Role};
 use quorate_testkit::edit::EditText as _;
 

@@ -11,7 +11,9 @@ use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Gover
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
-use quorate_policy::governance::{check_tightening, Change, Installed, SignedDocument, classify, install};
+use quorate_policy::governance::{
+    Change, Installed, SignedDocument, check_tightening, classify, install,
+};
 use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::{Ledger, LedgerEntry};

@@ -218,7 +218,8 @@ impl Cluster {
         let authorization = Some(self.signed_report(vec![blocked], Vec::new(), &additions).await?);
         let request = v1::WaiveRoundRequest { transfer_id, round, authorization };
         let mut service = self.client.transfers_api();
-        match self.client.with_extended_timeout(Duration::ZERO, service.waive_round(request)).await {
+        match self.client.with_extended_timeout(Duration::ZERO, service.waive_round(request)).await
+        {
             Ok(status) if status.attempts.iter().any(is_signed) => {
                 Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
             }

@@ -2,7 +2,9 @@
 
 use std::{fmt, time::Duration};
 
-use quorate_client::{Client, Error, Fix, Order, RequestId, State, pay_once::submit, delays::Delays};
+use quorate_client::{
+    Client, Error, Fix, Order, RequestId, State, delays::Delays, pay_once::submit,
+};
 use quorate_policy::initiator::InitiatorKey;
 use sha2::{Digest as _, Sha256};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::{keys::PublicKeyPackage, roster::Roster};
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::statement::{
     Plan,
     reshare::{CommitteeMember, ReshareKey},

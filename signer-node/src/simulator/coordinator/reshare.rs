@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::id::{Attempt, KeyId, NodeId, RequestId};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Learned, Lineage, Sharing};
@@ -179,7 +178,7 @@ impl Coordinator {
             roster: self.cluster.roster(&members),
             threshold: change.threshold,
             attempt,
-            pair_setups: PairSetups::Kept,
+            fresh_pairs: false,
             request_id: RequestId::from_bytes(context.dice.bytes()),
         });
         let request = request.expect("a valid request").with_possession_proofs();

@@ -1,6 +1,6 @@
 //! Freezes, unfreezes and suspensions: their stored rows and their direct submission.
 //!
-//! Each is a *governance action* (`Order` in the released types): a list of statements that people
+//! Each is a *governance action*: a list of statements that people
 //! have signed. The `book` is the set of records that this node has accepted. A *stop* is an action
 //! that only forbids, such as a freeze.
 //!

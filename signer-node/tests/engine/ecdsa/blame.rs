@@ -161,7 +161,8 @@ async fn evidence_is_verified_and_stored_in_a_file() {
         version: signer_node::engine::FRAME_VERSION,
         call_id: 0,
         body: Some(body),
-    ..Default::default() };
+        ..Default::default()
+    };
     let header = Header {
         kind: Kind::EcdsaOpen,
         session: SessionId::from_bytes([1; 32]),

@@ -95,7 +95,8 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
             data: data.to_vec().into(),
             reset: data.is_empty(),
         }));
-        let frame = v1::CoordinatorFrame { version: FRAME_VERSION, call_id: 0, body ,..Default::default() };
+        let frame =
+            v1::CoordinatorFrame { version: FRAME_VERSION, call_id: 0, body, ..Default::default() };
         cluster.send(VICTIM, frame).await;
     };
     let mut hear = async |seq| loop {

@@ -1,7 +1,6 @@
 //! Certificates forged with the identity keys of former holders, and an operator's recovery from
 //! them.
 
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::group::{Ed25519, Point, Scalar};
 use quorate_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
 use quorate_core::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
@@ -50,7 +49,7 @@ impl Cluster {
             roster: roster.clone(),
             threshold: 2,
             attempt: Attempt(attempt),
-            pair_setups: PairSetups::Kept,
+            fresh_pairs: false,
             request_id: RequestId::from_bytes([0xf0; 32]),
         })
         .unwrap();

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     state::State,
     store::{
-        lists::{Page, ListCursor, Query},
+        lists::{ListCursor, Page, Query},
         sql::AsParam,
     },
 };

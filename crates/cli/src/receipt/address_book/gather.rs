@@ -7,7 +7,16 @@ use std::{
 };
 
 use quorate_client::Client;
-use quorate_policy::{document::{Document, PolicyHash}, governance::MAX_SIGNATURES, records::{addresses::{AddressRecord, MAX_SEARCHED_DESTINATIONS, count_past_signatures}, RecordId}, evaluate::destinations::ListDestination, statement::SignedStatement};
+use quorate_policy::{
+    document::{Document, PolicyHash},
+    evaluate::destinations::ListDestination,
+    governance::MAX_SIGNATURES,
+    records::{
+        RecordId,
+        addresses::{AddressRecord, MAX_SEARCHED_DESTINATIONS, count_past_signatures},
+    },
+    statement::SignedStatement,
+};
 use quorate_proto::v1::{self, EntryPosition, EntrySearch, SignedRecordQuery};
 
 use super::{

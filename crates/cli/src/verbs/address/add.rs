@@ -2,9 +2,21 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::address_book::{entry::{EntryFields, read_address, read_recipients}, import::{LineNote, read_entries}};
+use quorate_coordinator::address_book::{
+    entry::{EntryFields, read_address, read_recipients},
+    import::{LineNote, read_entries},
+};
 use quorate_node_cli::{clock::now_ms, interrupt};
-use quorate_policy::{document::{address_book::{record::{Addition, Header}, entry::AddressListEntry}, address_list::AddressList}, records::{addresses::AddressRecord, RecordId}};
+use quorate_policy::{
+    document::{
+        address_book::{
+            entry::AddressListEntry,
+            record::{Addition, Header},
+        },
+        address_list::AddressList,
+    },
+    records::{RecordId, addresses::AddressRecord},
+};
 use serde_json::{Value, json};
 
 use super::{Session, invalid_field, list_named};

@@ -4,7 +4,19 @@ use std::{collections::BTreeSet, path::Path};
 
 use quorate_coordinator::address_book::entry::{read_address, read_recipients};
 use quorate_node_cli::interrupt;
-use quorate_policy::{chain::{Address, Chain}, document::{address_list::AddressList, address_book::{record::{Header, Removal}, entry::Recipient}}, records::addresses::{AddressRecord, EntryState}, pasted::PastedAddress, statement::{StatementHeader, SignedStatement, Statement}};
+use quorate_policy::{
+    chain::{Address, Chain},
+    document::{
+        address_book::{
+            entry::Recipient,
+            record::{Header, Removal},
+        },
+        address_list::AddressList,
+    },
+    pasted::PastedAddress,
+    records::addresses::{AddressRecord, EntryState},
+    statement::{SignedStatement, Statement, StatementHeader},
+};
 use quorate_proto::v1;
 use serde_json::json;
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 
-use quorate_audit::{Cursor, Reader, IndexedEntry, export};
+use quorate_audit::{Cursor, IndexedEntry, Reader, export};
 use serde_json::{Value, json};
 
 use super::{

@@ -6,7 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_audit::{Checkpoint, Cosigned, Cosigner, Error, WitnessedLog, Invalid, Party, Proof, Reader, Trust, export};
+use quorate_audit::{
+    Checkpoint, Cosigned, Cosigner, Error, Invalid, Party, Proof, Reader, Trust, WitnessedLog,
+    export,
+};
 use quorate_policy::{cluster::ClusterFile, time::format_utc};
 use serde_json::{Value, json};
 

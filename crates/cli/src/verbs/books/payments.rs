@@ -3,8 +3,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use quorate_client::{Client, Error, Fix};
-use quorate_coordinator::{statement::{StatementLine, StatementScope}, store::{books::PaymentReference, RequestId}};
+use quorate_client::Client;
+use quorate_coordinator::{
+    statement::{StatementLine, StatementScope},
+    store::{RequestId, books::PaymentReference},
+};
 use quorate_proto::v1::{RowPayment, RowPaymentsQuery};
 
 use crate::fail::Fail;
@@ -34,13 +37,9 @@ pub(super) async fn add_payments(
 
     let mut books = client.books_api();
     for _ in 0..max_answers {
-        let answer = client.with_extended_timeout(Duration::ZERO, books.list_row_payments(query.clone()));
-        let answer = answer.await.map_err(|error| match error {
-            Error::Fix(Fix::Malformed { .. }) => {
-                Fail::failed("the coordinator is too old to list them; upgrade it")
-            }
-            other => other.into(),
-        })?;
+        let answer =
+            client.with_extended_timeout(Duration::ZERO, books.list_row_payments(query.clone()));
+        let answer = answer.await?;
 
         for RowPayment { row_id, id, is_transfer, idempotency_key, note } in answer.payments {
             let payments = by_row.get_mut(&row_id).filter(|it| it.len() < MAX_PAYMENTS);

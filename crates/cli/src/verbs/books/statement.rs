@@ -5,7 +5,10 @@ use std::{
     io::{self, ErrorKind, Write},
 };
 
-use quorate_coordinator::statement::{AccountStatement, CsvEncoder, PeriodInput, StatementLine, StatementScope, StatementTally, Valuation, Zone, koinly_head, koinly_rows, without_inner_moves};
+use quorate_coordinator::statement::{
+    AccountStatement, CsvEncoder, PeriodInput, StatementLine, StatementScope, StatementTally,
+    Valuation, Zone, koinly_head, koinly_rows, without_inner_moves,
+};
 use quorate_node_cli::disk::create_atomically;
 use quorate_policy::time::format_utc;
 use quorate_proto::books::SignedAmount;

@@ -4,7 +4,10 @@
 use std::{path::Path, time::Duration};
 
 use quorate_client::Client;
-use quorate_proto::{channel::pki::Revocations, v1::{CertificateBatch, RenewalsQuery}};
+use quorate_proto::{
+    channel::pki::Revocations,
+    v1::{CertificateBatch, RenewalsQuery},
+};
 use serde_json::json;
 use tonic::{Response, Status};
 
@@ -52,8 +55,7 @@ pub(super) async fn publish(context: &Context, file: &Path) -> Result<Reply, Fai
     let number = Revocations::read(&crl).map_err(|_| wrong_file())?.number;
 
     let (client, count) = (context.connect("operator").await?, certificates.len());
-    let (mut service, batch) =
-        (client.renewals_api(), CertificateBatch { crl, certificates });
+    let (mut service, batch) = (client.renewals_api(), CertificateBatch { crl, certificates });
     let newest = call(&client, service.publish_certificates(batch)).await?.crl_number;
     if newest > number && count == 0 {
         let message = format!("revocation list {number} is older than the published list {newest}");

@@ -13,7 +13,10 @@ use quorate_proto::channel::{
     identity::{Leaf, Role, SpkiPin},
     pki::{Authority, Issued, Revocations},
 };
-use quorate_proto::{disk::{folder_of, write_and_rename}, settings::sync_folder_of};
+use quorate_proto::{
+    disk::{folder_of, write_and_rename},
+    settings::sync_folder_of,
+};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 

@@ -1,7 +1,7 @@
 //! `quorate cluster status --nagios`: one line and an exit code, following the Monitoring Plugins
 //! guidelines.
 
-use quorate_proto::{verdict::Assessment, v1};
+use quorate_proto::{v1, verdict::Assessment};
 use serde_json::json;
 
 use super::{

@@ -8,7 +8,11 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::evaluate::MAX_SKEW_MS;
-use quorate_proto::{states::{KeyStatus, OperationState, PairSetupState, Stateful as _}, v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus}, versions::SOFTWARE};
+use quorate_proto::{
+    states::{KeyStatus, OperationState, PairSetupState, Stateful as _},
+    v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus},
+    versions::SOFTWARE,
+};
 use serde_json::json;
 
 use super::versions;

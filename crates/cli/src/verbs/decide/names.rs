@@ -7,7 +7,12 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{Client, PublicKey, Review};
-use quorate_policy::{chain::{Address, Asset, Chain, implementation, token_accounts, token_address}, document::{Document, PolicyHash, Wallet, units::format::network_unit}, reading::summary::decode_intent, transaction::Transfer};
+use quorate_policy::{
+    chain::{Address, Asset, Chain, implementation, token_accounts, token_address},
+    document::{Document, PolicyHash, Wallet, units::format::network_unit},
+    reading::summary::decode_intent,
+    transaction::Transfer,
+};
 use quorate_proto::keys::DerivationPath;
 
 use crate::receipt::{Roster, is_key_confirmed};

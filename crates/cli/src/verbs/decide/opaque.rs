@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use quorate_policy::{chain::{Chain, opaque_message}, intent::Intent};
+use quorate_policy::{
+    chain::{Chain, opaque_message},
+    intent::Intent,
+};
 use ssh_key::HashAlg;
 
 use crate::{

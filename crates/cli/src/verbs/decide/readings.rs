@@ -1,7 +1,12 @@
 //! Reports which nodes' signed transaction summaries (readings) match the local one, as text and
 //! JSON.
 
-use quorate_policy::{context::SummaryVersion, document::address_book::labels::EntryLabel, reading::{summary::version_of, SignedNodeSummary}, tally::{CheckedNodeSummary, SummaryComparison, Verdict}};
+use quorate_policy::{
+    context::SummaryVersion,
+    document::address_book::labels::EntryLabel,
+    reading::{SignedNodeSummary, summary::version_of},
+    tally::{CheckedNodeSummary, SummaryComparison, Verdict},
+};
 use serde_json::{Value, json};
 
 use crate::output::Output;

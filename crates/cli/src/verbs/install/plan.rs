@@ -81,7 +81,9 @@ impl Paths {
         Ok(match role {
             Role::Node => {
                 let config = quorate_signer_node::Config::load(config).map_err(config_error)?;
-                let backups = config.backup.as_ref()
+                let backups = config
+                    .backup
+                    .as_ref()
                     .map(|backup| (BACKUP_FOLDER.to_owned(), backup.folder.clone()));
                 Self {
                     index: Some(config.index),

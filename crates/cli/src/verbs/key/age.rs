@@ -1,7 +1,10 @@
 //! Formats the age of a key's shares and their next refresh.
 
 use quorate_policy::time::format_utc;
-use quorate_proto::{states::{KeyStatus, Stateful as _}, v1::KeyInfo};
+use quorate_proto::{
+    states::{KeyStatus, Stateful as _},
+    v1::KeyInfo,
+};
 use serde_json::{Value, json};
 
 const SECOND: u64 = 1000;

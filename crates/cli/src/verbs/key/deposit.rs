@@ -4,7 +4,7 @@ use std::{num::NonZero, thread, time::Duration};
 
 use quorate_client::{Client, DepositAddresses};
 use quorate_policy::document::children::children_of;
-use quorate_proto::{v1::WalletTotalsQuery, keys::DerivationPath};
+use quorate_proto::{keys::DerivationPath, v1::WalletTotalsQuery};
 use serde_json::{Value, json};
 
 use super::WalletKey;
@@ -100,9 +100,9 @@ pub(in crate::verbs) async fn list(
 /// Returns the highest watched index, if the books have it. Listing addresses needs no books and
 /// no connection, so a failure is no error.
 async fn last_watched_index(client: &Client, wallet: &str) -> Option<u32> {
-    let (mut books, query) =
-        (client.books_api(), WalletTotalsQuery { wallet: wallet.to_owned() });
-    client.with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query))
+    let (mut books, query) = (client.books_api(), WalletTotalsQuery { wallet: wallet.to_owned() });
+    client
+        .with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query))
         .await
         .ok()?
         .last_watched_index

@@ -1,7 +1,10 @@
 //! `quorate key refresh` and `quorate key reshare`.
 
 use quorate_client::ceremony::{self, Change};
-use quorate_policy::{governance::KeyOperation, statement::{pair_setups::PairSetups, Plan}};
+use quorate_policy::{
+    governance::KeyOperation,
+    statement::{Plan, pair_setups::PairSetups},
+};
 
 use crate::{
     args::{Dealing, OrderArgs},
@@ -54,7 +57,10 @@ fn keep_bans(plan: &mut Plan) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_policy::statement::{KeyRef, reshare::{ReshareKey, CommitteeMember}};
+    use quorate_policy::statement::{
+        KeyRef,
+        reshare::{CommitteeMember, ReshareKey},
+    };
 
     use super::*;
 

@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_client::Client;
-use quorate_policy::{chain::{Chain, implementation}, document::{Document, PolicyHash}, installed::networks::main_network_of};
+use quorate_policy::{
+    chain::{Chain, implementation},
+    document::{Document, PolicyHash},
+    installed::networks::main_network_of,
+};
 
 use crate::{output::Output, verbs::transfer::active_policy_and_hash};
 

@@ -26,7 +26,8 @@ pub(super) async fn order_despite_suspension(
     args: &NodeRecordArgs,
 ) -> Result<Reply, Fail> {
     for record in &gather(args)?.records {
-        let record = GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
+        let record =
+            GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
         let signers: Vec<&str> = record.statements().iter().map(|one| one.person()).collect();
         let (kind, id, signers) = (record.kind().first_line(), record.id(), signers.join(", "));
         context.output.must_see(&format!("{kind} {id}, signed by {signers}"));
@@ -64,7 +65,8 @@ fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
 /// Lists the kind and id of each record, for operators to compare.
 fn names(records: &Records) -> Result<Vec<String>, Fail> {
     let names = records.records.iter().map(|record| {
-        let record = GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
+        let record =
+            GovernanceRecord::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
         Ok(format!("{} {}", record.kind().first_line(), record.id()))
     });
     names.collect()

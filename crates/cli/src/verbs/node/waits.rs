@@ -1,7 +1,10 @@
 //! Shows what and whom restored and joining nodes wait for.
 
 use quorate_client::Client;
-use quorate_proto::{states::{KeyStatus, RecoveryStage, ShareState, Stateful as _}, v1::{KeyHolder, KeyInfo, NodeInfo, RecoveryWait}};
+use quorate_proto::{
+    states::{KeyStatus, RecoveryStage, ShareState, Stateful as _},
+    v1::{KeyHolder, KeyInfo, NodeInfo, RecoveryWait},
+};
 use serde_json::{Value, json};
 
 use crate::{fail::Fail, output::printable};

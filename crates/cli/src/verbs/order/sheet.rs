@@ -5,7 +5,13 @@
 //! file. A refresh changes no node and no threshold, so its keys and summary suffice at a prompt.
 
 use quorate_core::identity::IdentityPublic;
-use quorate_policy::{cluster::ClusterFile, governance::KeyOperation, statement::{pair_setups::PairSetups, StatementHeader, KeyRef, Statement, reshare::CommitteeMember}};
+use quorate_policy::{
+    cluster::ClusterFile,
+    governance::KeyOperation,
+    statement::{
+        KeyRef, Statement, StatementHeader, pair_setups::PairSetups, reshare::CommitteeMember,
+    },
+};
 use serde_json::{Value, json};
 
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::document::address_book::record::Addition;
 use quorate_policy::document::address_book::entry::AddressListEntry;
+use quorate_policy::document::address_book::record::Addition;
 use sha2::{Digest as _, Sha256};
 
 /// The maximum number of entries that a signer is shown one by one.

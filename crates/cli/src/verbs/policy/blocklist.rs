@@ -14,7 +14,12 @@ mod xml;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::restrictions::Listed;
-use quorate_policy::{chain::Address, document::restriction::{BlockList, MAX_ADDRESSES}, id::RuleId, records::RestrictionStorage};
+use quorate_policy::{
+    chain::Address,
+    document::restriction::{BlockList, MAX_ADDRESSES},
+    id::RuleId,
+    records::RestrictionStorage,
+};
 use serde_json::json;
 
 use super::{
@@ -147,7 +152,11 @@ fn measure(args: &ImportArgs, addresses: &[Address]) -> String {
 /// Checks the signer's restriction quota first, so that a list is never partly imported.
 fn check_quota(own: &[Listed], texts: &[RestrictionDocument]) -> Result<(), Fail> {
     let new = texts.iter().map(|text| RestrictionStorage::of(&text.restriction, text.bytes.len()));
-    let taken = own.iter().map(|one| one.takes).chain(new).fold(RestrictionStorage::default(), RestrictionStorage::and);
+    let taken = own
+        .iter()
+        .map(|one| one.takes)
+        .chain(new)
+        .fold(RestrictionStorage::default(), RestrictionStorage::and);
     taken.check().map_err(|error| {
         Fail::new(Exit::Denied, format_args!("nothing was imported: {error}"))
             .hint("`quorate policy blocklist remove` drafts a policy that frees quota; each guardian has its own quota")

@@ -1,6 +1,12 @@
 //! The waiting changes and approvals that a new policy version cancels.
 
-use quorate_policy::{document::{Document, PolicyHash, address_list::{ListId, vetoes_additions}}, time::format_utc};
+use quorate_policy::{
+    document::{
+        Document, PolicyHash,
+        address_list::{ListId, vetoes_additions},
+    },
+    time::format_utc,
+};
 use quorate_proto::v1::WaitingItem;
 
 use crate::{

@@ -1,7 +1,13 @@
 //! `quorate policy lint --prices`: compares a policy's ceiling prices with those of a price file.
 
 use quorate_coordinator::statement::decimal;
-use quorate_policy::{amount::Amount, document::{Document, prices::BUDGET_DECIMALS}, rule_keys::price_ceilings, lint::{Advice, Level}, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    document::{Document, prices::BUDGET_DECIMALS},
+    lint::{Advice, Level},
+    rule_keys::price_ceilings,
+    time::format_utc,
+};
 
 use crate::{args::books::PriceArgs, bounded, fail::Fail, prices::PriceList};
 

@@ -23,7 +23,14 @@ pub(in crate::verbs) mod wallet;
 use std::path::Path;
 
 use quorate_client::Client;
-use quorate_policy::{document::{Document, PolicyHash, Wallet}, compare::compare, draft, id::WalletId, chain::implementation, lint::budgets::lint_budgets};
+use quorate_policy::{
+    chain::implementation,
+    compare::compare,
+    document::{Document, PolicyHash, Wallet},
+    draft,
+    id::WalletId,
+    lint::budgets::lint_budgets,
+};
 use serde_json::json;
 
 use self::editor::Editor;

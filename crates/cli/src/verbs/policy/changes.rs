@@ -1,7 +1,11 @@
 //! Formats a comparison of two policy documents for `policy edit` and `policy sign`.
 
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{document::Document, compare::{Comparison, Difference, Signers}, time::{Period, format_utc}};
+use quorate_policy::{
+    compare::{Comparison, Difference, Signers},
+    document::Document,
+    time::{Period, format_utc},
+};
 use serde_json::{Value, json};
 
 use crate::fail::Fail;

@@ -2,7 +2,25 @@
 
 use std::path::Path;
 
-use quorate_policy::{cluster::ClusterFile, document::{Document, PolicyHash}, governance::{GovernanceError, check_quota_holders}, compare::first_governors::governor_mismatches, lint::{budgets::lint_budgets, wallets::{lint_change_bounds, lint_change_branches}, defaults::lint_defaults, limits::lint_limit_chains, overlaps::lint_overlaps, semantics::lint_semantics, transfers::lint_transfers, Advice, Level, Nodes, credentials, lint, waits_on_solana}};
+use quorate_policy::{
+    cluster::ClusterFile,
+    compare::first_governors::governor_mismatches,
+    document::{Document, PolicyHash},
+    governance::{GovernanceError, check_quota_holders},
+    lint::{
+        Advice, Level, Nodes,
+        budgets::lint_budgets,
+        credentials,
+        defaults::lint_defaults,
+        limits::lint_limit_chains,
+        lint,
+        overlaps::lint_overlaps,
+        semantics::lint_semantics,
+        transfers::lint_transfers,
+        waits_on_solana,
+        wallets::{lint_change_bounds, lint_change_branches},
+    },
+};
 use serde_json::{Value, json};
 
 use super::{ceilings, document_errors, founders, networks, read};

@@ -3,7 +3,12 @@
 
 use std::{ffi::OsString, path::Path};
 
-use quorate_policy::{document::{Document, PolicyHash}, compare::compare, draft, time::format_utc};
+use quorate_policy::{
+    compare::compare,
+    document::{Document, PolicyHash},
+    draft,
+    time::format_utc,
+};
 use serde_json::json;
 
 use super::{active, changes, check, read, warnings};

@@ -3,7 +3,16 @@
 mod inputs;
 
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{document::{PolicyHash, restriction::in_force::with_restrictions}, evaluate::{Explanation, Facts, Fraction, Missing, Reason, explain, explanation::{Outflow, outflow_of}, transfers::is_ready}, intent::SignedIntent, ledger::Ledger};
+use quorate_policy::{
+    document::{PolicyHash, restriction::in_force::with_restrictions},
+    evaluate::{
+        Explanation, Facts, Fraction, Missing, Reason, explain,
+        explanation::{Outflow, outflow_of},
+        transfers::is_ready,
+    },
+    intent::SignedIntent,
+    ledger::Ledger,
+};
 use serde_json::{Value, json};
 
 use crate::{

@@ -1,6 +1,11 @@
 //! `quorate policy explain`: says who may pay what, and who approves beyond that.
 
-use quorate_policy::{compare::explanation::{ExplainedEntry, explain_policy}, lint::{budgets::lint_budgets, limits::lint_limit_chains, overlaps::lint_overlaps, Advice, lint}};
+use quorate_policy::{
+    compare::explanation::{ExplainedEntry, explain_policy},
+    lint::{
+        Advice, budgets::lint_budgets, limits::lint_limit_chains, lint, overlaps::lint_overlaps,
+    },
+};
 use serde_json::{Value, json};
 
 use super::{check, read_draft};

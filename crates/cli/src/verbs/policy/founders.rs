@@ -1,7 +1,14 @@
 //! The founders in a first policy. Every host has compared the founding file, so a founder has
 //! exactly the name, role and key that it lists, and needs no check code.
 
-use quorate_policy::{credential::CredentialKey, document::{Document, relayer::{is_top_up_machine, relayers}}, compare::{NewKey, cautions}};
+use quorate_policy::{
+    compare::{NewKey, cautions},
+    credential::CredentialKey,
+    document::{
+        Document,
+        relayer::{is_top_up_machine, relayers},
+    },
+};
 
 use crate::{
     context::Context,

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{document::{AddressEntry, Document}, text::skeleton::label_skeleton};
+use quorate_policy::{
+    document::{AddressEntry, Document},
+    text::skeleton::label_skeleton,
+};
 
 /// Returns one warning for each new label that can be mistaken for another on the same chain.
 pub(super) fn lookalikes(old: Option<&Document>, new: &Document) -> Vec<String> {

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_client::Client;
-use quorate_policy::{chain::Address, document::{Document, address_book::record::Addition}, records::addresses::{self, WarningKind}};
+use quorate_policy::{
+    chain::Address,
+    document::{Document, address_book::record::Addition},
+    records::addresses::{self, WarningKind},
+};
 use quorate_proto::v1::AdditionReview;
 
 use super::sign::FETCH_TIMEOUT;

@@ -2,7 +2,11 @@
 //! so the coordinator is asked for their public keys and for earlier versions.
 
 use quorate_client::PublicKey;
-use quorate_policy::{document::{Document, Wallet}, installed::{key_history::KeyHistory, networks::main_network_of}, lint::{wallets::lint_networks, Advice}};
+use quorate_policy::{
+    document::{Document, Wallet},
+    installed::{key_history::KeyHistory, networks::main_network_of},
+    lint::{Advice, wallets::lint_networks},
+};
 use quorate_proto::{keys::DerivationPath, v1::KeyInfo};
 
 use super::{check, sign::FETCH_TIMEOUT, wallet_keys::key_list};

@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::records::{GovernanceRecord, GovernanceAttestation};
+use quorate_policy::records::{GovernanceAttestation, GovernanceRecord};
 use quorate_proto::v1::Records;
 use serde_json::json;
 
@@ -24,7 +24,8 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
     let client = context.dial("operator", PAGE_TIMEOUT).await?;
     let records = client.records().await?;
     disk::write_new(&args.out, &records.encode_to_vec())?;
-    let attestations = records.testimonies.iter().filter_map(|it| GovernanceAttestation::decode(it).ok());
+    let attestations =
+        records.testimonies.iter().filter_map(|it| GovernanceAttestation::decode(it).ok());
     let (count, nodes) = (records.records.len(), attestations.filter(|it| !it.is_page()).count());
     let mut human = format!(
         "wrote {}: {count} records, attested by {nodes} nodes\nIt contains no secret; export again after every change of the policy or the address book.",

@@ -5,7 +5,16 @@
 use std::path::Path;
 
 use quorate_client::Client;
-use quorate_policy::{document::{Document, PolicyHash, restriction, address_book::record::RecordKind}, compare::{Difference, compare, describe}, governance::Change, id::{ClusterId, PolicyId}, records::{addresses::AddressRecord, RecordId}, installed::senders::check_senders_kept, statement::{StatementHeader, NamedUnfreeze, MAX_LIFTED, PolicyConsent, Statement}, time::{Period, format_utc}};
+use quorate_policy::{
+    compare::{Difference, compare, describe},
+    document::{Document, PolicyHash, address_book::record::RecordKind, restriction},
+    governance::Change,
+    id::{ClusterId, PolicyId},
+    installed::senders::check_senders_kept,
+    records::{RecordId, addresses::AddressRecord},
+    statement::{MAX_LIFTED, NamedUnfreeze, PolicyConsent, Statement, StatementHeader},
+    time::{Period, format_utc},
+};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 

@@ -5,7 +5,11 @@
 
 use std::time::Duration;
 
-use quorate_policy::{document::{Document, PolicyHash, address_book::record::RecordKind}, records::addresses::AddressRecord, time::format_utc};
+use quorate_policy::{
+    document::{Document, PolicyHash, address_book::record::RecordKind},
+    records::addresses::AddressRecord,
+    time::format_utc,
+};
 use serde_json::json;
 
 use super::{cancellations, read, restriction::RestrictionDocument, review::Review};

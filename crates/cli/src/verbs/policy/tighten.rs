@@ -3,7 +3,13 @@
 use std::collections::BTreeSet;
 
 use quorate_client::restrictions::Listed;
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, PolicyHash, units::Units}, draft, records::RecordId};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{Document, PolicyHash, units::Units},
+    draft,
+    records::RecordId,
+};
 use serde_json::{Value, json};
 
 use super::{

@@ -3,7 +3,14 @@
 use std::path::Path;
 
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{document::Document, trial::{cases::{Case, Cases, Failure}, Outcome, Payment, Trial, TrialVerdict}, time::Period};
+use quorate_policy::{
+    document::Document,
+    time::Period,
+    trial::{
+        Outcome, Payment, Trial, TrialVerdict,
+        cases::{Case, Cases, Failure},
+    },
+};
 use serde_json::{Value, json};
 
 use super::{document_errors, eval, read_draft};

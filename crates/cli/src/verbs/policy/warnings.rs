@@ -2,7 +2,14 @@
 //! people.
 
 use quorate_client::restrictions::Listed;
-use quorate_policy::{document::{Document, change_bound::max_change_index_of}, compare::{NewKey, cautions, first_governors::governor_mismatches}, id::{CredentialId, PrincipalId}, installed::senders::check_senders_kept, governance::check_tightening, records::RecordId};
+use quorate_policy::{
+    compare::{NewKey, cautions, first_governors::governor_mismatches},
+    document::{Document, change_bound::max_change_index_of},
+    governance::check_tightening,
+    id::{CredentialId, PrincipalId},
+    installed::senders::check_senders_kept,
+    records::RecordId,
+};
 use quorate_proto::v1::{ClusterInfo, Suspended};
 
 use super::{check, founders, networks, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};

@@ -2,7 +2,7 @@
 
 use quorate_client::{Status, list::Query};
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::time::{instant::parse_instant, Period, parse_utc};
+use quorate_policy::time::{Period, instant::parse_instant, parse_utc};
 use serde_json::json;
 
 use super::object;

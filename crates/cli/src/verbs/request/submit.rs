@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_client::{Client, Error, Prepared, RequestId, Status};
-use quorate_policy::{intent::SignedIntent, chain::families};
+use quorate_policy::{chain::families, intent::SignedIntent};
 
 use super::{active_policy, current, described, failed, parse_id, prepared, wait};
 use crate::{args::SubmitArgs, bounded, context::Context, disk, fail::Fail, output::Reply};

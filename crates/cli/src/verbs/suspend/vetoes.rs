@@ -3,7 +3,12 @@
 use std::path::Path;
 
 use quorate_client::Client;
-use quorate_policy::{document::Document, governance::{Change, classify}, records::GovernanceRecord, time::format_utc};
+use quorate_policy::{
+    document::Document,
+    governance::{Change, classify},
+    records::GovernanceRecord,
+    time::format_utc,
+};
 use quorate_proto::convert::waiting::WaitingChange;
 use serde_json::{Value, json};
 

@@ -7,7 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_client::Client;
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{chain::{Address, Asset, Chain}, document::{Document, address_book::entry::{AddressListEntry, Recipient}, address_list::ListId, restriction::in_force::with_restrictions}, wallet_selector::wallet_id, trial::{Outcome, Payment, Trial}, time::Period};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::{
+        Document,
+        address_book::entry::{AddressListEntry, Recipient},
+        address_list::ListId,
+        restriction::in_force::with_restrictions,
+    },
+    time::Period,
+    trial::{Outcome, Payment, Trial},
+    wallet_selector::wallet_id,
+};
 use quorate_proto::v1;
 
 use super::results::PayoutRow;

@@ -5,9 +5,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_client::{Client, Error, Fix, Prepared, Retry, TransferStatus, transfer::{CLOSING_UNVERIFIED, TransferQuery}};
+use quorate_client::{
+    Client, Error, Fix, Prepared, Retry, TransferStatus,
+    transfer::{CLOSING_UNVERIFIED, TransferQuery},
+};
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{chain::Address, document::Document, initiator::InitiatorKey, recipients::Payee};
+use quorate_policy::{
+    chain::Address, document::Document, initiator::InitiatorKey, recipients::Payee,
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},

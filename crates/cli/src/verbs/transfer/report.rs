@@ -1,7 +1,12 @@
 //! A transfer's status as text and JSON.
 
 use quorate_client::{Client, TransferState, TransferStatus, budgets::BudgetStatus};
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}, document::{Document, units::Units}, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{Document, units::Units},
+    time::format_utc,
+};
 use serde_json::{Value, json};
 
 use super::active_policy;

@@ -4,7 +4,13 @@ use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
 use quorate_audit::export::inert;
 use quorate_client::{Transfer, TransferState, TransferStatus};
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, units::Units}, trial::{Outcome, TrialVerdict}, time::format_utc};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{Document, units::Units},
+    time::format_utc,
+    trial::{Outcome, TrialVerdict},
+};
 use serde_json::{Value, json};
 
 use super::{exit_of, report};

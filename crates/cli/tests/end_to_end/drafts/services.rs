@@ -2,7 +2,15 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
-use quorate_policy::{chain::{Asset, Kind}, document::{Destinations, Document, Effect, Scope, children::children_of, relayer::{is_top_up_machine, relayer_of}}, id::WalletId};
+use quorate_policy::{
+    chain::{Asset, Kind},
+    document::{
+        Destinations, Document, Effect, Scope,
+        children::children_of,
+        relayer::{is_top_up_machine, relayer_of},
+    },
+    id::WalletId,
+};
 use quorate_relayer::Config;
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;

@@ -51,14 +51,13 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     }
 
     // An opaque wallet selects the form of its key's addresses.
-        let (head, wallet) = document.split_once("[[wallet]]").expect("a wallet");
-        let (key, _) = wallet.split_once("chain = ").expect("a chain");
-        let opaque = format!(
-            "{head}[[wallet]]{key}chain = \"opaque:ed25519\"\nkinds = [\"opaque_message\"]\n"
-        );
-        let by_key = ["key address hot", "key show hot"];
-        serve(&opaque, 2);
-        expect(by_key, 6, REFUSED);
-        serve(&opaque, 0);
-        expect(by_key, 0, ["\"confirmed\":false", "required nodes confirm the policy"]);
+    let (head, wallet) = document.split_once("[[wallet]]").expect("a wallet");
+    let (key, _) = wallet.split_once("chain = ").expect("a chain");
+    let opaque =
+        format!("{head}[[wallet]]{key}chain = \"opaque:ed25519\"\nkinds = [\"opaque_message\"]\n");
+    let by_key = ["key address hot", "key show hot"];
+    serve(&opaque, 2);
+    expect(by_key, 6, REFUSED);
+    serve(&opaque, 0);
+    expect(by_key, 0, ["\"confirmed\":false", "required nodes confirm the policy"]);
 }

@@ -3,7 +3,14 @@
 use prost::{Message as _, bytes::Bytes};
 use quorate_core::identity::IdentityKey;
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{link::backups::backup_digest, v1::{FitnessEvidence, NodeStatement, BackupReport, ShareBackup}, verdict::{Assessment, Verdict::{self, Fit, NotFit, Unknown}}};
+use quorate_proto::{
+    link::backups::backup_digest,
+    v1::{BackupReport, FitnessEvidence, NodeStatement, ShareBackup},
+    verdict::{
+        Assessment,
+        Verdict::{self, Fit, NotFit, Unknown},
+    },
+};
 
 use crate::end_to_end::world::stopped_cluster;
 

@@ -6,8 +6,25 @@ use std::{process::Command, sync::Arc};
 use cli::{local::LocalCluster, people, sample};
 use quorate_client::connect::Options;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
-use quorate_policy::{document::PolicyHash, context::SummaryVersion, reading::NodeSummary, statement::{PolicyConsent, Statement}};
-use quorate_proto::{channel::{config::Files, dial::{Target, connect}, identity::SpkiPin}, metadata::summary_version, v1::{self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient, node_reader_client::NodeReaderClient}, versions::{GREETING, Versions}};
+use quorate_policy::{
+    context::SummaryVersion,
+    document::PolicyHash,
+    reading::NodeSummary,
+    statement::{PolicyConsent, Statement},
+};
+use quorate_proto::{
+    channel::{
+        config::Files,
+        dial::{Target, connect},
+        identity::SpkiPin,
+    },
+    metadata::summary_version,
+    v1::{
+        self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient,
+        node_reader_client::NodeReaderClient,
+    },
+    versions::{GREETING, Versions},
+};
 use quorate_signer_node::{
     Config, Engine, clock,
     seal::{Kind, Label, Owner, Secret},
@@ -154,7 +171,12 @@ fn identity(cluster: &LocalCluster, config: &Config) -> IdentityKey {
 }
 
 async fn link(engine: Engine, channel: Channel) {
-    let frame = |body| v1::NodeFrame { version: GREETING, call_id: 0, body: Some(body) };
+    let frame = |body| v1::NodeFrame {
+        version: GREETING,
+        call_id: 0,
+        body: Some(body),
+        ..Default::default()
+    };
     let (frames, outgoing) = mpsc::channel(8);
     let hello = Body::Hello(v1::Hello {
         cluster_id: engine.cluster().cluster_id.to_string(),

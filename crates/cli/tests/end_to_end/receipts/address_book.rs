@@ -11,7 +11,16 @@ use cli::{
     transactions::{Withdrawal, ethereum},
 };
 use quorate_client::Order;
-use quorate_policy::{chain::{Address, BitcoinAddress, BitcoinScript, Network, token_accounts}, document::{Document, PolicyHash}, records::RecordId, solana::{self, build::{self, Instruction, TokenTransfer}}, statement::{PolicyConsent, SignedStatement, Statement}};
+use quorate_policy::{
+    chain::{Address, BitcoinAddress, BitcoinScript, Network, token_accounts},
+    document::{Document, PolicyHash},
+    records::RecordId,
+    solana::{
+        self,
+        build::{self, Instruction, TokenTransfer},
+    },
+    statement::{PolicyConsent, SignedStatement, Statement},
+};
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::wait::Deadline;
 use serde_json::{Value, json};

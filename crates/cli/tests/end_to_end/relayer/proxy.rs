@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use quorate_service::outbound::{large::{caller_with_limit, post_below}, Caller, Target};
+use quorate_service::outbound::{
+    Caller, Target,
+    large::{caller_with_limit, post_below},
+};
 use quorate_testkit::http::{HttpStub, response};
 use serde_json::{Value, json};
 

@@ -53,8 +53,7 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
     // in common.
     if old.quota_holders() != new.quota_holders() && classify(old, new).change == Change::Tighten {
         let reason = "it changes the quota holders in `[ledger] nodes`".to_owned();
-        let remedy =
-            "upgrade every host and set schema = 3, or submit it together with a loosening";
+        let remedy = "set schema = 3, or submit it together with a loosening";
         return Err(UnsafeTightening { reason, remedy: remedy.to_owned() });
     }
 

@@ -181,7 +181,7 @@ impl Plan {
         let members = read_committee("member", reader)?;
         let new_threshold = number("new_threshold", reader.value("new_threshold")?)?;
         let pair_setups = PairSetups::parse(reader.value("pair_setups")?)
-.ok_or(StatementError::BadValue { key: "pair_setups" })?;
+            .ok_or(StatementError::BadValue { key: "pair_setups" })?;
 
         let plan = Self {
             request,

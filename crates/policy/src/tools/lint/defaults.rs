@@ -18,10 +18,7 @@ pub fn lint_defaults(document: &Document) -> Vec<Advice> {
     if document.schema() < 3 {
         note(
             "the schema is lower than 3, so some changes that allow more count as tightenings",
-            &[
-                "nodes refuse them on submission, but `node accept` does not",
-                "once every host is upgraded, set schema = 3",
-            ],
+            &["nodes refuse them on submission, but `node accept` does not", "set schema = 3"],
         );
     }
 

@@ -33,7 +33,7 @@ pub fn lint_change_bounds(document: &Document) -> Vec<Advice> {
     };
     let details = [
         "an initiator can move its coins, outside all limits, to change addresses that the watcher and recovery do not cover",
-        "upgrade every program that parses the policy, then set max_change_index above the highest change index in use",
+        "set max_change_index above the highest change index in use",
     ];
     let warning = |wallet: &Wallet| {
         let message = format!("wallet {} has no max_change_index", wallet.id);

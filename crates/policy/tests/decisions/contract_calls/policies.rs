@@ -2,7 +2,7 @@
 
 use quorate_policy::compare::compare;
 use quorate_policy::document::Document;
-use quorate_policy::governance::{check_tightening, Change, classify};
+use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_policy::lint::{Lint, lint};
 use quorate_testkit::edit::EditText as _;
 

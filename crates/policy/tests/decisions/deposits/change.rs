@@ -4,7 +4,7 @@ use quorate_policy::address;
 use quorate_policy::chain::Chain;
 use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
-use quorate_policy::governance::{check_tightening, Change, classify};
+use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::lint::wallets::lint_change_bounds;
 use quorate_policy::reading::summary::{Summaries, Summary};

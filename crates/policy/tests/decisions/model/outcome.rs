@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_policy::document::Document;
 use quorate_policy::evaluate::transfers::is_ready;
 use quorate_policy::evaluate::{Code, Needs, Verdict};
-use quorate_policy::governance::{check_tightening, Change, classify};
+use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_policy::limit_counter::LimitDemand;
 use serde::Deserialize;
 

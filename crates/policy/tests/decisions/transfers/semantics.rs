@@ -2,7 +2,7 @@
 
 use quorate_policy::evaluate::explanation::explain_with;
 use quorate_policy::evaluate::{Explanation, explain};
-use quorate_policy::governance::{check_tightening, Change, classify};
+use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_policy::lint::Advice;
 use quorate_policy::lint::semantics::lint_semantics;
 use quorate_policy::payload::round_id;

@@ -5,7 +5,11 @@
 
 use std::sync::Arc;
 
-use quorate_client::{Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus, delays::Delays, transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote}};
+use quorate_client::{
+    Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
+    delays::Delays,
+    transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote},
+};
 use quorate_policy::{
     amount::Amount,
     chain::Asset,

@@ -6,7 +6,11 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::{Client, Error, Fix, Order, Released, RequestId, State, Status, admin::Wallet, pay_once::{self, KeyConflict}};
+use quorate_client::{
+    Client, Error, Fix, Order, Released, RequestId, State, Status,
+    admin::Wallet,
+    pay_once::{self, KeyConflict},
+};
 use quorate_policy::{
     digest::{Tag, hash},
     initiator::InitiatorKey,

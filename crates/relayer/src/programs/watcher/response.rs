@@ -3,7 +3,10 @@
 
 use std::path::PathBuf;
 
-use quorate_client::{Error, Fix, Retry, stops::{deliver_freeze, unfrozen_nodes}};
+use quorate_client::{
+    Error, Fix, Retry,
+    stops::{deliver_freeze, unfrozen_nodes},
+};
 use quorate_policy::{
     chain::Chain,
     statement::{Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement, StatementHeader},

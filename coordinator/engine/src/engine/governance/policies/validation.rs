@@ -4,7 +4,15 @@
 use std::sync::Arc;
 
 use quorate_core::id::KeyId;
-use quorate_policy::{document::{Document, PolicyHash}, governance::{Change, Installed, check_quota_holders, classify, check_tightening}, installed::networks::{NetworkConflict, check_networks}, optional_families::OptionalFamilies, records::{self, GovernanceRecord, Moment}, time::format_utc, transaction::WalletKeys as _};
+use quorate_policy::{
+    document::{Document, PolicyHash},
+    governance::{Change, Installed, check_quota_holders, check_tightening, classify},
+    installed::networks::{NetworkConflict, check_networks},
+    optional_families::OptionalFamilies,
+    records::{self, GovernanceRecord, Moment},
+    time::format_utc,
+    transaction::WalletKeys as _,
+};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},

@@ -4,7 +4,17 @@
 use std::{fmt::Display, sync::Arc};
 
 use quorate_coordinator_store::store::proposals::Proposal;
-use quorate_policy::{document::{Document, PolicyHash, address_book::record::RecordKind, restriction::Restriction}, governance::{Change, GovernanceError, Installed, SignedDocument, check_quota_holders, classify, check_tightening, install}, installed::senders::check_sender_history, records::{Moment, RecordId, RecordSet, addresses::AddressRecord}, statement::{SignedStatement, Statement}, time::format_utc};
+use quorate_policy::{
+    document::{Document, PolicyHash, address_book::record::RecordKind, restriction::Restriction},
+    governance::{
+        Change, GovernanceError, Installed, SignedDocument, check_quota_holders, check_tightening,
+        classify, install,
+    },
+    installed::senders::check_sender_history,
+    records::{Moment, RecordId, RecordSet, addresses::AddressRecord},
+    statement::{SignedStatement, Statement},
+    time::format_utc,
+};
 use quorate_proto::v1::{Failure, FailureCode};
 use tokio::sync::Semaphore;
 

@@ -5,11 +5,11 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_coordinator_store::{failure::from_store, log};
-use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_core::{
     id::{KeyId, NodeId},
     reshare::Request,
 };
+use quorate_policy::statement::pair_setups::PairSetups;
 use quorate_policy::{
     governance::SCHEDULED_ATTEMPTS,
     statement::{Plan, reshare::ReshareKey},

@@ -11,7 +11,7 @@ use bitcoin::{
     secp256k1::SecretKey,
 };
 use quorate_core::{hd::DerivationPath, id::Purpose};
-use quorate_policy::{chain::Network, bitcoin::descriptor::checksum as descriptor_checksum};
+use quorate_policy::{bitcoin::descriptor::checksum as descriptor_checksum, chain::Network};
 use zeroize::Zeroizing;
 
 use super::{directory::SecretDirectory, key::RecoveredKey, location::WalletLocation};

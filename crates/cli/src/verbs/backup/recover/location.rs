@@ -6,7 +6,15 @@
 use std::{collections::BTreeSet, fmt};
 
 use quorate_core::{hd::DerivationPath, id::NodeId, keys::PublicKeyPackage};
-use quorate_policy::{chain::{Chain, implementation}, document::{Document, change_bound::{CHANGE_BOUNDS, max_change_index_of}, children::children_of}, child_range::ChildRange};
+use quorate_policy::{
+    chain::{Chain, implementation},
+    child_range::ChildRange,
+    document::{
+        Document,
+        change_bound::{CHANGE_BOUNDS, max_change_index_of},
+        children::children_of,
+    },
+};
 
 use super::{policies, wallet::MAX_DEPOSITS};
 use crate::{

@@ -11,7 +11,10 @@ use std::{
 };
 
 use quorate_core::{id::NodeId, identity::IdentityPublic};
-use quorate_policy::{document::Document, records::{GovernanceRecord, GovernanceAttestation}};
+use quorate_policy::{
+    document::Document,
+    records::{GovernanceAttestation, GovernanceRecord},
+};
 use quorate_proto::disk::folder_of;
 
 use super::backups::{self, RECORDS};
@@ -38,7 +41,8 @@ pub(super) fn read(
     for path in list(paths)? {
         let skip = |fail: &Fail| output.must_see(&format!("skipped {}", fail.message));
         let Ok(file) = records::read(&path).inspect_err(skip) else { continue };
-        for attestation in file.testimonies.iter().flat_map(|it| GovernanceAttestation::decode(it)) {
+        for attestation in file.testimonies.iter().flat_map(|it| GovernanceAttestation::decode(it))
+        {
             let Some(node) = attester(&attestation) else { continue };
             for id in attestation.entries.into_keys() {
                 attested.entry(id).or_default().insert(node);

@@ -6,7 +6,10 @@
 
 use std::path::Path;
 
-use quorate_policy::document::{Document, PolicyHash, relayer::{observer_key, relayers}};
+use quorate_policy::document::{
+    Document, PolicyHash,
+    relayer::{observer_key, relayers},
+};
 use quorate_proto::channel::{identity::Role, pki::Validity};
 use serde_json::{Value, json};
 

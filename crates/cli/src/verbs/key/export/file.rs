@@ -90,7 +90,9 @@ impl EncryptedExport {
 pub(super) fn exportation(matter: KeyOperation) -> Result<KeyExport, Fail> {
     match matter {
         KeyOperation::Export(matter) => Ok(matter),
-        KeyOperation::Reshare(_) | KeyOperation::Retire(_) => Err(Fail::invalid("the order is not an export")),
+        KeyOperation::Reshare(_) | KeyOperation::Retire(_) => {
+            Err(Fail::invalid("the order is not an export"))
+        }
     }
 }
 

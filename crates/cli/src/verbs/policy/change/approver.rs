@@ -2,7 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{document::{Document, Voter}, id::{CredentialId, GroupId}, rule_keys::{RuleKeys, rule_keys}, statement::MACHINE_CREDENTIAL};
+use quorate_policy::{
+    document::{Document, Voter},
+    id::{CredentialId, GroupId},
+    rule_keys::{RuleKeys, rule_keys},
+    statement::MACHINE_CREDENTIAL,
+};
 
 use super::{
     Draft,

@@ -1,6 +1,10 @@
 //! `quorate wallet asset add`: lets a wallet pay a token as it pays its coin.
 
-use quorate_policy::{chain::{Asset, Kind, all_kinds, kind_class, token_at}, document::{Destinations, Document, Effect, Rule, Wallet, units::Units}, rule_keys::rule_keys, time::Period};
+use quorate_policy::{
+    chain::{Asset, Kind, all_kinds, kind_class, token_at},
+    document::{Destinations, Document, Effect, Rule, Wallet, units::Units},
+    time::Period,
+};
 
 use super::{
     Draft,

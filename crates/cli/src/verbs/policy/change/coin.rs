@@ -1,6 +1,12 @@
 //! Names the coin of an EVM chain, for which the policy knows no symbol by itself.
 
-use quorate_policy::{chain::{Asset, Chain, implementation}, document::{Document, units::{Units, written::WrittenAmount}}};
+use quorate_policy::{
+    chain::{Asset, Chain, implementation},
+    document::{
+        Document,
+        units::{Units, written::WrittenAmount},
+    },
+};
 
 use super::{
     Draft,

@@ -5,7 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_policy::{chain::{Asset, Kind, implementation}, document::{Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet, children::children_of, relayer::is_top_up_machine}, id::MachineId};
+use quorate_policy::{
+    chain::{Asset, Kind, implementation},
+    document::{
+        Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet, children::children_of,
+        relayer::is_top_up_machine,
+    },
+    id::MachineId,
+};
 
 use super::listed;
 use crate::fail::{Exit, Fail};
@@ -97,11 +104,7 @@ pub(super) fn is_sweeper_or_gas(document: &Document, machine: &MachineId) -> boo
 
 /// Returns whether `wide` provably matches every transfer of the asset from the wallet that
 /// `narrow` matches, so that its limits apply to them.
-pub(super) fn covers(
-    (wide, narrow): (&Rule, &Rule),
-    wallet: &Wallet,
-    asset: Asset,
-) -> bool {
+pub(super) fn covers((wide, narrow): (&Rule, &Rule), wallet: &Wallet, asset: Asset) -> bool {
     let (outer, inner) = (&wide.matches, &narrow.matches);
     let initiators = outer.initiators.as_ref().is_none_or(|all| {
         inner.initiators.as_ref().is_some_and(|initiators| initiators.is_subset(all))
@@ -162,7 +165,7 @@ pub(super) fn check_not_widened(
             let old = before.wallets().get(&payer.id).map(|old| granted(before, old_rule, old));
             let is_limited = |asset: Option<Asset>| {
                 let both = limited.zip(asset).filter(|_| payer.id == wallet.id);
-                both.is_some_and(|(limited, asset)| covers(after, (limited, rule), payer, asset))
+                both.is_some_and(|(limited, asset)| covers((limited, rule), payer, asset))
             };
             let old = old.unwrap_or_default();
             let mut new = granted(after, rule, payer).into_iter();

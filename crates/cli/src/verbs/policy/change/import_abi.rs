@@ -13,7 +13,10 @@ mod rule;
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_policy::{chain::{Address, Chain, Kind, family_of_address}, document::{Document, Wallet}};
+use quorate_policy::{
+    chain::{Address, Chain, Kind, family_of_address},
+    document::{Document, Wallet},
+};
 use serde_json::{Value, json};
 
 use self::{

@@ -2,7 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, Limit, Rule, Scope, Wallet, units::Units}, time::Period};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{Document, Limit, Rule, Scope, Wallet, units::Units},
+    time::Period,
+};
 
 use super::{
     Draft, coin,

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use quorate_client::Client;
 use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::{states::{KeyStatus, Stateful as _}, v1::{ClusterInfo, KeyHolder, KeyInfo}};
+use quorate_proto::{
+    states::{KeyStatus, Stateful as _},
+    v1::{ClusterInfo, KeyHolder, KeyInfo},
+};
 
 use super::{Draft, editor::array, spending};
 use crate::{

@@ -2,7 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{document::{Document, Requirement, Voter}, id::{GroupId, PrincipalId}, rule_keys::rule_keys, statement::MACHINE_CREDENTIAL};
+use quorate_policy::{
+    document::{Document, Requirement, Voter},
+    id::{GroupId, PrincipalId},
+    rule_keys::rule_keys,
+    statement::MACHINE_CREDENTIAL,
+};
 
 use super::listed;
 use crate::fail::{Exit, Fail};

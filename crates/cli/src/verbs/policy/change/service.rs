@@ -7,7 +7,17 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{amount::Amount, chain::{Asset, Kind, implementation}, document::{Document, Effect, Limit, Rule, Scope, Wallet, units::Units, children::children_of, relayer::{is_top_up_machine, relayer_of, relayers}}, id::{MachineId, WalletId}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Kind, implementation},
+    document::{
+        Document, Effect, Limit, Rule, Scope, Wallet,
+        children::children_of,
+        relayer::{is_top_up_machine, relayer_of, relayers},
+        units::Units,
+    },
+    id::{MachineId, WalletId},
+};
 use quorate_proto::keys::DerivationPath;
 
 use super::{

@@ -3,7 +3,17 @@
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, Limit, Requirement, Rule, Scope, units::{Units, written::WrittenAmount}}, id::{GroupId, WalletId}, rule_keys::rule_keys, time::Period};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{
+        Document, Limit, Requirement, Rule, Scope,
+        units::{Units, written::WrittenAmount},
+    },
+    id::{GroupId, WalletId},
+    rule_keys::rule_keys,
+    time::Period,
+};
 
 use super::{
     Draft,

@@ -1,7 +1,12 @@
 //! Says how to list the recipient of a transfer that no rule allows.
 
 use quorate_client::TransferStatus;
-use quorate_policy::{chain::{Address, Asset}, document::{Destinations, Document}, id::WalletId, wallet_selector::wallet_id};
+use quorate_policy::{
+    chain::{Address, Asset},
+    document::{Destinations, Document},
+    id::WalletId,
+    wallet_selector::wallet_id,
+};
 
 use super::grants;
 

@@ -3,7 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_client::{PublicKey, keys};
-use quorate_policy::{chain::{Asset, Chain, Kind, implementation}, document::{Document, Scope, units::Units, address_list::ListId, relayer::is_top_up_machine}, rule_keys::rule_keys};
+use quorate_policy::{
+    chain::{Asset, Chain, Kind, implementation},
+    document::{Document, Scope, address_list::ListId, relayer::is_top_up_machine, units::Units},
+    rule_keys::rule_keys,
+};
 use quorate_proto::states::{KeyStatus, Stateful as _};
 use serde_json::Value;
 

@@ -3,7 +3,12 @@
 use std::path::Path;
 
 use quorate_client::{Client, PublicKey};
-use quorate_policy::{document::{Document, restriction::Restriction}, intent::Intent, deposit::resolve_sender, transaction::{Scheme, WalletKeys}};
+use quorate_policy::{
+    deposit::resolve_sender,
+    document::{Document, restriction::Restriction},
+    intent::Intent,
+    transaction::{Scheme, WalletKeys},
+};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::{

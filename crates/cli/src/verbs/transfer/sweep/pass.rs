@@ -10,7 +10,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_client::{Client, transfer::{funded::{FundedAddress, funded_addresses}, sweeps::MAX_CONSOLIDATED_COINS}};
+use quorate_client::{
+    Client,
+    transfer::{
+        funded::{FundedAddress, funded_addresses},
+        sweeps::MAX_CONSOLIDATED_COINS,
+    },
+};
 use quorate_policy::{
     chain::{Asset, Chain},
     document::Document,

@@ -6,7 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_client::{Client, TransferStatus, transfer::{sweeps::consolidation_threshold, TransferQuery}};
+use quorate_client::{
+    Client, TransferStatus,
+    transfer::{TransferQuery, sweeps::consolidation_threshold},
+};
 use quorate_policy::{chain::Asset, wallet_selector::WalletSelector};
 
 use super::keys::is_open;

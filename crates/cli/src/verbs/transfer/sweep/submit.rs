@@ -13,7 +13,14 @@ use std::{
     time::Duration,
 };
 
-use quorate_client::{Transfer, transfer::{funded::FundedAddress, quotes::{Quote, new_quote}, sweeps::{consolidation_key, written_amount}}};
+use quorate_client::{
+    Transfer,
+    transfer::{
+        funded::FundedAddress,
+        quotes::{Quote, new_quote},
+        sweeps::{consolidation_key, written_amount},
+    },
+};
 use quorate_node_cli::clock::now_ms;
 use quorate_policy::{amount::Amount, chain::Asset};
 use tokio::task::JoinSet;

@@ -5,7 +5,16 @@
 
 use std::fmt::Display;
 
-use quorate_policy::{amount::Amount, chain::Asset, document::{Document, Wallet, units::{Units, written::WrittenAmount, format::network_unit}, children::children_of, relayer::relayer_of}};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    document::{
+        Document, Wallet,
+        children::children_of,
+        relayer::relayer_of,
+        units::{Units, format::network_unit, written::WrittenAmount},
+    },
+};
 
 use crate::fail::{Exit, Fail};
 

@@ -4,7 +4,7 @@
 //! it.
 
 use quorate_policy::chain::Asset;
-use quorate_proto::v1::{self, Quote};
+use quorate_proto::v1;
 
 use super::{LOG_TARGET, Worker};
 use crate::chains::{driver::Quote, rpc::RpcError};
@@ -41,7 +41,7 @@ impl Worker {
     }
 
     fn send_quote(&self, asset: Asset, quote: &Quote) {
-        self.relayer.reports.add_quote(Quote {
+        self.relayer.reports.add_quote(v1::Quote {
             wallet: self.name.clone(),
             asset: asset.to_string(),
             balance: quote.balance.to_string(),

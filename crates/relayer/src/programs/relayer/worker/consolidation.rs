@@ -6,7 +6,13 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use quorate_client::{Client, Error, transfer::{funded::{FundedAddress, funded_addresses}, sweeps::MAX_CONSOLIDATED_COINS}};
+use quorate_client::{
+    Client, Error,
+    transfer::{
+        funded::{FundedAddress, funded_addresses},
+        sweeps::MAX_CONSOLIDATED_COINS,
+    },
+};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},

@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use quorate_policy::chain::{Address, Chain, SpellingError, Selector};
+use quorate_policy::chain::{Address, Chain, Selector, SpellingError};
 use serde_json::Value;
 
 use self::fields::FieldReader;

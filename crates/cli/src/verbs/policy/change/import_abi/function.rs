@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::{chain::Address, calls::signature::Signature};
+use quorate_policy::{calls::signature::Signature, chain::Address};
 
 /// The functions in a file.
 #[derive(Debug, Default)]

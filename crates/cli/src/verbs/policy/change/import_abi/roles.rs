@@ -1,6 +1,6 @@
 //! Guesses which arguments of a function are the recipient, the token and the amount.
 
-use quorate_policy::{chain::Address, calls::signature::Leaf};
+use quorate_policy::{calls::signature::Leaf, chain::Address};
 
 use super::super::listed;
 use super::function::{Function, Meaning, Unit};

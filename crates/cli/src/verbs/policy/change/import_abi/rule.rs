@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::{chain::{Asset, Kind, all_kinds, kind_class, token_at}, calls::signature::Signature};
+use quorate_policy::{
+    calls::signature::Signature,
+    chain::{Asset, Kind, all_kinds, kind_class, token_at},
+};
 
 use super::super::{
     editor::{NewTable, array, string, strings},
