@@ -1,7 +1,7 @@
 //! Trusted time for a service.
 //!
 //! The host's administrator can set the wall clock, but not the boot clock. A [`Clock`] checks
-//! both against the last stored checkpoint ([`Mark`]) and derives three times:
+//! both against the last stored checkpoint ([`ClockCheckpoint`]) and derives three times:
 //!
 //! | time | behaviour | used for |
 //! |---|---|---|

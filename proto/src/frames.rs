@@ -16,6 +16,9 @@ use crate::v1::{
     node_frame, node_query, node_reply, transfer_call,
 };
 
+/// The size limit of a [`Closing`], in bytes. It fits 255 sets of 32 quota holders.
+const MAX_CLOSING: usize = 256 << 10;
+
 /// The content of a coordinator's frame.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "nearly every call is of the larger variant")]
@@ -98,6 +101,31 @@ impl NodeFrame {
                 Self { body, cause: Some(cause.into()), ..frame }
             }
         }
+    }
+
+    /// Checks that the frame has exactly one answer, within the limits of its kind.
+    ///
+    /// # Errors
+    /// [`FrameError`].
+    pub fn check(&self) -> Result<(), FrameError> {
+        if let Some(cause) = &self.cause {
+            limits::check("cause", cause.encoded_len(), limits::SMALL)?;
+        }
+        if let Some(families) = &self.chain_families {
+            limits::check("chain families", families.encoded_len(), limits::SMALL)?;
+        }
+
+        if let Some(reply) = &self.reply {
+            let others = self.body.iter().len().saturating_add(self.closing.iter().len());
+            limits::count("answers beside a reply", others, 0)?;
+            return limits::check("reply", reply.encoded_len(), limits::ANSWER);
+        }
+
+        let Some(closing) = &self.closing else {
+            return limits::node_body(self.body.as_ref());
+        };
+        limits::count("bodies beside a closing", self.body.iter().len(), 0)?;
+        limits::check("closing", closing.encoded_len(), MAX_CLOSING)
     }
 
     /// Builds a node's first frame, which also reports the optional chain families of its build.

@@ -16,7 +16,7 @@ use quorate_core::identity::IdentityPublic;
 use quorate_core::keys::PublicKeyPackage;
 use sha2::{Digest, Sha256};
 
-/// Length of an encoded [`Receipt`] in bytes.
+/// Length of an encoded [`FirstSeenAcknowledgement`] in bytes.
 pub const RECEIPT_BYTES: usize = 1 + 32 + 32 + 8 + 64;
 
 /// Returns the digest that a node signs to answer a `Challenge`. It covers the cluster, the node,

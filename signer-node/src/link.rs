@@ -336,7 +336,7 @@ impl CoordinatorLink {
                 frame = unsolicited.recv() => {
                     // Another connection took over.
                     let Some(frame) = frame else { return Ok(()) };
-                    outgoing.send(frame.into()).await.map_err(|_| DisconnectReason::Closed)?;
+                    outgoing.send(frame).await.map_err(|_| DisconnectReason::Closed)?;
                 }
                 _ = heartbeat.tick() => {
                     let status = engine.status();

@@ -3,7 +3,7 @@
 //! A *checkpoint* is a log's signed size and Merkle root. A *witness* is another party that cosigns
 //! it to confirm that the log has only grown.
 //!
-//! A [`Log`] stores each [`Entry`] in [tlog-tiles](https://c2sp.org/tlog-tiles). A [`Witness`]
+//! A [`Log`] stores each [`AuditEntry`] in [tlog-tiles](https://c2sp.org/tlog-tiles). A [`Witness`]
 //! cosigns the [`Checkpoint`]s of other logs as long as they are append-only. A [`Reader`] searches
 //! a log's folder and builds [`Proof`]s, which anyone can verify with the nodes' identity keys
 //! ([`Trust`]).

@@ -62,9 +62,9 @@ pub(crate) async fn run(command: &DrillCommand, output: Output) -> Result<Reply,
 
     drill.begin().await?;
     let end = match args.loss {
-        Loss::NodeLoss => drill.node_loss().await,
-        Loss::TotalLoss => drill.total_loss().await,
-        Loss::CoordinatorLoss => drill.coordinator_loss().await,
+        Loss::Node => drill.node_loss().await,
+        Loss::Total => drill.total_loss().await,
+        Loss::Coordinator => drill.coordinator_loss().await,
     };
     Ok(drill.finish(args.loss, &end))
 }
@@ -253,9 +253,9 @@ impl Drill {
 
     fn finish(self, loss: Loss, end: &Result<(), Fail>) -> Reply {
         let word = match loss {
-            Loss::NodeLoss => "node-loss",
-            Loss::TotalLoss => "total-loss",
-            Loss::CoordinatorLoss => "coordinator-loss",
+            Loss::Node => "node-loss",
+            Loss::Total => "total-loss",
+            Loss::Coordinator => "coordinator-loss",
         };
         // Recovery time excludes the setup and the first signature.
         let recovery: Duration = self.steps.iter().skip(2).map(|(_, took)| *took).sum();

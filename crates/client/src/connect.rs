@@ -190,18 +190,21 @@ impl Client {
 
     /// Returns the gRPC client of the transfers service, on the client's failover channel.
     #[doc(hidden)]
+    #[must_use]
     pub fn transfers_api(&self) -> TransfersClient<Channel> {
         TransfersClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     /// Returns the gRPC client of the allowances service, on the client's failover channel.
     #[doc(hidden)]
+    #[must_use]
     pub fn allowances_api(&self) -> AllowancesClient<Channel> {
         AllowancesClient::new(self.channel.clone())
     }
 
     /// Returns the gRPC client of the books service, on the client's failover channel.
     #[doc(hidden)]
+    #[must_use]
     pub fn books_api(&self) -> BooksClient<Channel> {
         BooksClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
@@ -212,12 +215,14 @@ impl Client {
 
     /// Returns the gRPC client of the quotes service, on the client's failover channel.
     #[doc(hidden)]
+    #[must_use]
     pub fn quotes_api(&self) -> QuotesClient<Channel> {
         QuotesClient::new(self.channel.clone())
     }
 
     /// Returns the gRPC client of the renewals service, on the client's failover channel.
     #[doc(hidden)]
+    #[must_use]
     pub fn renewals_api(&self) -> RenewalsClient<Channel> {
         RenewalsClient::new(self.channel.clone())
     }

@@ -2,11 +2,7 @@
 
 use quorate_proto::v1;
 
-use crate::{
-    connect::Client,
-    error::Error,
-    status::Status,
-};
+use crate::{connect::Client, error::Error, status::Status};
 
 /// A filter for listing requests. The default matches all requests, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -83,12 +83,14 @@ impl Review {
 
     /// The transaction, as decoded locally.
     #[doc(hidden)]
+    #[must_use]
     pub const fn transaction(&self) -> &Transaction {
         &self.summaries.v2.transaction
     }
 
     /// The latest time at which the request's delay can end, in Unix milliseconds.
     #[doc(hidden)]
+    #[must_use]
     pub fn delay_end_ms(&self) -> u64 {
         // A delay from approval has no known end until the last approval has arrived.
         if self.has_approval_delay {

@@ -14,6 +14,7 @@ pub mod calls;
 pub mod conflict;
 pub mod context;
 pub mod evm;
+#[cfg_attr(not(feature = "tron"), expect(dead_code, reason = "only the families use some helpers"))]
 pub mod extension;
 pub mod family;
 pub mod hooks;

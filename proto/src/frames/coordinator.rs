@@ -1,19 +1,14 @@
 //! The coordinator's side of the node link: builds calls and reads answers.
 
-use prost::Message as _;
 use quorate_policy::optional_families::OptionalFamilies;
 
 use super::{Answer, Call};
 use crate::cause::Cause;
-use crate::limits::{self, FrameError};
 use crate::non_signing::NonSigningSubject;
 use crate::v1::{
     self, CoordinatorFrame, NodeFrame, NodeQuery, TransferCall, coordinator_frame, node_frame,
     transfer_call,
 };
-
-/// The size limit of a [`Closing`](v1::Closing), in bytes. It fits 255 sets of 32 quota holders.
-const MAX_CLOSING: usize = 256 << 10;
 
 impl Call {
     /// Builds the call for a non-signing commitment.
@@ -59,31 +54,6 @@ impl NodeFrame {
     pub fn families(&self) -> OptionalFamilies {
         let prefixes = self.chain_families.iter().flat_map(|families| &families.prefixes);
         prefixes.map(String::as_str).collect()
-    }
-
-    /// Checks that the frame has exactly one answer, within the limits of its kind.
-    ///
-    /// # Errors
-    /// [`FrameError`].
-    pub fn check(&self) -> Result<(), FrameError> {
-        if let Some(cause) = &self.cause {
-            limits::check("cause", cause.encoded_len(), limits::SMALL)?;
-        }
-        if let Some(families) = &self.chain_families {
-            limits::check("chain families", families.encoded_len(), limits::SMALL)?;
-        }
-
-        if let Some(reply) = &self.reply {
-            let others = self.body.iter().len().saturating_add(self.closing.iter().len());
-            limits::count("answers beside a reply", others, 0)?;
-            return limits::check("reply", reply.encoded_len(), limits::ANSWER);
-        }
-
-        let Some(closing) = &self.closing else {
-            return limits::node_body(self.body.as_ref());
-        };
-        limits::count("bodies beside a closing", self.body.iter().len(), 0)?;
-        limits::check("closing", closing.encoded_len(), MAX_CLOSING)
     }
 
     /// Returns the answer, unless this build does not know its kind.

@@ -16,11 +16,14 @@ pub(crate) enum DrillCommand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Loss {
     /// One node and its disk
-    NodeLoss,
+    #[value(name = "node-loss")]
+    Node,
     /// All nodes and their disks; only backups and recovery key parts remain
-    TotalLoss,
+    #[value(name = "total-loss")]
+    Total,
     /// The coordinator and its database
-    CoordinatorLoss,
+    #[value(name = "coordinator-loss")]
+    Coordinator,
 }
 
 /// `quorate cluster drill run`.

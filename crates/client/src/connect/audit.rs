@@ -29,6 +29,7 @@ impl Client {
 
     /// Returns the gRPC client of the receipts service, on the client's failover channel.
     #[doc(hidden)]
+    #[must_use]
     pub fn receipts_api(&self) -> ReceiptsClient<Channel> {
         ReceiptsClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }

@@ -105,7 +105,7 @@ impl ChainFamily for Opaque {
 
     fn decode(&self, wallet: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, DecodeError> {
         wallet.address()?;
-        Err(unframed().into())
+        Err(unframed())
     }
 
     fn assemble(

@@ -205,7 +205,7 @@ fn decode_message(
     message.check_counts()?;
     check_length(raw, message.signers().len())?;
     if message.encode() != raw {
-        return Err(SolanaRefusal::NotCanonical.into());
+        return Err(SolanaRefusal::NotCanonical);
     }
 
     let mut effects = draft::effects(&message, wallet, is_main_address)?;

@@ -225,7 +225,7 @@ pub trait WalletKeys {
     fn public_key_at(&self, path: &[u32]) -> Option<Vec<u8>>;
 
     /// Returns the cache of decoded transactions and this key's identity in it; see
-    /// [`Remembering`](CachingKeys).
+    /// [`CachingKeys`].
     fn memory(&self) -> Option<(&Memory, &[u8])> {
         None
     }

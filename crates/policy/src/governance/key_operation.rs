@@ -147,7 +147,7 @@ pub enum KeyOperationError {
 /// `document` is the active policy; without one, the governors of the cluster file decide.
 ///
 /// # Errors
-/// [`OrderError`](super::OrderError).
+/// [`KeyOperationError`].
 pub fn authorise(
     document: Option<&Document>,
     cluster: &ClusterFile,
@@ -253,7 +253,7 @@ pub enum ScheduledRefreshError {
 /// sharing.
 ///
 /// # Errors
-/// [`NotDue`](super::NotDue).
+/// [`ScheduledRefreshError`].
 pub fn scheduled_refresh(
     document: &Document,
     key: &[u8; 32],

@@ -36,7 +36,7 @@ use crate::rules::document::address_book::record::RecordKind;
 use crate::rules::document::restriction::Restriction;
 use crate::rules::statement::{SignedStatement, Statement, StatementKind, signed_hash};
 
-/// A governance record. It is well-formed; a [`RecordSet`](crate::records::RecordSet) checks its signatures.
+/// A governance record. It is well-formed; a [`RecordSet`] checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GovernanceRecord {
     /// A policy document, a [restriction](crate::document::restriction) of the policy, or an

@@ -161,7 +161,7 @@ impl AssetList {
         let context = DecodeContext { version: SummaryVersion::V2, policy: Some(policy) };
         let wallet = WalletRef { chain, keys, path, context };
         let (mut transaction, mut remarks) = decode_with_remarks(&wallet, raw)?;
-        add_outflows(&wallet, &mut transaction, &mut remarks).map_err(DecodeError::from)?;
+        add_outflows(&wallet, &mut transaction, &mut remarks)?;
         check_violations(&remarks)?;
 
         let (_, totals) = add_up(&id, chain, &transaction, &remarks)

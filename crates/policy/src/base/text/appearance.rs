@@ -17,7 +17,6 @@ fn split_prefix(address: &str) -> (&'static str, &str) {
 /// Returns the part of an address that people compare. Two addresses *resemble* each other if it
 /// is equal. The watcher stores it, so changing it requires a migration.
 #[must_use]
-#[cfg_attr(quorate_node_only, expect(unreachable_pub, reason = "only other programs call it"))]
 pub fn appearance(address: &str) -> String {
     let lower = address.to_ascii_lowercase();
     let (_, rest) = split_prefix(&lower);

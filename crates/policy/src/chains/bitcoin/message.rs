@@ -33,12 +33,12 @@ impl MessageFormat for Bip322 {
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         let text = message::check_text(self, raw, raw.strip_prefix(TAG))?;
-        Ok(message::decoded_text(address, text, || Ok(proof(wallet, text)?.task()?))?)
+        message::decoded_text(address, text, || Ok(proof(wallet, text)?.task()?))
     }
 
     #[cfg(not(feature = "bitcoin"))]
     fn decode(&self, _: &WalletRef<'_>, _: &[u8]) -> Result<Decoded, DecodeError> {
-        Err(DecodeError::Key.into())
+        Err(DecodeError::Key)
     }
 
     #[cfg(feature = "bitcoin")]

@@ -1,6 +1,6 @@
 //! Contracts that make calls on behalf of the wallet: Safes and ERC-4337 smart accounts.
 //!
-//! Their calls go through the [`CallReader`], so they are shown, matched and counted like the
+//! Their calls go through the `CallReader`, so they are shown, matched and counted like the
 //! wallet's own. An account can be instructed by typed data or by a call, and both forms use the
 //! same code.
 

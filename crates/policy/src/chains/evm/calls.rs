@@ -1,6 +1,6 @@
 //! Reads contract calls into transfers and summary lines, following the calls that they make.
 //!
-//! Transactions, Safe transactions and user operations all use [`CallReader`]. It tries built-in
+//! Transactions, Safe transactions and user operations all use `CallReader`. It tries built-in
 //! functions before those that the policy defines, so a definition cannot hide a transfer. A
 //! malformed call of a known function is refused and never treated as unknown calldata.
 //!

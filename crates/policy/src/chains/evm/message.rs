@@ -45,7 +45,7 @@ impl MessageFormat for EvmMessages {
             return decode_typed(wallet, raw);
         }
         let text = read_text(self, raw)?;
-        Ok(message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))?)
+        message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))
     }
 
     /// Returns the ECDSA scalars r and s, and the recovery id plus 27.
@@ -66,7 +66,7 @@ impl MessageFormat for EvmMessages {
         _: &[u8],
         _: &[u8],
     ) -> Result<Vec<u8>, AssembleError> {
-        Err(crate::chains::DecodeError::Key.into())
+        Err(DecodeError::Key.into())
     }
 
     fn print_signature(&self, encoded: &[u8]) -> String {

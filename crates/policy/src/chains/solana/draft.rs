@@ -184,7 +184,7 @@ impl Draft<'_> {
                 self.effects.lines.push(render::open(&opening));
                 self.effects.token_owners.insert(opening.owner);
                 if self.openings.insert(opening.account, (instruction, opening)).is_some() {
-                    return Err(repeated(instruction, Program::AssociatedToken).into());
+                    return Err(repeated(instruction, Program::AssociatedToken));
                 }
             }
             Action::Split { source, destination, lamports } => {
@@ -231,7 +231,7 @@ impl Draft<'_> {
             return Err(SolanaRefusal::WalletAsNewAccount { instruction });
         }
         if self.created.insert(account, created).is_some() {
-            return Err(SolanaRefusal::NewAccount { instruction }.into());
+            return Err(SolanaRefusal::NewAccount { instruction });
         }
 
         // Flag an overfunded nonce account, so that evaluation denies it. A nonce account can pay
@@ -242,7 +242,7 @@ impl Draft<'_> {
         }
 
         self.effects.lines.push(render::create(purpose, &account, lamports, &self.wallet));
-        Ok(self.push_native(Kind::OwnAccount, self.wallet, account, lamports, instruction)?)
+        self.push_native(Kind::OwnAccount, self.wallet, account, lamports, instruction)
     }
 
     fn transfer(&mut self, transfer: Transfer, token: Option<Token>) -> Result<(), SolanaRefusal> {
@@ -315,12 +315,12 @@ impl Draft<'_> {
         // A durable nonce's value goes in the blockhash field, which therefore cannot be left
         // `OPEN` to be filled in after approval.
         if self.effects.nonce_account.is_some() && self.message.blockhash == OPEN {
-            return Err(SolanaRefusal::OpenNonce.into());
+            return Err(SolanaRefusal::OpenNonce);
         }
         // Every new account must be initialised for the wallet. Anybody could initialise, and so
         // take, a funded account that is left uninitialised.
         if let Some(created) = self.created.values().find(|created| !created.is_owned) {
-            return Err(SolanaRefusal::NewAccount { instruction: created.instruction }.into());
+            return Err(SolanaRefusal::NewAccount { instruction: created.instruction });
         }
 
         self.count_token_account_rent()?;
@@ -337,9 +337,7 @@ impl Draft<'_> {
                 || self.split_destinations.get(signer).is_some_and(|destination| destination.signs)
         };
         if !self.message.signers().iter().skip(1).all(is_expected) {
-            return Err(
-                SolanaRefusal::Signers { required: self.message.required_signatures }.into()
-            );
+            return Err(SolanaRefusal::Signers { required: self.message.required_signatures });
         }
 
         self.message.check_access(&self.changed)?;

@@ -39,7 +39,7 @@ impl MessageFormat for OffchainMessages {
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         let text = message::check_text(self, raw, raw.get(PREFIX.len().saturating_add(HEADER)..))?;
-        Ok(message::decoded_text(address, text, || Ok(task(wallet.path, raw)))?)
+        message::decoded_text(address, text, || Ok(task(wallet.path, raw)))
     }
 
     fn encode_signature(

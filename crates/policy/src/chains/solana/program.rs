@@ -213,7 +213,7 @@ impl DecodedInstruction {
                 Some(name) => {
                     SolanaRefusal::UnsupportedProgram { instruction, name, program: address.into() }
                 }
-                None => SolanaRefusal::UnknownProgram { instruction, program: address }.into(),
+                None => SolanaRefusal::UnknownProgram { instruction, program: address },
             });
         };
 

@@ -26,7 +26,7 @@ impl MessageFormat for TronMessages {
     fn decode(&self, wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, DecodeError> {
         let address = wallet.address()?;
         let text = read_text(self, raw)?;
-        Ok(message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))?)
+        message::decoded_text(address, text, || Ok(task(wallet.path, raw.to_vec())))
     }
 
     fn encode_signature(

@@ -32,7 +32,7 @@ impl Address {
     /// Like [`parse`](Self::parse), with an error that helps a person correct the text.
     ///
     /// # Errors
-    /// [`Misspelt`](SpellingError), with the canonical text if there is one.
+    /// [`SpellingError`], with the canonical text if there is one.
     pub fn read(text: &str) -> Result<Self, SpellingError<Self>> {
         let unknown = match Self::parse(text) {
             Ok(address) => return Ok(address),
@@ -49,7 +49,7 @@ impl Asset {
     /// Like [`parse`](Self::parse), with an error that helps a person correct the text.
     ///
     /// # Errors
-    /// [`Misspelt`](SpellingError), with the canonical text if there is one.
+    /// [`SpellingError`], with the canonical text if there is one.
     pub fn read(text: &str) -> Result<Self, SpellingError<Self>> {
         let unknown = match Self::parse(text) {
             Ok(asset) => return Ok(asset),

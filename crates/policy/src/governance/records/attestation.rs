@@ -18,7 +18,7 @@ pub const MAX_ENTRIES: usize = 8_192;
 const VERSION: u8 = 1;
 
 /// A governance attestation: a node's signed list of the records that it has applied, made from
-/// [`Book::attestation`](super::RecordSet::attestation).
+/// [`RecordSet::attestation`](super::RecordSet::attestation).
 ///
 /// Earlier releases also list pending and vetoed records. Later ones therefore add a marker entry,
 /// and report a pending record under a derived id. Earlier releases ignore both.

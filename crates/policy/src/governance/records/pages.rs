@@ -10,7 +10,7 @@
 //! is its signing time.
 //!
 //! Address book additions and removals are not listed in a node's *main* attestation, and neither
-//! is a long [`history`] (all other records). They are listed in further attestations, *pages*, in
+//! is a long `history` (all other records). They are listed in further attestations, *pages*, in
 //! the order in which the node accepted them, so that old pages do not change. Marker entries give
 //! each page its number, and the main attestation the number of pages.
 //!

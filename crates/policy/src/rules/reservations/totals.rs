@@ -101,7 +101,7 @@ impl Totals {
     }
 
     /// Returns the usage in steps of `step_ms`, like
-    /// [`Bookings::steps`](crate::reservations::QuotaReservations::steps).
+    /// [`QuotaReservations::steps`](crate::reservations::QuotaReservations::steps).
     #[must_use]
     pub fn steps(&self, counter: &LimitCounter, since_ms: u64, step_ms: u64) -> Steps {
         let mut found = Steps::new();

@@ -235,7 +235,7 @@ impl Retire {
     }
 }
 
-/// The statement with which one person authorises an [`Exportation`](super::Exportation).
+/// The statement with which one person authorises an [`KeyExport`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
     /// The cluster, signer and validity period.

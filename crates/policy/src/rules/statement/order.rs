@@ -79,14 +79,14 @@ pub struct Freeze {
 }
 
 /// Resumes signing once a quorum has signed. It lifts the freezes that were ordered before it;
-/// a [`Lift`](super::Lift) names its freezes instead.
+/// a [`NamedUnfreeze`] names its freezes instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfreeze {
     /// The cluster, signer and delivery deadline.
     pub common: StatementHeader,
 }
 
-/// The most freezes that one [`Lift`](super::Lift) names.
+/// The most freezes that one [`NamedUnfreeze`] names.
 pub const MAX_LIFTED: usize = 32;
 
 /// Resumes signing once a quorum has signed, by lifting the named freezes. Any other freeze stays

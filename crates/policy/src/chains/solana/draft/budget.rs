@@ -62,7 +62,7 @@ impl Draft<'_> {
         let signatures =
             LAMPORTS_PER_SIGNATURE.saturating_mul(u64::from(self.message.required_signatures));
         let fee = priority.and_then(|priority| priority.checked_add(signatures));
-        Ok(fee.ok_or(SolanaRefusal::FeeTooLarge)?)
+        fee.ok_or(SolanaRefusal::FeeTooLarge)
     }
 }
 

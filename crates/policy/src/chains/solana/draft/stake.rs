@@ -103,7 +103,7 @@ impl Draft<'_> {
         self.effects.lines.push(render::split(&source, &destination, lamports));
         let headline = render::headline::split(&source, &destination, lamports);
         // Limits count 0, because the lamports stay under the same authorities.
-        Ok(self.move_within_wallet(source, destination, 0, headline, instruction)?)
+        self.move_within_wallet(source, destination, 0, headline, instruction)
     }
 
     pub(super) fn merge(
@@ -118,7 +118,7 @@ impl Draft<'_> {
         self.effects.stake_merges.insert(instruction);
         self.effects.lines.push(render::merge(&source, &destination));
         let headline = render::headline::merge(&source, &destination);
-        Ok(self.move_within_wallet(source, destination, 0, headline, instruction)?)
+        self.move_within_wallet(source, destination, 0, headline, instruction)
     }
 
     /// Refuses an account that an earlier instruction of this message creates.

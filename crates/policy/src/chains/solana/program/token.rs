@@ -37,9 +37,7 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, SolanaRefusal> 
     Ok(match code {
         TRANSFER_CHECKED => transfer(context, rest, None)?,
         TRANSFER => {
-            return Err(
-                SolanaRefusal::UncheckedTokenTransfer { instruction: context.instruction }.into()
-            );
+            return Err(SolanaRefusal::UncheckedTokenTransfer { instruction: context.instruction });
         }
         TRANSFER_FEE if is_2022 => transfer_with_fee(context, rest, code)?,
         CLOSE_ACCOUNT => close(context, rest)?,
@@ -48,18 +46,18 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, SolanaRefusal> 
         INITIALIZE_ACCOUNT if !is_2022 => {
             context.read(rest, |_| Ok(()))?;
             let [account, mint, owner, RENT] = context.accounts.as_slice() else {
-                return Err(context.bad_accounts("token account, mint, owner, rent").into());
+                return Err(context.bad_accounts("token account, mint, owner, rent"));
             };
             initialize(context, *account, *mint, *owner)?
         }
         INITIALIZE_ACCOUNT_2 | INITIALIZE_ACCOUNT_3 if !is_2022 => {
             let owner = context.read(rest, address)?;
             let ([account, mint] | [account, mint, RENT]) = context.accounts.as_slice() else {
-                return Err(context.bad_accounts("token account, mint, rent").into());
+                return Err(context.bad_accounts("token account, mint, rent"));
             };
             initialize(context, *account, *mint, owner)?
         }
-        code => return Err(context.unknown(u32::from(code)).into()),
+        code => return Err(context.unknown(u32::from(code))),
     })
 }
 
@@ -103,7 +101,7 @@ fn unwrap(context: &Context<'_>, rest: &[u8]) -> Result<Action, SolanaRefusal> {
     let lamports = match rest {
         [0] => None,
         [1, amount @ ..] => Some(context.read(amount, number)?),
-        _ => return Err(context.bad_data().into()),
+        _ => return Err(context.bad_data()),
     };
     let [account, to, authority] = context.accounts("token account, destination, authority")?;
     context.check_authority(authority)?;

@@ -47,7 +47,7 @@ pub enum Role {
     Coordinator,
 }
 
-/// The result of [`Book::replicate`](RecordSet::replicate).
+/// The result of [`RecordSet::replicate`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Replication {

@@ -100,7 +100,7 @@ impl RecordSet {
         all.into_iter().map(|(.., id)| id).collect()
     }
 
-    /// Returns the entries of this party's [`GovernanceAttestation`](crate::records::GovernanceAttestation). They attest
+    /// Returns the entries of this party's [`GovernanceAttestation`]. They attest
     /// applied records, report pending ones, and omit vetoed ones. Address book records are
     /// attested separately, in pages, and so are most other records if there are too many for one
     /// attestation.

@@ -107,7 +107,7 @@ impl SignedNodeSummary {
     }
 
     /// Ed25519 by the node's identity key over
-    /// [`Reading::digest`](crate::reading::NodeSummary::digest).
+    /// [`NodeSummary::digest`](crate::reading::NodeSummary::digest).
     #[must_use]
     pub const fn signature(&self) -> &[u8; 64] {
         &self.signature
