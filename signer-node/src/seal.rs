@@ -230,7 +230,7 @@ impl Vault {
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub fn open_pending(&self, label: &Label, record: &[u8]) -> Result<Pending, SealError> {
+    pub(crate) fn open_pending(&self, label: &Label, record: &[u8]) -> Result<Pending, SealError> {
         let bytes = self.open(label, record)?;
         Pending::dangerous_from_bytes(&bytes).map_err(|_| SealError::Malformed(label.to_string()))
     }
@@ -240,7 +240,7 @@ impl Vault {
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub fn open_prepared(
+    pub(crate) fn open_prepared(
         &self,
         label: &Label,
         record: &[u8],
@@ -255,7 +255,7 @@ impl Vault {
     ///
     /// # Errors
     /// As [`Self::seal`].
-    pub fn seal_pair(&self, label: &Label, pair: &PairRecord) -> Result<Vec<u8>, SealError> {
+    pub(crate) fn seal_pair(&self, label: &Label, pair: &PairRecord) -> Result<Vec<u8>, SealError> {
         self.seal(label, &pair.dangerous_to_bytes())
     }
 
@@ -263,7 +263,7 @@ impl Vault {
     ///
     /// # Errors
     /// As [`Self::open`].
-    pub fn open_pair(&self, label: &Label, record: &[u8]) -> Result<PairRecord, SealError> {
+    pub(crate) fn open_pair(&self, label: &Label, record: &[u8]) -> Result<PairRecord, SealError> {
         let bytes = self.open(label, record)?;
         PairRecord::dangerous_from_bytes(&bytes)
             .map_err(|_| SealError::Malformed(label.to_string()))

@@ -85,7 +85,7 @@ approve() {
   local id
   id=$(grep -oP '"request_id":"\K[0-9a-f]+' "asked/$1.json" | head -1) || return 0
   grep -q '"person":"alice"' "asked/$1.json" || as "$old" alice approve "$id" --yes || true
-  grep -q '"person":"bob"' "asked/$1.json" || as "$new" bob approve "$id" --yes || true
+  grep -q '"person":"bob"' "asked/$1.json" || as "$new" bob approve "$id" --yes --json || true
 }
 
 # Submits one payment, retrying until it is released: pay PROGRAM KIND NAME NUMBER
@@ -309,6 +309,8 @@ while read -r name; do
   fi
 done <paid
 say "$(wc -l <paid) payments, each with one transaction"
+# Only version 1 of the summary names the network by its id.
+if grep -q '"details":\["[^"]*solana:localnet' people.log; then fail "the new CLI has shown an approver version 1 of a summary"; fi
 
 [ "$(try_payment $listed 1)" = 0 ] || fail "a recipient in the address book is no longer paid"
 [ "$(try_payment $removed 2)" = 4 ] || fail "a payment to a removed recipient is not denied"

@@ -72,6 +72,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
                 "quorate-core",
                 "quorate-keystore",
                 "quorate-net",
+                "quorate-policy",
                 "quorate-proto",
                 "quorate-service",
                 "quorate-wallet-server",

@@ -91,7 +91,7 @@ mod tests {
         assert_eq!((page.requests.len(), page.next), (2, next.clone()));
         for outside in [4, 9] {
             let refused = page_of(&query, vec![at(outside)], Vec::new());
-            assert!(matches!(refused, Err(Error::Retry(_))), "{refused:?}");
+            assert!(matches!(refused, Err(Error::Stop(_))), "{refused:?}");
         }
         assert!(matches!(page_of(&query, Vec::new(), next), Err(Error::Stop(_))));
         assert!(page_of(&Query::default(), vec![at(0)], Vec::new()).is_ok());

@@ -22,11 +22,13 @@ use quorate_policy::{
 use crate::{
     admin::Wallet,
     connect::Client,
-    error::{Error, Stop},
+    error::{Error, Fix, Stop},
     requests::query,
     status::{RequestId, Status},
     verify::own_intent,
 };
+
+const POLICY_NEEDED: &str = "this program cannot parse the policy, which the summary of this request needs; upgrade it, or enable the client's default features";
 
 /// A locally decoded request.
 #[derive(Clone, Debug)]
@@ -40,6 +42,8 @@ pub struct Review {
     cluster: ClusterFile,
     /// Whether the policy has a delay that runs from approval.
     has_approval_delay: bool,
+    /// Whether this program could parse the policy. If not, its lines may lack the policy's names.
+    knows_policy: bool,
 }
 
 impl Review {
@@ -70,15 +74,21 @@ impl Review {
     /// Checks that the nodes' summaries allow an approval. A rejection does not need this check.
     ///
     /// # Errors
-    /// [`Stop::Security`] with the nodes whose summary differs from the local one.
+    /// [`Stop::Security`] with the nodes whose summary differs from the local one. [`Fix::Malformed`]
+    /// instead if this program cannot parse the policy, because the nodes may then be right.
     pub fn check_agreement(&self) -> Result<(), Error> {
         let Some(readings) = &self.readings else {
             return Ok(());
         };
-        readings.objection().map_or(Ok(()), |message| {
-            let culprits = readings.differing().into_iter().map(u32::from).collect();
-            Err(Stop::Security { message, culprits }.into())
-        })
+        let Some(message) = readings.objection() else {
+            return Ok(());
+        };
+        if !self.knows_policy {
+            return Err(Fix::Malformed { message: POLICY_NEEDED.to_owned() }.into());
+        }
+
+        let culprits = readings.differing().into_iter().map(u32::from).collect();
+        Err(Stop::Security { message, culprits }.into())
     }
 
     /// The transaction, as decoded locally.
@@ -181,6 +191,7 @@ impl Client {
         // A client that is older than the policy, or built without one of its chains or key types,
         // cannot parse the policy to get its names.
         let document = Document::parse(&info.document);
+        let knows_policy = document.is_ok();
         let has_approval_delay = document.as_ref().is_ok_and(has_approval_delay);
         let (summaries, cluster) = match document {
             Ok(document) => (
@@ -198,6 +209,7 @@ impl Client {
             readings: None,
             cluster,
             has_approval_delay,
+            knows_policy,
         })
     }
 
@@ -221,15 +233,12 @@ impl Client {
         let mut verified: Vec<SignedNodeSummary> = verified.collect();
 
         // A coordinator of 0.1.7 asks for version 1 until every node has connected to it. That changes
-        // only the comparison: it and its nodes count approvals of version 2 regardless. Fewer than a
-        // threshold of nodes cannot void the others' summaries by answering in version 1.
+        // only the comparison: it and its nodes count approvals of version 2 regardless. One summary of
+        // version 2 decides, so that no node voids the others' summaries by answering in version 1.
         let version = |signed: &SignedNodeSummary| version_of(signed.reading().lines());
-        let in_version_1 = verified.iter().filter(|signed| version(signed) == SummaryVersion::V1);
-        let compared = if in_version_1.count() >= usize::from(review.cluster.threshold) {
-            SummaryVersion::V1
-        } else {
-            SummaryVersion::V2
-        };
+        let has_only_version_1 =
+            !verified.is_empty() && verified.iter().all(|it| version(it) == SummaryVersion::V1);
+        let compared = if has_only_version_1 { SummaryVersion::V1 } else { SummaryVersion::V2 };
 
         let lines = review.summaries.get(compared).lines.clone();
         verified.retain(|signed| version(signed) == version_of(&lines));

@@ -8,15 +8,17 @@ use quorate_core::id::{KeyId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::governance::decision::Decision as GovernanceDecision;
 use quorate_node_state::governance::policies::with_document;
-use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain, Network};
 use quorate_policy::cluster::ClusterFile;
+use quorate_policy::context::SummaryVersion;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{Installed, SignedDocument, install};
 use quorate_policy::id::{ClusterId, WalletId};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::ScopeKey;
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
+use quorate_policy::reading::summary::details;
 use quorate_policy::records::{Origin, RecordId, RecordSet};
 use quorate_policy::solana::{Version, build};
 use quorate_policy::statement::{SignedStatement, Statement, StatementHeader};
@@ -223,7 +225,7 @@ impl Treasury {
         let chain = Chain::parse(&intent.chain).unwrap();
         let decoded =
             transaction::decode(chain, &intent.raw_tx, &PackageKeys(package), &[]).unwrap();
-        let lines = summary_lines(intent, &decoded.rendering);
+        let lines = details(intent, &decoded, SummaryVersion::V2).all().to_vec();
         let hash = *PolicyHash::of(&self.policy.document).as_bytes();
         let approval = Approval::new(common(name, now_ms), intent, hash, Decision::Approve, lines);
         sign_statement(&Statement::Approval(approval))

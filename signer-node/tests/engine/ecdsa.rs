@@ -9,10 +9,12 @@ use quorate_core::ecdsa::{EcdsaSignature, Payload, SigningRequest, combine};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, PartyIndex, RequestId, SessionId};
 use quorate_core::keys::PublicKeyPackage;
-use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::Chain;
+use quorate_policy::context::SummaryVersion;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::reading::summary::details;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction;
 use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
@@ -115,7 +117,7 @@ impl Cluster {
         let keys = PackageKeys(&self.keys["eth"]);
         let chain = Chain::parse(&intent.chain).unwrap();
         let decoded = transaction::decode(chain, &intent.raw_tx, &keys, &[]).unwrap();
-        let lines = summary_lines(intent, &decoded.rendering);
+        let lines = details(intent, &decoded, SummaryVersion::V2).all().to_vec();
         let hash = *PolicyHash::of(policy.as_bytes()).as_bytes();
         let approval =
             Approval::new(self.common("alice", 3), intent, hash, Decision::Approve, lines);

@@ -87,7 +87,8 @@ async fn decide(
 
     confirm(context, args, decision)?;
     let reply = sign(context, &client, &review, args, decision).await?;
-    let reply = reply.field("readings", json!(review.readings().map(readings::object)));
+    let compared = review.readings().map(|it| readings::object(it, review.rendered()));
+    let reply = reply.field("readings", json!(compared));
     Ok(reply.field("recipient_warnings", warnings))
 }
 

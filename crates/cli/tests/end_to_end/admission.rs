@@ -16,6 +16,7 @@ use quorate_proto::{
         pki::{self, Authority, Validity},
     },
     v1::{Hello, HelloProof, NodeFrame, node_frame::Body, node_link_client::NodeLinkClient},
+    versions::Versions,
 };
 use rustls::{
     ClientConfig, RootCertStore,
@@ -203,6 +204,8 @@ fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
         index: u32::from(index),
         boot_id: vec![1; 16].into(),
         software: "test".to_owned(),
+        lowest_version: Versions::OURS.lowest(),
+        highest_version: Versions::OURS.highest(),
         ..Hello::default()
     }
 }

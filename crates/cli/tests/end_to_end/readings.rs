@@ -11,7 +11,9 @@ use quorate_coordinator::store::{Sqlite, Store as _};
 use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,
-    reading::{NodeSummary, SignedNodeSummary},
+    document::Document,
+    reading::SignedNodeSummary,
+    reading::summary::Summary,
     statement::{SignedStatement, Statement},
     tally::Verdict::{self, Agrees, Behind, Differs, SetAside, Silent},
 };
@@ -42,7 +44,7 @@ async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {
     let kept = waiting(&mut world, 4_000).await;
     let review = reviewed(&world, &kept, Agrees).await;
     all_agree(&mut world).await;
-    older_clients_are_served_version_1(&mut world).await;
+    an_approval_of_version_1_counts(&mut world).await;
     one_is_offline(&mut world).await;
     let mut faulty = faulty::start(&world.cluster).await;
     world.cluster.connected(3).await.expect("all nodes connect");
@@ -85,17 +87,20 @@ async fn all_agree(world: &mut TestCluster) {
     released(world, &request).await;
 }
 
-/// Approves as a released client does: it sends no metadata and knows only version 1.
-async fn older_clients_are_served_version_1(world: &mut TestCluster) {
+/// A client of 0.1.7 may send no metadata, and may sign version 1.
+async fn an_approval_of_version_1_counts(world: &mut TestCluster) {
     let request = waiting(world, 5_500).await;
     let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
     let mut service = ReadingsClient::new(faulty::dial_as_client(&world.cluster).await);
     let list = service.get_readings(query).await.expect("summaries").into_inner();
     assert!(list.sign_headlines && list.readings.len() == 3, "{list:?}");
-    assert!(list.readings.iter().all(|it| it.text.starts_with("quorate/reading/v1\n")));
-    let reading = NodeSummary::parse(list.readings[0].text.as_bytes()).expect("a summary");
+    assert!(list.readings.iter().all(|it| it.text.starts_with("quorate/reading/v2\n")));
     let review = reviewed(world, &request, Agrees).await;
-    let vote = approval(world, &review, "alice", reading.lines().all());
+    let policy = world.client.policy(0).await.expect("the policy");
+    let document = Document::parse(&policy.document).expect("a document");
+    let wallet = world.client.wallet(&review.intent().wallet).await.expect("the wallet");
+    let lines = Summary::v1(&document, review.intent(), &wallet).expect("version 1").lines;
+    let vote = approval(world, &review, "alice", lines.all());
     world.client.decide(request.id(), &vote).await.expect("taken");
     assert_eq!(decide(world, "approve", &request, "bob").0, 0);
     released(world, &request).await;
@@ -107,7 +112,7 @@ async fn older_clients_are_served_version_1(world: &mut TestCluster) {
     let mut receipt: Value =
         serde_json::from_slice(&fs::read(file).expect("a file")).expect("JSON");
     assert_eq!(receipt["lines"], json!(review.rendered().details()));
-    assert_eq!(receipt["lines_v1"], json!(reading.lines().details()));
+    assert_eq!(receipt["lines_v1"], json!(lines.details()));
     assert_eq!(run(world, &["receipt", "verify", file]).0, 0);
     receipt["lines_v1"][0] = json!("another line");
     fs::write(file, receipt.to_string()).expect("written");

@@ -6,16 +6,14 @@ use std::path::{Path, PathBuf};
 use quorate_policy::chain::families;
 
 /// The files that may name a family, each with its reason.
-const EXCEPTIONS: [(&str, &str); 10] = [
-    ("api/chain.rs", "re-exports released paths"),
-    ("api/descriptor.rs", "re-exports released paths"),
-    ("governance/records/restrictions.rs", "released: `Room::solana_addresses`"),
-    ("internal.rs", "re-exports the error types of decoders"),
-    ("lib.rs", "re-exports released paths"),
-    ("rules/document/restriction.rs", "released: `BlockList::solana`"),
+const EXCEPTIONS: [(&str, &str); 8] = [
+    ("chain.rs", "re-exports the types of addresses"),
+    ("governance/records/restrictions.rs", "bounds the Solana addresses of block lists"),
+    ("lib.rs", "re-exports the families' modules"),
+    ("rules/document/restriction.rs", "counts the Solana addresses of a block list"),
     ("rules/reading/headlines.rs", "warns about approvals of unnamed ERC-20 tokens"),
     ("rules/statement/order.rs", "the signed blockhash statement uses Solana's notation"),
-    ("tools/lint.rs", "released: `waits_on_solana`"),
+    ("tools/lint.rs", "warns of waits that a Solana blockhash does not survive"),
     ("tools/spending.rs", "refuses what only a policy could make safe, for the wallet server"),
 ];
 

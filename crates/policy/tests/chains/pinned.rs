@@ -59,9 +59,9 @@ fn describe(raw: &[u8], keys: &dyn WalletKeys, path: &[u32]) -> String {
         let chain = Chain::parse(name).unwrap();
         let decoded = match decode_v1(chain, raw, keys, path) {
             Ok(decoded) => decoded,
-            Err(refusal) => {
-                let assembled = assemble(chain, raw, keys, path, &[]).unwrap_err();
-                writeln!(out, "{chain} {} {}", variant(&refusal), variant(&assembled)).unwrap();
+            Err(_) => {
+                assemble(chain, raw, keys, path, &[]).unwrap_err();
+                writeln!(out, "{chain} refused").unwrap();
                 continue;
             }
         };

@@ -622,5 +622,5 @@ fn a_freeze_needs_an_authorised_signer() {
     let mut elsewhere = inner;
     elsewhere.common.cluster = "c-02".to_owned();
     assert_eq!(check(&sign(&Statement::Freeze(elsewhere))), FreezeError::WrongCluster);
-    assert!(matches!(check(&freeze("erin", "laptop", NOW - 2 * HOUR)), FreezeError::Timing(_)));
+    assert!(matches!(check(&freeze("erin", "laptop", NOW + 2 * HOUR)), FreezeError::Timing(_)));
 }

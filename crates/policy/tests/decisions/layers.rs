@@ -94,6 +94,17 @@ fn methods_are_in_the_component_of_their_type() {
     }
 }
 
+/// The earlier meanings serve stored histories, approvals and receipts alone.
+#[test]
+fn only_the_readers_of_history_use_a_legacy_module() {
+    let readers = ["governance::classify", "rules::evaluate", "tools::lint"];
+    for file in FILES.iter().filter(|file| !readers.iter().any(|reader| file.is_in(reader))) {
+        let is_foreign =
+            |path: &&str| path.contains("::legacy::") && !is_within(path, &file.module);
+        assert_eq!(file.imports().find(is_foreign), None, "{}", file.module);
+    }
+}
+
 #[test]
 fn only_inherent_impl_blocks_count_as_methods() {
     let text = "use x; impl<T: A<T>> b::C<T> {} impl D for E {} fn f() -> impl G {} impl H {}";

@@ -4,19 +4,34 @@
 use quorate_policy::{
     context::SummaryVersion,
     document::address_book::labels::EntryLabel,
-    reading::{SignedNodeSummary, summary::version_of},
+    reading::{SignedNodeSummary, TransactionSummary, summary::version_of},
     tally::{CheckedNodeSummary, SummaryComparison, Verdict},
 };
 use serde_json::{Value, json};
 
 use crate::output::Output;
 
+/// Says how many nodes agree. Version 1 can name another coin than the lines that are signed, so its
+/// wording is never shown.
+fn agreement(readings: &SummaryComparison) -> String {
+    match version_of(readings.lines()) {
+        SummaryVersion::V2 => readings.summary(),
+        SummaryVersion::V1 => format!(
+            "{} of {} nodes confirm this request, but only in version 1 of the summary, which omits nested calls; upgrade the coordinator",
+            readings.agreeing(),
+            readings.nodes().len()
+        ),
+    }
+}
+
 /// Prints the number of nodes that agree, and a line for each node that does not.
 pub(super) fn show(output: Output, readings: &SummaryComparison) {
-    output.must_see(&readings.summary());
-    // The summary already includes a single label.
-    for label in readings.labels().iter().filter(|_| readings.labels().len() > 1) {
-        output.must_see(&format!("      {label}"));
+    output.must_see(&agreement(readings));
+    // The line of version 2 already includes a single label.
+    if readings.labels().len() > 1 || version_of(readings.lines()) == SummaryVersion::V1 {
+        for label in readings.labels() {
+            output.must_see(&format!("      {label}"));
+        }
     }
 
     for node in readings.nodes() {
@@ -45,7 +60,7 @@ pub(super) fn show(output: Output, readings: &SummaryComparison) {
 }
 
 /// The JSON form. It includes each node's signed text, so that it can be stored and verified again.
-pub(super) fn object(readings: &SummaryComparison) -> Value {
+pub(super) fn object(readings: &SummaryComparison, rendered: &TransactionSummary) -> Value {
     let node = |node: &CheckedNodeSummary| {
         let signed = node.signed.as_ref();
         json!({
@@ -64,14 +79,14 @@ pub(super) fn object(readings: &SummaryComparison) -> Value {
     };
 
     json!({
-        "summary": readings.summary(),
+        "summary": agreement(readings),
         "version": match version_of(readings.lines()) {
             SummaryVersion::V1 => 1,
             SummaryVersion::V2 => 2,
         },
         "agreeing": readings.agreeing(),
-        "headlines": readings.lines().headlines(),
-        "details": readings.lines().details(),
+        "headlines": rendered.headlines(),
+        "details": rendered.details(),
         "labels": readings.labels().iter().map(label).collect::<Vec<_>>(),
         "nodes": readings.nodes().iter().map(node).collect::<Vec<_>>(),
     })
