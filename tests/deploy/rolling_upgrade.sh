@@ -260,6 +260,8 @@ id = "to-exchanges"
 effect = "allow"
 match = { wallet = "sol", kind = ["transfer"], to = { list = "exchanges" }, initiator = ["backend"] }
 END
+# Only under this schema does the old coordinator then ask for version 1 of the summaries.
+if $has_offline_node; then sed -i 's/^schema = 3$/schema = 1/' custody/policy.toml; fi
 sed -i '/^unfreeze = /s/delay = "[^"]*"/delay = "0s"/' custody/policy.toml
 for person in alice bob; do as "$old" $person policy sign custody/policy.toml --yes --out $person.statement; done
 "$old" policy activate custody/policy.toml --statement alice.statement --statement bob.statement >/dev/null

@@ -206,7 +206,6 @@ fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
         software: "test".to_owned(),
         lowest_version: Versions::OURS.lowest(),
         highest_version: Versions::OURS.highest(),
-        ..Hello::default()
     }
 }
 
