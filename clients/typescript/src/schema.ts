@@ -1438,7 +1438,7 @@ export interface components {
             to_sign: string[];
             /**
              * Format: int32
-             * @description The summary version. Older coordinators omit it and use version 1.
+             * @description The summary version: 2. A coordinator of 0.1.7 may also answer with 1.
              */
             version?: number;
         };
@@ -1721,7 +1721,7 @@ export interface components {
             /**
              * @description The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
              *     `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
-             *     attempt or a connected node is too old.
+             *     attempt.
              */
             conflict_key?: string;
             /** @description For `key_taken`: the request that has the idempotency key, as nodes report it. */
@@ -1729,7 +1729,7 @@ export interface components {
             transfer_id: components["schemas"]["Hex"];
             /** @description Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`. */
             unknown_reason?: string;
-            /** @description For a `void` from nodes of an older build: the non-signing commitments of all members. */
+            /** @description For a `void` without closing commitments: the non-signing commitments of all members. */
             waivers: components["schemas"]["Hex"][];
         };
         /** @description A transfer as a person writes it. */
@@ -2913,7 +2913,7 @@ export interface operations {
     getReadings: {
         parameters: {
             query?: {
-                /** @description The highest summary version that the caller supports; 1 by default. */
+                /** @description Has no effect: summaries always have version 2. */
                 max_version?: number;
             };
             header?: never;

@@ -467,7 +467,7 @@ class Readings(BaseModel):
     summary: Annotated[str, Field(description='Such as "3 of 3 nodes read: ...".')]
     to_sign: Annotated[List[str], Field(description="The lines that an approval carries.")]
     version: Annotated[
-        int | None, Field(description="The summary version. Older coordinators omit it and use version 1.", ge=0)
+        int | None, Field(description="The summary version: 2. A coordinator of 0.1.7 may also answer with 1.", ge=0)
     ] = None
 
 
@@ -744,7 +744,7 @@ class TransferClosing(BaseModel):
     conflict_key: Annotated[
         str | None,
         Field(
-            description="The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,\n`coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no\nattempt or a connected node is too old."
+            description="The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,\n`coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no\nattempt."
         ),
     ] = None
     key_holder: Annotated[
@@ -757,7 +757,7 @@ class TransferClosing(BaseModel):
     ] = None
     waivers: Annotated[
         List[Hex],
-        Field(description="For a `void` from nodes of an older build: the non-signing commitments of all members."),
+        Field(description="For a `void` without closing commitments: the non-signing commitments of all members."),
     ]
 
 
