@@ -35,7 +35,7 @@ test("allowances", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async
   t.after(() => browser.close());
   const { http, rpc_url, token: usdc } = cluster.told;
   // The demo's watcher would take the transactions below for a theft. The coordinator forgets its reports.
-  cluster.kill("watch");
+  cluster.kill("watcher");
   await cluster.killCoordinator();
   await cluster.startCoordinator();
   const list = async () => (await cluster.run(`wallet allowance list --wallet eth-hot --rpc ${rpc_url}`)).wallets[0];
@@ -124,7 +124,7 @@ match = { ${revocations}, asset = "erc20:${nft}", amount_over = "0 PUNK" }
     const config = cluster.read("c/relayer-1/relayer.toml").toString().replace('"relayer-1"', '"watcher"').replace('"relayer.key"', '"watcher.key"');
     const watch = '[watch]\nallowance_interval = "500ms"\nlookahead = 10\n\n[revoke]\ninitiator = "revoker"\nkey = "revoker.key"\n';
     cluster.write("watcher.toml", config.replaceAll('"../', '"c/').replace(/^\[top_up\]\n(.+\n)*/m, watch));
-    const { pid } = spawn(QUORATE, ["relayer", "watch", "--config", "watcher.toml"], { cwd: cluster.dir, stdio: "ignore" });
+    const { pid } = spawn(QUORATE, ["watcher", "run", "--config", "watcher.toml"], { cwd: cluster.dir, stdio: "ignore" });
     if (pid) cluster.pids.push(pid);
     await until(async () => (await alice.page.reload()) && (await alice.page.getByText("Reported by watcher").count()) === 2);
     assert.match(await row(ROUTER).innerText(), /USDC[^]*Token allowance[^]*Unlimited/);

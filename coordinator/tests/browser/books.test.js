@@ -262,7 +262,7 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
   });
 
   await t.test("held funds and unexplained differences are warned of, also if they cancel", async () => {
-    cluster.kill("watch");
+    cluster.kill("watcher");
     /** @param {number} child @param {string} kind @param {bigint} wei */
     const change = (child, kind, wei) => ({ kind, wallet: `deposits/${child}`, address: addresses[child], asset: "native", amount: String(wei) });
     await appendPage(cluster, [

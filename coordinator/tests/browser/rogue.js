@@ -4,6 +4,9 @@ import grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import { until } from "./cluster.js";
 
+/** A protocol version that the nodes support. */
+const VERSION = 16;
+
 /** @typedef {Record<string, any>} Frame */
 
 export class Rogue {
@@ -32,7 +35,7 @@ export class Rogue {
     link.on("data", (frame) => {
       if (frame.hello) {
         node = frame.hello.index;
-        link.write({ version: 1, challenge: { nonce: Buffer.alloc(32, 7) } });
+        link.write({ version: 1, challenge: { version: VERSION, nonce: Buffer.alloc(32, 7) } });
       } else if (frame.helloProof) this.links.set(node, link);
       else this.waiting[frame.callId]?.(frame);
     });
@@ -41,7 +44,7 @@ export class Rogue {
   /** @param {number[]} nodes @param {Frame} body @returns {Promise<Frame[]>} */
   ask(nodes, body) {
     /** @param {number} node */
-    const one = (node) => new Promise((hear) => this.links.get(node)?.write({ version: 1, callId: this.waiting.push(hear) - 1, ...body }));
+    const one = (node) => new Promise((hear) => this.links.get(node)?.write({ version: VERSION, callId: this.waiting.push(hear) - 1, ...body }));
     return Promise.all(nodes.map(one));
   }
 

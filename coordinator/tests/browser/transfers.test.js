@@ -31,7 +31,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
   const config = "c/coordinator/coordinator.toml";
   cluster.write(config, `${cluster.read(config)}\n[explorers]\n"ethereum:31337" = "${EXPLORER}{hash}"\n`);
   // These tests replace the token's code, which a watcher would report.
-  cluster.kill("watch");
+  cluster.kill("watcher");
   await cluster.killCoordinator();
   await cluster.startCoordinator();
   const [alice, bob] = [await Person.at(browser, http), await Person.at(browser, http, "en-GB", "Asia/Tokyo")];
