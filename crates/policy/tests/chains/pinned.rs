@@ -57,13 +57,10 @@ fn describe(raw: &[u8], keys: &dyn WalletKeys, path: &[u32]) -> String {
     let mut out = String::new();
     for name in CHAINS {
         let chain = Chain::parse(name).unwrap();
-        let decoded = match decode_v1(chain, raw, keys, path) {
-            Ok(decoded) => decoded,
-            Err(_) => {
-                assemble(chain, raw, keys, path, &[]).unwrap_err();
-                writeln!(out, "{chain} refused").unwrap();
-                continue;
-            }
+        let Ok(decoded) = decode_v1(chain, raw, keys, path) else {
+            assemble(chain, raw, keys, path, &[]).unwrap_err();
+            writeln!(out, "{chain} refused").unwrap();
+            continue;
         };
         let conflicts: Vec<_> = decoded.conflicts.iter().map(|key| key.digest()).collect();
         let (fee, rent) = (decoded.fee_max, decoded.rent);
