@@ -100,7 +100,7 @@ impl ChainFamily for TestChain {
         let Payment { from, to, amount, fee, nonce } =
             Payment::parse(raw).ok_or_else(|| refuse("not a Testchain transaction"))?;
         if from != own {
-            return Err(refuse("the sender is not the wallet").into());
+            return Err(refuse("the sender is not the wallet"));
         }
 
         let transaction = Transaction {
