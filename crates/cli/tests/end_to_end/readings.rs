@@ -2,6 +2,7 @@
 //! coordinator lies.
 
 pub(crate) mod faulty;
+mod saved;
 
 use std::fs;
 
@@ -51,13 +52,14 @@ async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {
     let (disputed, payments) = one_differs(&mut world).await;
     let blocked = waiting(&mut world, 9_000).await;
     reviewed(&world, &blocked, Differs).await;
+    saved::a_lone_dissent_is_weighed(&mut world).await;
     too_few_agree(&mut world).await;
     inconclusive_faults_do_not_block_approval(&mut world).await;
     faulty.shutdown().await;
     one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
     approvals_of_a_false_summary_are_refused(&mut world, &kept, &review).await;
-    the_event_table_has_the_proof(&world, &disputed, payments + 4).await;
+    the_event_table_has_the_proof(&world, &disputed, payments + 5).await;
 }
 
 async fn all_agree(world: &mut TestCluster) {

@@ -142,6 +142,15 @@ fn corrupt(
     Some(v1::SignedReading { text, signature })
 }
 
+/// Signs the text of any summary as node 3.
+pub(super) fn signer(cluster: &LocalCluster) -> impl Fn(String) -> v1::SignedReading + use<> {
+    let identity = identity(cluster, &with_copied_store(cluster, "signer"));
+    move |text| {
+        let summary = NodeSummary::parse(text.as_bytes()).expect("a reading");
+        v1::SignedReading { signature: identity.sign(&summary.digest()).to_vec().into(), text }
+    }
+}
+
 fn config(cluster: &LocalCluster, node: u16) -> Config {
     Config::load(&cluster.layout().node_config(node)).expect("a configuration")
 }
