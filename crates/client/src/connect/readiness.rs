@@ -47,7 +47,7 @@ impl Client {
         .await
     }
 
-    /// What restored and joining nodes wait for. The report is not verified.
+    /// Lists the conditions that block each restored or joining node. The report is not verified.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unreachable.

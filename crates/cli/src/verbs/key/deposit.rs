@@ -100,7 +100,8 @@ pub(in crate::verbs) async fn list(
 /// Returns the highest watched index, if the books have it. Listing addresses needs no books and
 /// no connection, so a failure is no error.
 async fn last_watched_index(client: &Client, wallet: &str) -> Option<u32> {
-    let (mut books, query) = (client.books_api(), WalletTotalsQuery { wallet: wallet.to_owned() });
+    let mut books = client.books_api();
+    let query = WalletTotalsQuery { wallet: wallet.to_owned() };
     client
         .with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query))
         .await

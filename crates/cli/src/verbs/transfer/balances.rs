@@ -18,7 +18,8 @@ pub(super) async fn wallet_totals(
     client: &Client,
     wallet: &str,
 ) -> Result<Vec<WalletTotal>, Error> {
-    let (mut books, query) = (client.books_api(), WalletTotalsQuery { wallet: wallet.to_owned() });
+    let mut books = client.books_api();
+    let query = WalletTotalsQuery { wallet: wallet.to_owned() };
     Ok(client.with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query)).await?.totals)
 }
 
