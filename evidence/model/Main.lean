@@ -3,10 +3,11 @@ import Lean.Elab.Deriving.FromToJson
 import Quorate.Assumptions
 import Quorate.Classify
 import Quorate.Evaluate
+import Quorate.Schema
 
 /-!
 Reads one JSON `Case` per line, and answers each with its classification and verdicts. The keys of
-a case are the field names of the model's structures.
+a case are the field names of the model's structures, and its policies are as they are written.
 -/
 
 open Lean (FromJson Json fromJson? toJson)
@@ -120,7 +121,10 @@ def verdict (policy : Policy) (q : Query) : Json :=
       ("groups", toJson (missingGroups policy q))]
     | .denied codes => [("verdict", "denied"), ("codes", toJson (sortedSet (codes.map codeName)))]
 
-def answer (case : Case) : Json :=
+def answer (written : Case) : Json :=
+  let case := { written with
+    old := written.old.interpret written.chains
+    new := written.new.interpret written.chains }
   let verdicts := case.requests.map fun { request, facts } =>
     let q : Query := { chains := case.chains, request, facts }
     Json.mkObj [

@@ -64,6 +64,9 @@ def oldRules : List Rule := c.old.rules ++ c.old.budgets.filterMap (·.above)
 
 def requiredGroups : List Name := c.oldRules.flatMap (·.groups)
 
+/-- Returns whether the schema stays, or changes only among those that read a text alike. -/
+def keepsSchema : Bool := c.old.schema = c.new.schema || max c.old.schema c.new.schema < 4
+
 def addsNoPrincipal : Bool :=
   c.new.principals.all fun new => c.old.principals.any fun old =>
     old.id = new.id && old.isPerson = new.isPerson && old.mayCountAsHuman = new.mayCountAsHuman &&
@@ -190,7 +193,7 @@ def submissionMode : Mode where
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
     c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds &&
-    c.keepsBudgets && c.keepsWorths
+    c.keepsBudgets && c.keepsWorths && c.keepsSchema
 
 /-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
 def keepsCountedAddresses : Bool :=

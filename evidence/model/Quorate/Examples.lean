@@ -14,6 +14,7 @@ def chains : Chains where
   wrappedAssets := [.token "wsol"]
   paymentKinds := [.transfer, .splTransfer]
   builtIns := [{ chain := "eth", contract := "safe", selector := "exec" }]
+  bitcoinChains := ["btc"]
 
 def entry (to : Address) : AddressEntry := { label := to, chain := "eth", to, assets := [.native] }
 
@@ -189,6 +190,51 @@ theorem a_stricter_above_can_ignore_a_machine :
     Change.isTightening ⟨chains, old, new⟩ ∧ evaluate old q = .denied [.rejected] ∧
       evaluate new q = .approved ∧ evaluate old { q with facts.approvals := [] } = .approved := by
   decide +kernel
+
+/-! ## Schema 4 -/
+
+/-- Gives a policy's text another schema, and a Bitcoin wallet. -/
+def rewritten (schema : Nat) (base : Policy) (maxChangeIndex : Option Nat := none) : Policy :=
+  { base with
+    schema
+    hasDecodingSyntax := true
+    wallets := { id := "btc", chain := "btc", kinds := [.transfer], maxFee := 5, maxChangeIndex } ::
+      base.wallets }
+
+def change (oldText newText : Policy) : Change :=
+  ⟨chains, oldText.interpret chains, newText.interpret chains⟩
+
+theorem strict_is_tightening_in_schema_4 :
+    (change (rewritten 4 lax) (rewritten 4 strict)).isTightening := by decide +kernel
+
+/-- The delay of 20 has passed since the approvals, which were first held at 1005. -/
+def held := { ready with facts.nowMs := 1025 }
+
+/-- One text approves late approvals at once under schema 3, and waits under schema 4. -/
+example : evaluate ((rewritten 3 strict).interpret chains) ready = .approved ∧
+    evaluate ((rewritten 4 strict).interpret chains) ready = .needs := by decide +kernel
+
+example := earlier_schemas_keep_their_meaning (chains := chains) (text := lax) (by decide)
+
+example := schema_4_delays_run_from_approvals (text := rewritten 4 strict) (q := held)
+  (rule := (coins 2 20 90).inSchema4) (by decide) (by decide +kernel) (.head _)
+
+example := tightening_keeps_schema_4 strict_is_tightening_in_schema_4
+
+example := schema_4_tightening_allows_nothing_new (q := held) (by decide)
+  strict_is_tightening_in_schema_4 (by decide +kernel) (by decide +kernel) (by decide +kernel)
+
+example := schema_4_tightening_bounds_change (by decide) strict_is_tightening_in_schema_4 (.head _)
+  (by decide +kernel)
+
+/-- Changing only the schema is a loosening in both directions. -/
+example : ¬(change (rewritten 3 lax) (rewritten 4 lax)).isClassifiedTightening ∧
+    ¬(change (rewritten 4 lax) (rewritten 3 lax)).isClassifiedTightening := by decide +kernel
+
+/-- Stating a bound on change above the default is a tightening only below schema 4. -/
+example : (change (rewritten 3 lax) (rewritten 3 lax (some 20000))).isTightening ∧
+    (change (rewritten 4 lax) (rewritten 4 lax (some 19999))).isTightening ∧
+    ¬(change (rewritten 4 lax) (rewritten 4 lax (some 20000))).isTightening := by decide +kernel
 
 /-! ## Below schema 3, the theorems need `check_tightening` -/
 

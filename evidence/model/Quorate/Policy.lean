@@ -34,7 +34,7 @@ structure Chains where
   wrappedAssets : List Asset
   paymentKinds : List Kind
   builtIns : List BuiltIn
-  /-- The chains on which a former deposit address is a change address. -/
+  /-- The chains whose wallets have change addresses. -/
   bitcoinChains : List Chain := []
 
 /-- A key of a rule's match. An absent key matches everything. -/

@@ -1,3 +1,4 @@
+import Quorate.Proofs.Schema
 import Quorate.Proofs.Tightening
 
 /-!
@@ -120,3 +121,67 @@ theorem tightening_charges_no_less (tightening : Change.isTightening ⟨q.chains
   have measurable : after.isMeasurable new q := by
     cases is : after.above <;> simp_all [Policy.isCharged, Budget.fits, Budget.mayFit]
   exact ⟨after, known, still, kept.counter, kept.charge measurable⟩
+
+/-!
+## Schema 4
+
+The theorems above hold for every policy, and so for the meaning of a text of any schema.
+-/
+
+variable {chains : Chains} {text oldText newText : Policy} {wallet : Wallet}
+
+/-- Schemas 1 to 3 add nothing to a policy's text. -/
+theorem earlier_schemas_keep_their_meaning (schema : text.schema < 4) :
+    text.interpret chains = text :=
+  if_pos schema
+
+/-- Under schema 4, an approved request has the approvals of every rule that applies, and each of
+them was held for that rule's whole delay. -/
+theorem schema_4_delays_run_from_approvals (schema : 4 ≤ text.schema)
+    (approved : evaluate (text.interpret q.chains) q = .approved)
+    (mem : rule ∈ (text.interpret q.chains).applicable q) :
+    rule.isMetBy ((text.interpret q.chains).approvals q rule.delayMs) := by
+  by_cases asks : rule.require = []
+  · simp [Rule.isMetBy, asks]
+  have known := (mem_allowRules.1 (mem_applicable.1 mem).1).1
+  rw [← interpret_delay schema known asks]
+  exact (approved_iff.1 approved).2.1 rule (mem_required.2 (.inl mem))
+
+/-- No tightening leaves schema 4 or enters it. -/
+theorem tightening_keeps_schema_4
+    (tightening :
+      Change.isTightening ⟨chains, oldText.interpret chains, newText.interpret chains⟩) :
+    oldText.schema = 4 ↔ newText.schema = 4 := by
+  have kept := (Change.checks_of_tightening tightening).1
+  simp [Change.keepsSchema, interpret_schema] at kept
+  omega
+
+/-- Whatever a tightening of a schema 4 policy approves, the old policy approves, with approvals
+that were held for each delay of its rules. -/
+theorem schema_4_tightening_allows_nothing_new (schema : 4 ≤ oldText.schema)
+    (tightening :
+      Change.isTightening ⟨q.chains, oldText.interpret q.chains, newText.interpret q.chains⟩)
+    (assumptions : Assumptions (oldText.interpret q.chains) (newText.interpret q.chains) q)
+    (unaffected : NoRejectionByBudget (oldText.interpret q.chains) q)
+    (approved : evaluate (newText.interpret q.chains) q = .approved) :
+    evaluate (oldText.interpret q.chains) q = .approved ∧
+      ∀ rule ∈ (oldText.interpret q.chains).applicable q,
+        rule.isMetBy ((oldText.interpret q.chains).approvals q rule.delayMs) :=
+  have was := tightening_allows_nothing_new tightening assumptions unaffected approved
+  ⟨was, fun _ => schema_4_delays_run_from_approvals schema was⟩
+
+/-- After a tightening of a schema 4 policy, each Bitcoin wallet has a bound on its change, and had
+one that was no lower. -/
+theorem schema_4_tightening_bounds_change (schema : 4 ≤ oldText.schema)
+    (tightening : Change.isTightening ⟨chains, oldText.interpret chains, new⟩)
+    (mem : wallet ∈ new.wallets) (bitcoin : wallet.chain ∈ chains.bitcoinChains) :
+    ∃ before ∈ (oldText.interpret chains).wallet? wallet.id,
+      ∃ bound ∈ before.maxChangeIndex, wallet.maxChangeIndex.any (· ≤ bound) := by
+  have ⟨_, wallets, bounds⟩ := Change.checks_of_tightening tightening
+  have ⟨before, found, narrowed⟩ :=
+    (Option.any_eq_true _ _).1 (List.all_eq_true.1 wallets wallet mem)
+  have chain : before.chain = wallet.chain := by simp_all
+  have ⟨bound, is⟩ := Option.isSome_iff_exists.1
+    (interpret_bound schema (List.mem_of_find?_eq_some found) (chain ▸ bitcoin))
+  have kept := (Option.all_eq_true _ _).1 (List.all_eq_true.1 bounds wallet mem) before found
+  exact ⟨before, found, bound, is, (Option.all_eq_true _ _).1 kept bound is⟩
