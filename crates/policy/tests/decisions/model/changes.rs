@@ -24,6 +24,10 @@ impl Generator<'_> {
         let mut new = old.clone();
         while new == *old || self.random.percent(15) {
             match self.random.below(12) {
+                _ if self.uses_schema_4(8) => new.schema = if old.schema == 4 { 3 } else { 4 },
+                _ if self.uses_schema_4(12) => {
+                    new.wallets[0].max_change_index = self.max_change_index();
+                }
                 _ if self.uses_budgets(55) => self.change_budgets(&mut new),
                 _ if self.uses_budgets(35) => {
                     let rule = new.rules.iter_mut().find(|it| !it.conditions.require.is_empty());
@@ -38,8 +42,8 @@ impl Generator<'_> {
             }
             new.normalise();
         }
-        if self.random.percent(10) {
-            new.schema = (new.schema + 1).min(3);
+        if self.random.percent(10) && new.schema < 3 {
+            new.schema += 1;
             new.normalise();
         }
         new

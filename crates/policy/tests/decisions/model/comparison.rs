@@ -56,6 +56,21 @@ fn budget_classifications_agree() {
 }
 
 #[test]
+#[ignore = "slow: parses thousands of policies"]
+fn schema_4_classifications_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_classifications(&fixtures, Features::Schema4, 0..100) else {
+        return;
+    };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "schema 4 to 4", &["tighten", "loosen"]);
+        tally.require(fixture, "schema 3 to 4", &["loosen"]);
+        tally.require(fixture, "schema 4 to 3", &["loosen"]);
+    }
+}
+
+#[test]
 #[ignore = "slow: evaluates thousands of signed requests"]
 fn verdicts_agree() {
     let fixtures = Fixture::all();
@@ -82,6 +97,18 @@ fn budget_verdicts_agree() {
     }
 }
 
+#[test]
+#[ignore = "slow: evaluates thousands of signed requests"]
+fn schema_4_verdicts_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_verdicts(&fixtures, Features::Schema4, 0..120) else { return };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require_verdicts(fixture);
+        tally.require(fixture, "budget", &["charged", "above met"]);
+    }
+}
+
 /// Returns `None` if there is no driver.
 fn compare_classifications(
     fixtures: &[Fixture],
@@ -101,7 +128,11 @@ fn compare_classifications(
                 "classifications differ {}\ncode: {code:?}\nmodel: {model:?}",
                 case.describe(&new)
             );
-            tally.add(case.generator.fixture, "change", code.name());
+            let section = match features {
+                Features::Schema4 => format!("schema {} to {}", case.old.schema, new.schema),
+                _ => "change".to_owned(),
+            };
+            tally.add(case.generator.fixture, &section, code.name());
         }
     }
     Some(tally)

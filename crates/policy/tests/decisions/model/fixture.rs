@@ -15,9 +15,17 @@ pub(super) enum Features {
     Modelled,
     /// Also budgets, prices, alternatives, delays from approval and groups as initiators.
     Budgets,
+    /// Those of `Budgets`, mostly under schema 4, and changes between schemas 3 and 4.
+    Schema4,
     /// Those of `Modelled`, and typed data, defined functions, creations, the risk gate and
     /// changing fee allowances.
     Extended,
+}
+
+impl Features {
+    pub(super) const fn has_budgets(self) -> bool {
+        matches!(self, Self::Budgets | Self::Schema4)
+    }
 }
 
 /// A contract function that rules can name.
@@ -96,7 +104,12 @@ impl Generator<'_> {
 
     /// Decides whether to use one of the features of [`Features::Budgets`].
     pub(super) fn uses_budgets(&self, probability: u64) -> bool {
-        self.features == Features::Budgets && self.random.percent(probability)
+        self.features.has_budgets() && self.random.percent(probability)
+    }
+
+    /// Decides whether to use one of the features that [`Features::Schema4`] adds.
+    pub(super) fn uses_schema_4(&self, probability: u64) -> bool {
+        self.features == Features::Schema4 && self.random.percent(probability)
     }
 
     /// Decides whether to use a feature that the model does not have.

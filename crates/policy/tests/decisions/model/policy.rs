@@ -144,8 +144,8 @@ impl Generator<'_> {
             prices: Vec::new(),
             gate: self.extends(25).then(|| self.gate()),
         };
-        if self.features == Features::Budgets {
-            policy.schema = 3;
+        if self.features.has_budgets() {
+            policy.schema = if self.uses_schema_4(85) { 4 } else { 3 };
             self.add_budgets(&mut policy);
         }
         policy.normalise();
@@ -197,11 +197,20 @@ impl Generator<'_> {
             max_fee: fixture.unit + self.amount(3),
             has_children: id == "hot" && random.percent(40),
             has_relayer: id == "hot" && random.percent(60),
-            // No payload has change above these, because the model has no outputs.
-            max_change_index: (fixture.family == "bitcoin" && random.percent(60))
-                .then(|| random.pick(&[500_000, 999_999])),
+            max_change_index: self.max_change_index(),
             fee_allowance: fixture.has_fee_allowance.then_some(fixture.unit),
         }
+    }
+
+    /// No payload has change above these bounds, because the model has no outputs.
+    pub(super) fn max_change_index(&self) -> Option<u32> {
+        let bounds = match self.features {
+            // The default of schema 4, and the next index.
+            Features::Schema4 => [19_999, 20_000],
+            _ => [500_000, 999_999],
+        };
+        let is_stated = self.fixture.family == "bitcoin" && self.random.percent(60);
+        is_stated.then(|| self.random.pick(&bounds))
     }
 
     /// Returns an allow-list entry for one of the fixture's addresses.
@@ -250,6 +259,8 @@ impl PolicySpec {
 
         self.rules.retain_mut(|rule| {
             rule.normalise();
+            // Schema 4 refuses `delay_from`. The model derives the start of a delay itself.
+            rule.conditions.is_delay_from_approval &= self.schema < 4;
             if let Some(group) = rule.initiator_group {
                 rule.initiators = Some(members(group));
             }
