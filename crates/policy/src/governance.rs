@@ -19,10 +19,12 @@ mod install;
 pub(crate) mod key_operation;
 mod quorum;
 pub mod records;
+#[cfg(not(quorate_node_only))]
+mod submission;
 
 pub use self::classify::{Classification, UnsafeTightening, check_tightening, classify};
 pub use self::error::{FreezeError, GovernanceError};
-pub use self::freeze::Phase;
+pub use self::freeze::{Phase, REACTION_TIME_MS};
 #[cfg(not(quorate_node_only))]
 pub use self::install::install;
 pub use self::install::{MAX_SIGNATURES, SignedDocument, check_quota_holders};
@@ -30,4 +32,6 @@ pub use self::key_operation::{
     KeyOperation, KeyOperationError, MAX_STATEMENTS, REFRESH_SLACK_MS, SCHEDULED_ATTEMPTS,
     ScheduledRefreshError, authorise, refresh_every, scheduled_refresh,
 };
+#[cfg(not(quorate_node_only))]
+pub use self::submission::{check_budget_ids, check_current_schema};
 pub use crate::rules::installed::{Change, Installed};

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use quorate_coordinator_store::{failure::from_store, store::Store};
 use quorate_policy::{
     cluster::ClusterFile, governance::Installed, quota_holders::QuotaHolderHistory,
+    records::Moment, statement::Retirement,
 };
-use quorate_proto::v1::Failure;
+use quorate_proto::v1::{Failure, FailureCode};
 use tokio_util::sync::CancellationToken;
 
 pub use self::statements::random_nonce;
@@ -89,6 +90,18 @@ impl Governance {
     /// `NOT_YET` before the first policy.
     pub(super) fn policy_at(&self, now_ms: u64) -> Result<Arc<Installed>, Failure> {
         self.policies.in_force(now_ms)
+    }
+
+    /// Checks that no wallet has recently used a key that is to be retired.
+    ///
+    /// # Errors
+    /// `DENIED`, with the end of the wait if it has begun.
+    pub(super) fn check_key_unused(&self, order: &Retirement, now_ms: u64) -> Result<(), Failure> {
+        let checked = self.policies.records().check_key_unused(order, &Moment::of_wall(now_ms));
+        checked.map_err(|error| {
+            Failure::new(FailureCode::Denied, error.to_string())
+                .hint("to stop signing now, run `quorate freeze`")
+        })
     }
 
     /// Returns the current and past quota holders.

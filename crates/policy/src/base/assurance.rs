@@ -19,3 +19,9 @@ pub enum Assurance {
         user_verified: bool,
     },
 }
+
+impl Assurance {
+    pub(crate) const fn is_passkey(self) -> bool {
+        matches!(self, Self::Passkey { .. })
+    }
+}

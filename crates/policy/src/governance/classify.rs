@@ -9,7 +9,7 @@
 //!
 //! # Conditions for a tightening
 //! * The cluster, policy id, governance table, members of its quorums, and people and their keys
-//!   are unchanged. More groups may be allowed to freeze.
+//!   are unchanged. More groups may be allowed to freeze. Both documents have schema 4, or neither.
 //! * Machines may be removed, unless they could freeze or reject. Nobody joins a group whose
 //!   approval an old rule or budget can require.
 //! * A group may have stricter credential options, unless it is part of a governance quorum.
@@ -110,6 +110,10 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
 fn compare_identity(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     if old.cluster_id() != new.cluster_id() || old.policy_id() != new.policy_id() {
         loosened.push("the cluster or the policy id differs".to_owned());
+    }
+    // The safe meanings change who can govern, which the smaller `tighten` quorum must not decide.
+    if old.has_safe_meanings() != new.has_safe_meanings() {
+        loosened.push(format!("the schema changes from {} to {}", old.schema(), new.schema()));
     }
 }
 

@@ -3,12 +3,19 @@
 //! This file checks only the signers. An unfreeze is either a `Statement::Lift`, which names its
 //! freezes, or a `Statement::Unfreeze`, which lifts all freezes from before its signatures.
 
+use std::collections::BTreeSet;
+
 use super::error::FreezeError;
 use super::quorum::{Consent, SignatureCheck};
 use crate::base::credential::CredentialKey;
+use crate::base::id::PersonId;
 use crate::base::time::format_utc;
 use crate::rules::document::Document;
 use crate::rules::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement};
+
+/// The least time for which an unfreeze waits if it lifts the freeze of somebody who has not signed
+/// it, in milliseconds. It applies from schema 4 on.
+pub const REACTION_TIME_MS: u64 = 60 * 60_000;
 
 /// The freeze status of signing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -91,9 +98,37 @@ fn unknown_signer(signed: &SignedStatement) -> FreezeError {
     }
 }
 
-/// Checks the quorum of an unfreeze, and returns the latest time such that the statements issued
-/// from then on still form a quorum. That quorum knew of every earlier freeze. Only statements
-/// issued after `since_ms` count.
+/// The signatures of an unfreeze that form its quorum.
+pub(crate) struct UnfreezeQuorum {
+    /// The latest time such that the statements issued from then on still form a quorum, in Unix
+    /// milliseconds. That quorum knew of every earlier freeze.
+    pub(crate) signed_ms: u64,
+    /// Everybody who signed with an unsuspended credential, also outside the quorum's groups.
+    signers: BTreeSet<PersonId>,
+}
+
+impl UnfreezeQuorum {
+    /// Returns the wait of an unfreeze that lifts the freezes of `freezers`, in milliseconds.
+    ///
+    /// Whoever froze and has not signed gets time to freeze again and to suspend stolen keys. A
+    /// guardian gets none: its freeze follows a theft, and also stops the rescue of the funds.
+    pub(crate) fn delay_ms<'a>(
+        &self,
+        document: &Document,
+        mut freezers: impl Iterator<Item = &'a str>,
+    ) -> u64 {
+        let delay_ms = document.authority().unfreeze.delay.as_ms();
+        let has_signed = |name: &str| self.signers.iter().any(|id| id.as_str() == name);
+        let is_overruled = |name: &str| !has_signed(name) && document.guardian(name).is_none();
+        if document.has_safe_meanings() && freezers.any(is_overruled) {
+            delay_ms.max(REACTION_TIME_MS)
+        } else {
+            delay_ms
+        }
+    }
+}
+
+/// Checks the quorum of an unfreeze. Only statements issued after `since_ms` count.
 ///
 /// # Errors
 /// [`FreezeError::Quorum`].
@@ -102,7 +137,7 @@ pub(crate) fn check_unfreeze_quorum(
     signatures: &[SignedStatement],
     since_ms: Option<u64>,
     signature_check: SignatureCheck,
-) -> Result<u64, FreezeError> {
+) -> Result<UnfreezeQuorum, FreezeError> {
     let check_subject = |statement: &Statement| {
         let (Statement::Unfreeze(_) | Statement::Lift(_)) = statement else {
             return Err("it is not an unfreeze".to_owned());
@@ -120,9 +155,10 @@ pub(crate) fn check_unfreeze_quorum(
     };
 
     let clause = &document.authority().unfreeze.quorum;
-    let all = Consent::count(document, signatures, signature_check, check_subject)
-        .for_quorum(document, clause);
-    let missing = all.missing(document, clause);
+    let all = Consent::count(document, signatures, signature_check, check_subject);
+    let signers = all.people.keys().cloned().collect();
+    let all = all.for_quorum(document, clause);
+    let missing = all.missing_with_key(document, clause);
     if !missing.is_empty() {
         return Err(FreezeError::Quorum { missing, ignored: all.ignored_by(document, clause) });
     }
@@ -139,8 +175,9 @@ pub(crate) fn check_unfreeze_quorum(
             if is_later { Ok(()) } else { Err(String::new()) }
         };
         let consent = Consent::count(document, signatures, signature_check, later);
-        consent.missing(document, clause).is_empty()
+        consent.missing_with_key(document, clause).is_empty()
     };
     // The search always succeeds: the check above showed that the earliest time suffices.
-    Ok(issued.into_iter().rev().find(is_quorum_from).unwrap_or_default())
+    let signed_ms = issued.into_iter().rev().find(is_quorum_from).unwrap_or_default();
+    Ok(UnfreezeQuorum { signed_ms, signers })
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use super::classify::classify;
 use super::error::GovernanceError;
-use super::quorum::{self, Consent, SignatureCheck, UNSUSPENDED_GOVERNOR};
+use super::quorum::{self, Consent, KEY_SIGNATURE, SignatureCheck, UNSUSPENDED_GOVERNOR};
 use crate::base::cluster::ClusterFile;
 use crate::base::id::PersonId;
 use crate::base::problem::{DocumentError, Problem};
@@ -239,11 +239,14 @@ fn check_first(
         signature_check,
         consents(document, hash),
     );
-    outcome.map_err(|IncompleteQuorum { missing, ignored }| GovernanceError::Quorum {
-        change: Change::Loosen,
-        missing,
-        ignored,
-    })
+    let IncompleteQuorum { missing, ignored } = match outcome {
+        Ok(consent) if document.has_safe_meanings() && consent.is_only_passkeys() => {
+            IncompleteQuorum { missing: vec![KEY_SIGNATURE.to_owned()], ignored: consent.ignored }
+        }
+        Ok(_) => return Ok(()),
+        Err(incomplete) => incomplete,
+    };
+    Err(GovernanceError::Quorum { change: Change::Loosen, missing, ignored })
 }
 
 /// Checks that enough governors of the cluster file signed statements that `check_subject` accepts.
@@ -255,7 +258,7 @@ pub(super) fn check_first_governors(
     signatures: &[SignedStatement],
     signature_check: SignatureCheck,
     check_subject: impl Fn(&Statement) -> Result<(), String>,
-) -> Result<(), IncompleteQuorum> {
+) -> Result<Consent, IncompleteQuorum> {
     let governors = &cluster.genesis.governors;
     let mut consent = Consent::default();
     for statement in signatures {
@@ -278,7 +281,7 @@ pub(super) fn check_first_governors(
     // A cluster file with a minimum of zero would let anybody write the first policy.
     let min = cluster.genesis.min.max(1);
     if signed_count >= min {
-        return Ok(());
+        return Ok(consent);
     }
 
     let candidates: BTreeSet<&str> = governors
@@ -368,7 +371,10 @@ fn check_quorum(
         Change::Tighten => &before.authority().tighten,
     };
     let consent = consent.for_quorum(before, &clause.quorum);
-    let missing = consent.missing(before, &clause.quorum);
+    let missing = match change {
+        Change::Loosen => consent.missing_with_key(before, &clause.quorum),
+        Change::Tighten => consent.missing(before, &clause.quorum),
+    };
     if missing.is_empty() {
         Ok(now_ms.saturating_add(clause.delay.as_ms()))
     } else {

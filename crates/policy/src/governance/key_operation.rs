@@ -21,6 +21,7 @@ use super::error::listed;
 use super::install::{IncompleteQuorum, check_first_governors};
 use super::quorum::{Consent, SignatureCheck};
 use crate::base::cluster::ClusterFile;
+use crate::base::id::WalletId;
 use crate::base::time::{Period, format_utc};
 use crate::rules::document::{Document, Requirement};
 use crate::rules::statement::{
@@ -120,6 +121,14 @@ pub enum KeyOperationError {
     /// There is no statement, or the first one is not a key operation.
     #[error("no statement authorises a key operation")]
     Empty,
+    /// A wallet uses the key that is to be retired, or did during the last loosening delay.
+    #[error("{}", key_in_use(wallet, *until_ms))]
+    KeyInUse {
+        /// The wallet.
+        wallet: WalletId,
+        /// The end of the wait, in Unix milliseconds; `None` while the wallet still uses the key.
+        until_ms: Option<u64>,
+    },
     /// Key export is disabled, so no quorum can authorise it.
     #[error("key export is disabled: the active policy has no governance.export")]
     Never,
@@ -139,6 +148,18 @@ pub enum KeyOperationError {
         /// The number of statements.
         count: usize,
     },
+}
+
+fn key_in_use(wallet: &WalletId, until_ms: Option<u64>) -> String {
+    match until_ms {
+        None => format!(
+            "wallet {wallet} uses this key, so it cannot be retired; move its funds, remove the wallet from the policy, and wait for the delay of a loosening"
+        ),
+        Some(until_ms) => format!(
+            "wallet {wallet} used this key until recently; retire it after {}",
+            format_utc(until_ms)
+        ),
+    }
 }
 
 /// Checks that a quorum authorised the same key operation, and returns it. The first statement
@@ -196,7 +217,7 @@ pub(crate) fn authorise_under(
     let clause = clause(document, &operation).ok_or(KeyOperationError::Never)?;
     let consent = Consent::count(document, signatures, signature_check, check_subject)
         .for_quorum(document, clause);
-    let mut missing = consent.missing(document, clause);
+    let mut missing = consent.missing_with_key(document, clause);
     if matches!(operation, KeyOperation::Export(_)) && consent.people.len() < EXPORT_PEOPLE {
         missing.push(format!("at least {EXPORT_PEOPLE} people"));
     }

@@ -8,6 +8,9 @@
 //! credential still counts if its group could not otherwise reach its minimum, so that suspensions
 //! cannot block governance. But at least one unsuspended credential must sign, so that stolen keys
 //! alone decide nothing.
+//!
+//! A passkey has no screen, so the coordinator's page chooses what it signs. From schema 4 on, a
+//! decision that grants anything therefore needs one signature that is not a passkey's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,6 +50,9 @@ impl SignatureCheck {
 
 /// The missing item reported when only suspended keys have signed.
 pub(super) const UNSUSPENDED_GOVERNOR: &str = "1 governor whose credential is not suspended";
+
+/// The missing item reported when only passkeys have signed.
+pub(super) const KEY_SIGNATURE: &str = "1 signature that is not a passkey's";
 
 /// The signers and the assurance of each signature. A person may sign with several credentials.
 type Signers = BTreeMap<PersonId, BTreeSet<Assurance>>;
@@ -160,6 +166,33 @@ impl Consent {
         missing
     }
 
+    /// Like [`Self::missing`], for a loosening, an unfreeze or a key operation.
+    pub(super) fn missing_with_key(
+        &self,
+        document: &Document,
+        quorum: &[Requirement],
+    ) -> Vec<String> {
+        let mut missing = self.missing(document, quorum);
+        if !document.has_safe_meanings() || has_key_signature(document, quorum, &self.people) {
+            return missing;
+        }
+
+        let holders = document.key_holders(quorum);
+        if !holders.is_empty() {
+            let holders: Vec<&str> = holders.into_iter().map(PersonId::as_str).collect();
+            missing.push(format!("{KEY_SIGNATURE} ({})", holders.join(", ")));
+        } else if !has_key_signature(document, quorum, &self.suspended) {
+            // All keys are suspended, so one of them counts: suspensions cannot block governance.
+            missing.push(KEY_SIGNATURE.to_owned());
+        }
+        missing
+    }
+
+    /// Returns whether every signature that counts is a passkey's.
+    pub(super) fn is_only_passkeys(&self) -> bool {
+        self.people.values().flatten().all(|assurance| assurance.is_passkey())
+    }
+
     /// Counts the members of a requirement's group whose signatures count.
     fn count_towards(&self, document: &Document, requirement: &Requirement) -> u32 {
         let group = &requirement.group;
@@ -259,6 +292,16 @@ impl Consent {
 fn counts_in(document: &Document, group: &GroupId, signers: &Signers, id: &PersonId) -> bool {
     let mut assurances = signers.get(id).into_iter().flatten();
     assurances.any(|assurance| document.objection(group, *assurance).is_none())
+}
+
+/// Returns whether a member of the quorum is among `signers` with a credential that counts and is
+/// not a passkey.
+fn has_key_signature(document: &Document, quorum: &[Requirement], signers: &Signers) -> bool {
+    quorum.iter().any(|Requirement { group, .. }| {
+        let members = document.people_of(group);
+        let mut assurances = members.iter().filter_map(|id| signers.get(id)).flatten();
+        assurances.any(|it| !it.is_passkey() && document.objection(group, *it).is_none())
+    })
 }
 
 /// Checks that a statement is for this cluster, currently valid, and accepted by `check_subject`.

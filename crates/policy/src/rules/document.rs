@@ -45,6 +45,7 @@ pub mod restriction;
 mod retired;
 mod rule;
 mod rule_types;
+pub(crate) mod schema;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod sections;
 pub(crate) mod signers;
@@ -76,6 +77,7 @@ use self::restriction::InForce;
 pub use self::rule::{Effect, Limit, Requirement, Scope};
 pub(crate) use self::rule_types::DelayStart;
 pub use self::rule_types::{CallKey, Destinations, Match, Rule};
+pub use self::schema::CURRENT_SCHEMA;
 pub use self::typed::Allowed;
 pub use self::wallet::{AddressEntry, Wallet};
 use crate::base::credential::CredentialKey;
@@ -181,28 +183,6 @@ impl Document {
     /// Every problem with its line and path; see the module documentation.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
         parse_toml(bytes, MAX_DOCUMENT, read)
-    }
-
-    /// Checks that the schema is not lower than that of `before`. A higher schema makes the
-    /// classification of later changes stricter, so one governor must not be able to undo it.
-    ///
-    /// Only new documents are checked: earlier releases accepted a lower schema.
-    ///
-    /// # Errors
-    /// The schema is lower.
-    pub fn check_schema_kept(&self, before: &Self) -> Result<(), DocumentError> {
-        if self.schema >= before.schema {
-            return Ok(());
-        }
-        let message = format!("the schema cannot be lowered; keep schema = {}", before.schema);
-        let problem = Problem { line: 1, column: 1, path: "schema".to_owned(), message };
-        Err(DocumentError { problems: vec![problem] })
-    }
-
-    /// The schema, which selects how changes of the policy are classified.
-    #[must_use]
-    pub const fn schema(&self) -> u8 {
-        self.schema
     }
 
     /// The id of the policy, shared by all its versions.

@@ -401,7 +401,7 @@ pub(crate) fn assert_needs_schema_3(old: &str, new: &str, allows_more: bool) {
     assert_eq!(classify(&before, &after).change, Change::Tighten, "{new}");
     let refusal = check_tightening(&before, &after).err().map(|it| it.to_string());
     assert_eq!(
-        refusal.map(|it| it.contains("set schema = 3")),
+        refusal.map(|it| it.contains("quorate policy upgrade")),
         allows_more.then_some(true),
         "{new}"
     );

@@ -109,6 +109,10 @@ impl<S> Keyring<S> {
             let hint = "have the order signed by the approvers that the policy names";
             NodeRefusal::new(FailureCode::NotAuthorised, error.to_string(), hint)
         })?;
+        governance.book().check_key_unused(order, &now.into()).map_err(|error| {
+            let hint = "to stop signing now, run `quorate freeze`";
+            NodeRefusal::new(FailureCode::Denied, error.to_string(), hint)
+        })?;
         check_key(&order.key, &known.name, known.lineage.active()).map_err(Failure::from)?;
 
         let record = SharingRecord::Retired {

@@ -8,17 +8,9 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_quota_holders},
     lint::{
-        Advice, Level, Nodes,
-        budgets::lint_budgets,
-        credentials,
-        defaults::lint_defaults,
-        limits::lint_limit_chains,
-        lint,
-        overlaps::lint_overlaps,
-        semantics::lint_semantics,
-        transfers::lint_transfers,
-        waits_on_solana,
-        wallets::{lint_change_bounds, lint_change_branches},
+        Advice, Level, Nodes, budgets::lint_budgets, credentials, defaults::lint_defaults,
+        limits::lint_limit_chains, lint, overlaps::lint_overlaps, semantics::lint_semantics,
+        transfers::lint_transfers, waits_on_solana, wallets::lint_change_branches,
     },
 };
 use serde_json::{Value, json};
@@ -43,7 +35,6 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyLintArgs) -> R
     found.extend(lint_transfers(&document, nodes));
     found.extend(lint_semantics(&document));
     found.extend(lint_defaults(&document));
-    found.extend(lint_change_bounds(&document));
     found.extend(lint_change_branches(&document));
     found.extend(lint_limit_chains(&document));
     found.extend(lint_overlaps(&document));

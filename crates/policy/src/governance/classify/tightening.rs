@@ -13,6 +13,8 @@ use crate::rules::document::legacy::Semantics;
 use crate::rules::document::{Document, Wallet};
 use crate::rules::installed::Change;
 
+const UPGRADE_FIRST: &str = "run `quorate policy upgrade`, then submit it as a loosening";
+
 /// Error for a version that is classified as a tightening, but may allow something new.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this version is refused as a tightening, because it may allow more ({reason}); {remedy}")]
@@ -53,25 +55,18 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
     // in common.
     if old.quota_holders() != new.quota_holders() && classify(old, new).change == Change::Tighten {
         let reason = "it changes the quota holders in `[ledger] nodes`".to_owned();
-        let remedy = "set schema = 3, or submit it together with a loosening";
-        return Err(UnsafeTightening { reason, remedy: remedy.to_owned() });
+        return Err(UnsafeTightening { reason, remedy: UPGRADE_FIRST.to_owned() });
     }
 
     let nesting = match Nesting::between(old, new) {
         Nesting::Ignored => Nesting::BuiltIn,
         nesting => nesting,
     };
-    let first_reason = |semantics| {
-        let mut loosened = Vec::new();
-        compare_rules(old, new, nesting, semantics, &mut loosened);
-        loosened.into_iter().next()
-    };
-    match first_reason(Semantics::Current) {
+    let mut loosened = Vec::new();
+    compare_rules(old, new, nesting, Semantics::Current, &mut loosened);
+    match loosened.into_iter().next() {
         Some(reason) if classify(old, new).change == Change::Tighten => {
-            let schema = if first_reason(Semantics::Legacy).is_some() { 2 } else { 3 };
-            let remedy = format!(
-                "set schema = {schema} to submit it as a loosening, or keep the rules and add a deny rule"
-            );
+            let remedy = format!("{UPGRADE_FIRST}, or keep the rules and add a deny rule");
             Err(UnsafeTightening { reason, remedy })
         }
         _ => Ok(()),

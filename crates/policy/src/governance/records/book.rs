@@ -16,6 +16,7 @@ mod evaluate;
 mod legacy;
 mod replicate;
 mod restricting;
+mod retirement;
 pub mod stops;
 pub mod voting;
 
@@ -267,10 +268,7 @@ impl RecordSet {
             (Effect::Unfreeze { before_ms, resumes_ms }, statement) => {
                 self.freezes.lift(AcceptedUnfreeze {
                     record: id,
-                    lifted: match statement {
-                        Some(Statement::Lift(lift)) => Lifted::Named(lift.freezes.clone()),
-                        _ => Lifted::Before(before_ms),
-                    },
+                    lifted: Lifted::of(statement, before_ms),
                     at,
                     resumes_ms,
                 });

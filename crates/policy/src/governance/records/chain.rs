@@ -91,7 +91,7 @@ struct CompactVersion {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransferTerms {
     /// The later of its activation and its acceptance by this party, in Unix milliseconds.
-    applied_ms: u64,
+    pub(super) applied_ms: u64,
     /// Whether a rule has `acknowledgements = "strict"`.
     pub(super) has_strict_rule: bool,
     /// The retention period of idempotency keys.

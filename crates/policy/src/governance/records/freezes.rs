@@ -7,6 +7,7 @@
 use crate::base::moment::Moment;
 use crate::base::record_id::RecordId;
 use crate::governance::freeze::Phase;
+use crate::rules::statement::Statement;
 
 /// An active freeze.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,12 +50,26 @@ pub(super) struct AcceptedUnfreeze {
     pub(super) resumes_ms: u64,
 }
 
+impl Lifted {
+    /// Returns the freezes that an unfreeze with this first statement covers.
+    pub(super) fn of(statement: Option<&Statement>, before_ms: u64) -> Self {
+        match statement {
+            Some(Statement::Lift(lift)) => Self::Named(lift.freezes.clone()),
+            _ => Self::Before(before_ms),
+        }
+    }
+
+    pub(super) fn covers(&self, freeze: &Freeze) -> bool {
+        match self {
+            Self::Named(records) => records.contains(&freeze.record),
+            Self::Before(before_ms) => freeze.dated_ms < *before_ms,
+        }
+    }
+}
+
 impl AcceptedUnfreeze {
     fn covers(&self, freeze: &Freeze) -> bool {
-        match &self.lifted {
-            Lifted::Named(records) => records.contains(&freeze.record),
-            Lifted::Before(before_ms) => freeze.dated_ms < *before_ms,
-        }
+        self.lifted.covers(freeze)
     }
 
     fn has_taken_effect(&self, now: &Moment) -> bool {

@@ -5,7 +5,7 @@
 
 use core::ops::RangeInclusive;
 
-use super::Document;
+use super::{Document, Wallet};
 use crate::base::id::WalletId;
 use crate::base::problem::Problems;
 use crate::base::toml_reader::Value;
@@ -16,10 +16,20 @@ use crate::chains::types::Chain;
 /// With the highest, a branch is still one range that Bitcoin Core can import.
 pub const CHANGE_BOUNDS: RangeInclusive<u32> = GAP_LIMIT - 1..=MAX_CHANGE_INDEX - 1;
 
-/// Returns a wallet's `max_change_index`, if it has one.
+/// The bound of a wallet that states none, from schema 4 on. A default recovery scans this far.
+pub const DEFAULT_CHANGE_BOUND: u32 = 19_999;
+
+/// Returns a wallet's `max_change_index`. A Bitcoin wallet lacks one only before schema 4.
 #[must_use]
 pub fn max_change_index_of(document: &Document, wallet: &WalletId) -> Option<u32> {
     document.wallets.get(wallet)?.max_change_index
+}
+
+/// Gives a wallet that has change addresses the default bound, unless it states one.
+pub(super) fn set_default(wallet: &mut Wallet) {
+    if wallet.chain.implementation().info().owns_child_keys {
+        wallet.max_change_index.get_or_insert(DEFAULT_CHANGE_BOUND);
+    }
 }
 
 pub(super) fn read(

@@ -323,3 +323,38 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
         );
     }
 }
+
+/// Checks that each quorum that needs a signature which is not a passkey's can get one.
+///
+/// Two people must be able to give it for a loosening, if the quorum has two. Enrolling a key is a
+/// loosening, so the loss of the only key would lock the policy for good.
+pub(super) fn check_governors_have_keys(parts: &Parts, problems: &mut Problems<'_>) {
+    let Some(Placed { value, offset, path }) = &parts.authority else {
+        return;
+    };
+    // The `tighten` quorum authorises refreshes, which are key operations.
+    let quorums: [(&str, &[Requirement], usize); 5] = [
+        ("loosen", &value.loosen.quorum, 2),
+        ("tighten", &value.tighten.quorum, 1),
+        ("unfreeze", &value.unfreeze.quorum, 1),
+        ("reshare", value.reshare.as_deref().unwrap_or_default(), 1),
+        ("export", value.export.as_deref().unwrap_or_default(), 1),
+    ];
+
+    for (name, quorum, wanted) in quorums {
+        let people = parts.people.iter().map(|person| &person.value);
+        let (with_key, without_key): (Vec<&Person>, Vec<&Person>) = people
+            .filter(|person| quorum.iter().any(|it| person.groups.contains(&it.group)))
+            .partition(|person| person.credentials.values().any(|key| key.passkey().is_none()));
+
+        let lacking = wanted.saturating_sub(with_key.len()).min(without_key.len());
+        if lacking > 0 {
+            let names: Vec<&str> = without_key.iter().map(|person| person.id.as_str()).collect();
+            let message = format!(
+                "too few people of this quorum have a credential that is not a passkey; enrol an SSH or Ed25519 key for {lacking} more of {}",
+                names.join(", ")
+            );
+            problems.add(*offset, &format!("{path}.{name}.quorum"), message);
+        }
+    }
+}

@@ -11,19 +11,17 @@ use super::budget::read::read_budgets;
 use super::check::{Parts, Placed};
 use super::defence::Defence;
 use super::notation::AmountContext;
+use super::schema::{self, CURRENT_SCHEMA, SAFE_SCHEMA};
 use super::wallet::parse_hex32;
 use super::{
-    Document, MAX_RULES, Rule, address_list, asset, authority, check, group, ledger, people,
-    relayer, retired, rule, smart_account, wallet,
+    Document, MAX_RULES, Rule, address_list, asset, authority, change_bound, check, group, ledger,
+    people, relayer, retired, rule, smart_account, wallet,
 };
 use crate::base::id::{ClusterId, PolicyId};
 use crate::base::problem;
 use crate::base::problem::{DocumentError, Problem, Problems};
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::base::toml_reader::{Table, Value};
-
-/// The newest schema.
-const CURRENT_SCHEMA: u8 = 3;
 
 /// Strictly parses a TOML text of at most `max` bytes.
 pub(crate) fn parse_toml<T>(
@@ -65,15 +63,8 @@ pub(crate) fn parse_toml<T>(
 /// `?` is applied only at the end, so that one pass reports all problems.
 pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema_offset = table.take("schema").map_or(0, |value| value.offset);
-    let schema = table.required("schema", problems, |v, p| match v.number(p)? {
-        1 => Some(1),
-        // Schemas 2 and 3 differ from schema 1 in how changes are classified.
-        schema @ (2 | 3) => {
-            p.note_schema_2_syntax();
-            u8::try_from(schema).ok()
-        }
-        other => v.fault(format!("unsupported schema {other}; use schema 1, 2 or 3"), p),
-    });
+    let schema = table.required("schema", problems, schema::read);
+    let has_safe_meanings = schema >= Some(SAFE_SCHEMA);
     let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
     let version = table.required("version", problems, |v, p| match v.number(p)? {
         0 => v.fault("versions start at 1", p),
@@ -112,16 +103,20 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     // Assets and wallets define the units of amounts.
     let assets = read_all(&mut table, "asset", problems, asset::read_asset);
     let mut context = AmountContext::new(&assets);
-    let wallets =
+    let mut wallets =
         read_all(&mut table, "wallet", problems, |v, p| wallet::read_wallet(v, &context, p));
+    if has_safe_meanings {
+        wallets.iter_mut().for_each(|wallet| change_bound::set_default(&mut wallet.value));
+    }
     context.add_wallets(&wallets);
 
     // People and machines define the groups that may stand for initiators.
     let people = read_all(&mut table, "person", problems, people::read_person);
     let machines = read_all(&mut table, "machine", problems, people::read_machine);
     let members = group::GroupMembers::new(&people, &machines);
-    let rules =
-        read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, &members, p));
+    let rules = read_all(&mut table, "rule", problems, |v, p| {
+        rule::read_rule(v, &context, &members, has_safe_meanings, p)
+    });
 
     let parts = Parts {
         authority,
@@ -151,7 +146,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         problems.add(0, "rule", message);
     }
     if let Some(key) = problems.schema_3_key()
-        && schema.is_some_and(|schema| schema < CURRENT_SCHEMA)
+        && schema.is_some_and(|schema| schema < 3)
     {
         let message = format!("{key} needs a newer schema; set schema = {CURRENT_SCHEMA}");
         problems.add(schema_offset, "schema", message);
@@ -161,6 +156,9 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         // Cross-references are checked last, because a name with an invalid definition would also
         // be reported as undefined.
         check::check(&parts, problems);
+        if has_safe_meanings {
+            check::check_governors_have_keys(&parts, problems);
+        }
     }
 
     let mut rules: Vec<Rule> = parts.rules.into_iter().map(|placed| placed.value).collect();

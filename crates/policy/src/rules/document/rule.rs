@@ -97,6 +97,7 @@ pub(super) fn read_rule(
     value: &Value<'_, '_>,
     context: &AmountContext,
     members: &GroupMembers,
+    has_safe_meanings: bool,
     problems: &mut Problems<'_>,
 ) -> Option<Rule> {
     let mut table = value.table(problems)?;
@@ -133,6 +134,9 @@ pub(super) fn read_rule(
     let require = table.optional("require", problems, read_approvals);
     let delay = table.optional("delay", problems, |v, p| v.parsed(p, Period::parse));
     let delay_from = table.optional("delay_from", problems, |v, p| {
+        if has_safe_meanings {
+            return v.fault("a delay always runs from the approvals; remove delay_from", p);
+        }
         p.note_schema_3_key("delay_from");
         v.parsed(p, DelayStart::parse)
     });
@@ -143,7 +147,14 @@ pub(super) fn read_rule(
 
     let (matches, target) = transfers.and(matches)?;
     let RequiredApprovals { require, alternatives } = require?.unwrap_or_default();
+    let delay = delay?.unwrap_or_default();
     let delay_from = delay_from?;
+    let delays_approvals = !require.is_empty() && delay != Period::ZERO;
+    let default_start = if has_safe_meanings && delays_approvals {
+        DelayStart::Approval
+    } else {
+        DelayStart::Submission
+    };
     let rule = Rule {
         id: id?,
         effect: effect?,
@@ -153,8 +164,8 @@ pub(super) fn read_rule(
         limits: limits?.unwrap_or_default(),
         require,
         alternatives,
-        delay: delay?.unwrap_or_default(),
-        delay_from: delay_from.unwrap_or_default(),
+        delay,
+        delay_from: delay_from.unwrap_or(default_start),
         expires: expires?,
         is_strict: false,
     };
@@ -188,7 +199,7 @@ pub(super) fn read_rule(
         return value
             .fault("expires must be longer than delay, or nothing can ever be signed", problems);
     }
-    if delay_from.is_some() && (rule.require.is_empty() || rule.delay == Period::ZERO) {
+    if delay_from.is_some() && !delays_approvals {
         let message = "delay_from needs both require and delay; add them, or remove delay_from";
         return value.fault(message, problems);
     }

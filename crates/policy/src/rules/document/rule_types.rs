@@ -43,11 +43,11 @@ pub struct Rule {
     pub is_strict: bool,
 }
 
-/// The event from which a rule's delay runs: its `delay_from` key. The later variant is stricter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// The event from which a rule's delay runs. Only schema 3 chooses it, with `delay_from`. The later
+/// variant is stricter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DelayStart {
     /// The node first sees the request.
-    #[default]
     Submission,
     /// In addition, an approval counts only once the node has held it for the delay.
     Approval,

@@ -4,8 +4,11 @@
 //! unreachable, one person could lock the policy. A suspended key therefore still counts where its
 //! group has too few other members.
 
-use super::{Document, Requirement, Voter};
+use std::collections::BTreeSet;
+
+use super::{Document, Person, Requirement, Voter};
 use crate::base::credential::CredentialKey;
+use crate::base::id::PersonId;
 
 impl Document {
     /// Returns whether too few members have a usable credential to meet a requirement.
@@ -13,6 +16,17 @@ impl Document {
         let members = self.people_of(&requirement.group);
         let able = members.iter().filter(|id| self.can_sign(id, &requirement.group));
         u32::try_from(able.count()).is_ok_and(|count| count < requirement.min)
+    }
+
+    /// Returns the people of a quorum who have an unsuspended credential that is not a passkey.
+    pub(crate) fn key_holders(&self, quorum: &[Requirement]) -> BTreeSet<&PersonId> {
+        let is_member =
+            |person: &&Person| quorum.iter().any(|it| person.groups.contains(&it.group));
+        let has_key = |person: &&Person| {
+            let mut keys = person.credentials.values();
+            keys.any(|key| key.passkey().is_none() && !self.is_suspended(key))
+        };
+        self.people.values().filter(is_member).filter(has_key).map(|person| &person.id).collect()
     }
 
     /// Returns whether a person's suspended key still counts towards a governance requirement,

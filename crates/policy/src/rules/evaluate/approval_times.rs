@@ -14,7 +14,7 @@ use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
 use crate::rules::decode::counting::Counting;
-use crate::rules::document::{Document, Rule};
+use crate::rules::document::Document;
 use crate::rules::installed::Installed;
 use crate::rules::statement::approval::{Approval, Decision};
 use crate::rules::statement::{Signature, SignedStatement, Statement};
@@ -57,10 +57,17 @@ pub fn has_approval_delay(document: &Document) -> bool {
     approval_delays(document).next().is_some()
 }
 
-/// Returns every delay of a policy that runs from approval.
+/// Returns every delay of a policy and its restrictions that can run from approval.
 pub fn approval_delays(document: &Document) -> impl Iterator<Item = Period> {
     let escalations = document.budgets().iter().filter_map(|budget| budget.above.as_ref());
-    document.rules().iter().chain(escalations).filter_map(Rule::approval_delay)
+    let rules = document.rules().iter().chain(escalations).chain(document.bounds());
+    rules.filter_map(|rule| {
+        if document.has_safe_meanings() {
+            Some(rule.delay).filter(|delay| *delay > Period::ZERO)
+        } else {
+            rule.approval_delay()
+        }
+    })
 }
 
 /// Returns the time keys of those statements that are valid approvals of a request now. Only these

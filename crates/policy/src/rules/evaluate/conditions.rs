@@ -161,11 +161,8 @@ impl<'a> Evaluation<'a> {
         candidate: &Candidate<'_>,
         matched: &Matched<'_>,
     ) -> Option<u64> {
-        let ends = matched.allows().filter_map(|rule| {
-            let delay = rule.approval_delay()?;
-            Some(self.quorums(candidate).approved_ms(rule)?.saturating_add(delay.as_ms()))
-        });
-        ends.max()
+        let delays = self.quorums(candidate).delays(matched).into_iter();
+        delays.filter(|delay| delay.has_started).map(|delay| delay.earliest_end_ms).max()
     }
 
     /// Returns whether a rule can join the matched ones without denying the request: enough people

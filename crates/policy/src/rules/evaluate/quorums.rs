@@ -1,8 +1,8 @@
 //! Counts verified approvals against the requirements of rules.
 //!
 //! Every requirement of every matching rule must be met, by its own group or by its *alternative*,
-//! the group in its `or` key. If a rule's delay runs from approval, an approval counts for that
-//! rule only once this party has held it for the delay. The time that the approver wrote is not
+//! the group in its `or` key. If a delay runs from approval, an approval counts only once this
+//! party has held it for the delay. The time that the approver wrote is not
 //! used, because it can be back-dated.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use super::reason::{Code, Reason};
 use super::rules::Matched;
 use super::votes::{VerifiedApproval, Votes};
 use crate::base::id::{GroupId, PrincipalId, RuleId};
-use crate::base::time::format_utc;
+use crate::base::time::{Period, format_utc};
 use crate::rules::document::{Document, Requirement, Rule};
 
 /// The approvals of one request, and what decides whether each counts.
@@ -29,7 +29,7 @@ pub(super) struct Quorums<'a> {
 /// A rule's delay from approval that has not ended.
 pub(super) struct ApprovalDelay<'r> {
     rule: &'r Rule,
-    /// Whether the rule's approvals are complete.
+    /// Whether the approvals from which it runs are complete.
     pub(super) has_started: bool,
     /// Its end in Unix milliseconds, if any missing approvals arrived now.
     pub(super) earliest_end_ms: u64,
@@ -109,14 +109,33 @@ impl Quorums<'_> {
 
     /// Returns the delay from approval that ends last, unless all have ended.
     pub(super) fn running_delay<'r>(&self, matched: &Matched<'r>) -> Option<ApprovalDelay<'r>> {
-        let delays = matched.allows().filter_map(|rule| {
-            let delay = rule.approval_delay()?;
-            let approved_ms = self.approved_ms(rule);
-            let earliest_end_ms = approved_ms.unwrap_or(self.now_ms).saturating_add(delay.as_ms());
-            Some(ApprovalDelay { rule, has_started: approved_ms.is_some(), earliest_end_ms })
-        });
-        let last = delays.max_by_key(|delay| delay.earliest_end_ms);
+        let last = self.delays(matched).into_iter().max_by_key(|delay| delay.earliest_end_ms);
         last.filter(|delay| self.now_ms < delay.earliest_end_ms)
+    }
+
+    /// Returns the delays from approval that apply.
+    ///
+    /// From schema 4 on, the longest delay runs from the approvals of all matching rules. A rule or
+    /// restriction that has only a delay could otherwise be waited out before anybody approves.
+    pub(super) fn delays<'r>(&self, matched: &Matched<'r>) -> Vec<ApprovalDelay<'r>> {
+        let delay_of = |rule: &'r Rule, approved_ms: Option<u64>| ApprovalDelay {
+            rule,
+            has_started: approved_ms.is_some(),
+            earliest_end_ms: approved_ms.unwrap_or(self.now_ms).saturating_add(rule.delay.as_ms()),
+        };
+        if !self.document.has_safe_meanings() {
+            let delayed = matched.allows().filter(|rule| rule.approval_delay().is_some());
+            return delayed.map(|rule| delay_of(rule, self.approved_ms(rule))).collect();
+        }
+
+        let needs_approvals = matched.allows().any(|rule| !rule.require.is_empty());
+        let longest = matched.allows().max_by_key(|rule| rule.delay);
+        let Some(rule) = longest.filter(|rule| needs_approvals && rule.delay > Period::ZERO) else {
+            return Vec::new();
+        };
+        let approved_ms =
+            matched.allows().try_fold(0, |latest, rule| Some(self.approved_ms(rule)?.max(latest)));
+        vec![delay_of(rule, approved_ms)]
     }
 
     /// Returns the members of a group whose approvals could count.

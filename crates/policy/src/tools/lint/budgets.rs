@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::credentials::{PASSKEYS_ALONE, is_met_by_passkeys};
+use super::credentials::is_met_by_passkeys;
 use super::limits::{moved_assets, rules_applying_with};
 use super::{Advice, Level, intersects, unreachable_requirements};
 use crate::base::amount::Amount;
@@ -131,7 +131,11 @@ fn check_approvers(document: &Document, budget: &Budget, above: &Rule) -> Vec<Ad
         .all(|(first, other)| by_passkeys(first) || other.is_some_and(by_passkeys))
     {
         let message = "passkeys alone can approve a payment beyond it".to_owned();
-        found.push(Advice::new(Level::Warning, message, &PASSKEYS_ALONE));
+        let details = [
+            "a passkey has no screen, so whoever controls the console chooses what it signs",
+            "set passkeys = false in the [[group]] table of a group in that quorum",
+        ];
+        found.push(Advice::new(Level::Warning, message, &details));
     }
     found
 }

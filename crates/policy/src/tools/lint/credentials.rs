@@ -64,7 +64,6 @@ pub fn credentials(document: &Document) -> Vec<Advice> {
     let domains: BTreeSet<String> = passkeys.map(|passkey| passkey.rp_id().to_owned()).collect();
     let mut found = Vec::from_iter(single_credential(document));
     found.extend(domains.iter().filter_map(|domain| single_domain(document, domain)));
-    found.extend(passkeys_alone(document));
     for group in document.groups_with_options() {
         found.extend(never_counted(document, group));
         found.extend(plain_keys(document, group));
@@ -130,33 +129,6 @@ pub(super) fn is_met_by_passkeys(document: &Document, asked: &Requirement) -> bo
         person.groups.contains(&asked.group) && person.credentials.values().any(counts)
     });
     u32::try_from(able.count()).unwrap_or(u32::MAX) >= asked.min
-}
-
-/// The risk of a quorum that passkeys alone can meet, and the remedy.
-pub(super) const PASSKEYS_ALONE: [&str; 2] = [
-    "a passkey has no screen, so whoever controls the console chooses what it signs",
-    "set passkeys = false in the [[group]] table of a group in that quorum",
-];
-
-/// Warns of each quorum over the policy or the keys that can be met without anybody seeing the
-/// signed text.
-fn passkeys_alone(document: &Document) -> impl Iterator<Item = Advice> {
-    let is_met = |asked: &Requirement| is_met_by_passkeys(document, asked);
-
-    let authority = document.authority();
-    let loosen = &authority.loosen.quorum;
-    let quorums = [
-        ("loosen the policy", Some(loosen)),
-        ("reshare a key", authority.reshare.as_ref().or(Some(loosen))),
-        ("export a key", authority.export.as_ref()),
-    ];
-
-    quorums
-        .into_iter()
-        .filter(move |(_, quorum)| quorum.is_some_and(|quorum| quorum.iter().all(is_met)))
-        .map(|(action, _)| {
-            Advice::new(Level::Warning, format!("passkeys alone can {action}"), &PASSKEYS_ALONE)
-        })
 }
 
 fn never_counted(document: &Document, group: &GroupId) -> Option<Advice> {

@@ -11,17 +11,10 @@ use crate::rules::document::{Destinations, Document, Effect, Rule};
 use crate::rules::evaluate::explicit::ExplicitOperation;
 use crate::rules::evaluate::wrapped::covers_coins;
 
-const SUBMISSION: &str = "set schema = 3 to submit that change as a loosening";
-
-/// Returns notes on the rules that allow less than their text suggests, and on a schema that leaves
-/// rolling limits unprotected, with the remedies.
+/// Returns notes on the rules that allow less than their text suggests, with the remedies.
 #[must_use]
 pub fn lint_semantics(document: &Document) -> Vec<Advice> {
-    let note = |message, remedy: &str| {
-        let mut details = vec![remedy];
-        details.extend((document.oldest_semantics() == Semantics::Legacy).then_some(SUBMISSION));
-        Advice::new(Level::Note, message, &details)
-    };
+    let note = |message, remedy: &str| Advice::new(Level::Note, message, &[remedy]);
     let allows = || document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
 
     let mut found = Vec::new();

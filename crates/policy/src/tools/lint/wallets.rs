@@ -25,23 +25,6 @@ pub fn lint_networks(
     conflicts.map(|conflict| Advice::new(Level::Warning, conflict.to_string(), &details)).collect()
 }
 
-/// Returns a warning for each Bitcoin wallet without `max_change_index`.
-#[must_use]
-pub fn lint_change_bounds(document: &Document) -> Vec<Advice> {
-    let is_unbounded = |wallet: &&Wallet| {
-        wallet.chain.implementation().info().owns_child_keys && wallet.max_change_index.is_none()
-    };
-    let details = [
-        "an initiator can move its coins, outside all limits, to change addresses that the watcher and recovery do not cover",
-        "set max_change_index above the highest change index in use",
-    ];
-    let warning = |wallet: &Wallet| {
-        let message = format!("wallet {} has no max_change_index", wallet.id);
-        Advice::new(Level::Warning, message, &details)
-    };
-    document.wallets().values().filter(is_unbounded).map(warning).collect()
-}
-
 /// Returns a warning for each wallet with deposit addresses on its change branch.
 #[must_use]
 pub fn lint_change_branches(document: &Document) -> Vec<Advice> {

@@ -6,7 +6,6 @@ use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{Change, check_tightening, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::lint::wallets::lint_change_bounds;
 use quorate_policy::reading::summary::{Summaries, Summary};
 use quorate_policy::transaction::{CachingKeys, Memory, Scheme, WalletKeys as _};
 use quorate_testkit::edit::EditText as _;
@@ -142,8 +141,6 @@ fn raising_or_removing_max_change_index_loosens() {
             assert_eq!(classify(old, new).change, expected, "{from} to {to}");
         }
     }
-
-    assert_eq!(documents.each_ref().map(|it| lint_change_bounds(it).len()), [0, 0, 1]);
 }
 
 #[test]

@@ -92,6 +92,10 @@ impl KeyLifecycle {
             ));
         }
 
+        if let KeyOperation::Retire(order) = &submitted.matter {
+            self.governance.check_key_unused(order, now_ms)?;
+        }
+
         let is_new = known.is_none();
         let stored = known.map(|known| known.statements).unwrap_or_default();
         let all = read(&[stored, submitted.statements.clone()].concat())?;

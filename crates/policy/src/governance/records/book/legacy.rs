@@ -146,7 +146,7 @@ impl RecordSet {
                 let document = document?;
                 let delay_ms = document.authority().unfreeze.delay.as_ms();
                 Ok(Effect::Unfreeze {
-                    before_ms: check_unfreeze_quorum(document, statements, None, check)?,
+                    before_ms: check_unfreeze_quorum(document, statements, None, check)?.signed_ms,
                     resumes_ms: at.wall_ms.saturating_add(delay_ms),
                 })
             }

@@ -15,9 +15,10 @@ use crate::governance::freeze::{
     Phase, check_freeze_group_member, check_freezer, check_unfreeze_quorum,
 };
 use crate::governance::install::SignedDocument;
-use crate::governance::key_operation::{KeyOperationError, authorise_under};
+use crate::governance::key_operation::{KeyOperation, KeyOperationError, authorise_under};
 use crate::governance::records::RecordError;
 use crate::governance::records::acceptance::Effect;
+use crate::governance::records::freezes::Lifted;
 use crate::governance::records::restrictions::signer;
 use crate::rules::document::{Document, Voter};
 use crate::rules::statement::{SignedStatement, Statement, StatementKind, Suspend};
@@ -60,14 +61,16 @@ impl Evaluation<'_> {
             self.record.kind() == StatementKind::Unfreeze && self.basis.is_first_hand();
         let since_ms = if must_follow_freeze { Some(self.frozen_since_ms()?) } else { None };
         let statements = self.record.statements();
-        let signed_ms =
-            check_unfreeze_quorum(policy, statements, since_ms, self.signature_check())?;
+        let quorum = check_unfreeze_quorum(policy, statements, since_ms, self.signature_check())?;
 
         let start_ms = self.delay_start().wall_ms;
-        Ok(Effect::Unfreeze {
-            before_ms: signed_ms.min(start_ms),
-            resumes_ms: start_ms.saturating_add(policy.authority().unfreeze.delay.as_ms()),
-        })
+        let before_ms = quorum.signed_ms.min(start_ms);
+        let lifted = Lifted::of(statements.first().map(SignedStatement::statement), before_ms);
+        // A freeze that this party lacks adds no wait. It has not stopped this party, and a freeze
+        // is reported as in force only once fewer than a threshold of nodes lack it.
+        let freezes = self.records.freezes.standing(&self.now).filter(|it| lifted.covers(it));
+        let delay_ms = quorum.delay_ms(policy, freezes.map(|freeze| freeze.by.as_str()));
+        Ok(Effect::Unfreeze { before_ms, resumes_ms: start_ms.saturating_add(delay_ms) })
     }
 
     /// Returns the time of the freeze, or an error if there is nothing left to unfreeze.
@@ -132,7 +135,12 @@ impl Evaluation<'_> {
     fn retirement_under(&self, policy: Option<&Document>) -> Result<Effect, RecordError> {
         let cluster = &self.records.cluster;
         let statements = self.record.statements();
-        authorise_under(policy, cluster, statements, self.signature_check())?;
+        let operation = authorise_under(policy, cluster, statements, self.signature_check())?;
+        if let KeyOperation::Retire(order) = operation
+            && self.basis.is_first_hand()
+        {
+            self.records.check_key_unused(&order, &self.now)?;
+        }
         Ok(Effect::Retirement)
     }
 }
