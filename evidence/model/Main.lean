@@ -86,12 +86,22 @@ def approvedMs? (policy : Policy) (q : Query) (rule : Rule) : Option Nat :=
     let held := { q with facts.approvals := q.facts.approvals.filter (heldMs · ≤ atMs) }
     rule.isMetBy (policy.approvals held 0)
 
+/-- Returns the matched rules, each with the delay that runs from its approvals. From schema 4, the
+rules that apply count as one. -/
+def approvalDelays (policy : Policy) (q : Query) : List Rule :=
+  let applicable := policy.applicable q
+  let joined : Rule := { id := "", require := applicable.flatMap (·.require) }
+  let rules :=
+    if policy.schema < 4 then policy.matched q
+    else joined :: (policy.matched q).drop applicable.length
+  let delayed := rules.map fun rule => { rule with delayMs := policy.holdMs q rule }
+  delayed.filter fun rule => 0 < rule.delayMs && !rule.require.isEmpty
+
 /-- Returns the start that a waiting request is told. It includes the delay from approval that would
 end last, once that delay has started. -/
 def reportedStartMs (policy : Policy) (q : Query) : Nat :=
   let endMs (rule : Rule) := (approvedMs? policy q rule).getD q.facts.nowMs + rule.delayMs
-  let delayed := (policy.matched q).filter (0 < ·.approvalDelayMs)
-  let last := (delayed.mergeSort (endMs · ≤ endMs ·)).getLast?
+  let last := ((approvalDelays policy q).mergeSort (endMs · ≤ endMs ·)).getLast?
   let running := last.filter fun it => q.facts.nowMs < endMs it && (approvedMs? policy q it).isSome
   max (q.delayEndMs (policy.matched q)) ((running.map endMs).getD 0)
 

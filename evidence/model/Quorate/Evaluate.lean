@@ -56,8 +56,16 @@ def eligible (group : Name) : List Name := (policy.members group).filter (· ≠
 def approvals (delayMs : Nat) (group : Name) : Nat :=
   countDistinct ((policy.eligible q group).filter (q.hasApproved delayMs))
 
+/-- Returns the time for which every approval is held, whichever rule or budget asks for it. From
+schema 4, that is the longest delay of the rules that apply. -/
+def sharedDelayMs : Nat :=
+  if policy.schema < 4 then 0 else greatest ((policy.applicable q).map (·.delayMs))
+
+/-- Returns the time for which an approval is held before it counts for a rule. -/
+def holdMs (rule : Rule) : Nat := max rule.approvalDelayMs (policy.sharedDelayMs q)
+
 /-- Returns whether a rule's approvals are complete, and held for any delay from approval. -/
-def isApproved (rule : Rule) : Bool := rule.isMetBy (policy.approvals q rule.approvalDelayMs)
+def isApproved (rule : Rule) : Bool := rule.isMetBy (policy.approvals q (policy.holdMs q rule))
 
 def meets (rule : Rule) : Bool :=
   policy.isApproved q rule && q.seenMs + rule.delayMs ≤ q.facts.nowMs

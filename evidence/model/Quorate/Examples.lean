@@ -214,10 +214,27 @@ def held := { ready with facts.nowMs := 1025 }
 example : evaluate ((rewritten 3 strict).interpret chains) ready = .approved ∧
     evaluate ((rewritten 4 strict).interpret chains) ready = .needs := by decide +kernel
 
-example := earlier_schemas_keep_their_meaning (chains := chains) (text := lax) (by decide)
+example := earlier_schemas_keep_their_meaning (chains := chains) (q := ready) (rule := tokens)
+  (text := lax) (by decide)
 
-example := schema_4_delays_run_from_approvals (text := rewritten 4 strict) (q := held)
-  (rule := (coins 2 20 90).inSchema4) (by decide) (by decide +kernel) (.head _)
+example := schema_4_delays_run_from_approvals (policy := (rewritten 4 strict).interpret chains)
+  (q := held) (by decide) (by decide +kernel) (.head _) (.head _)
+
+/-- A payment waits 20 under one rule, and needs `ops` under another. -/
+def split (budget : Budget) : Policy :=
+  let rules := [{ id := "wait", delayMs := 20 }, { id := "ask", require := [⟨⟨"ops", 1⟩, none⟩] }]
+  Policy.interpret chains { budgeted budget 21 with schema := 4, rules }
+
+/-- A rule that has only a delay also holds back the approvals of other rules. -/
+example : evaluate (split (daily 200 0)) (payment 40 1024 ["ann"]) = .needs ∧
+    evaluate (split (daily 200 0)) (payment 40 1025 ["ann"]) = .approved := by decide +kernel
+
+/-- It holds back those of `above` too, but they do not delay a payment that fits the budget. -/
+example :
+    let late (amount : Nat) :=
+      { payment amount 1025 with facts.approvals := [⟨"ann", some 1005⟩, ⟨"cat", some 1020⟩] }
+    evaluate (split (daily 200 0)) (late 40) = .approved ∧
+      evaluate (split (daily 200 0)) (late 60) = .needs := by decide +kernel
 
 example := tightening_keeps_schema_4 strict_is_tightening_in_schema_4
 

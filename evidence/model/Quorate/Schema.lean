@@ -2,7 +2,7 @@ import Quorate.Policy
 
 /-!
 What a policy's schema adds to its text (`rules/document`). The evaluation and the classifier take
-the result of `Policy.interpret`.
+the result of `Policy.interpret`. Schema 4 also shares a delay among rules (`Policy.sharedDelayMs`).
 -/
 
 namespace Quorate

@@ -73,7 +73,8 @@ theorem tightening_allows_nothing_new (tightening : Change.isTightening ⟨q.cha
   have ⟨⟨_, passes⟩, approvals, delay⟩ := approved_iff.1 approved
   have h := TightenedRequest.of tightening assumptions passes
   approved_iff.2 ⟨h.old_passes unaffected,
-    fun _ mem => (h.required mem).isApproved (h.eligible (required_mem_oldRules mem)) approvals,
+    fun _ mem =>
+      (h.required mem).isApproved (h.eligible (required_mem_oldRules mem)) h.sharedDelay approvals,
     Nat.le_trans h.notBefore delay⟩
 
 /-- Whatever the old policy denies, a tightening denies. -/
@@ -128,47 +129,37 @@ theorem tightening_charges_no_less (tightening : Change.isTightening ⟨q.chains
 The theorems above hold for every policy, and so for the meaning of a text of any schema.
 -/
 
-variable {chains : Chains} {text oldText newText : Policy} {wallet : Wallet}
+variable {chains : Chains} {text oldText : Policy} {wallet : Wallet}
 
-/-- Schemas 1 to 3 add nothing to a policy's text. -/
+/-- Schemas 1 to 3 add nothing to a policy's text, and an approval waits only for its own rule. -/
 theorem earlier_schemas_keep_their_meaning (schema : text.schema < 4) :
-    text.interpret chains = text :=
-  if_pos schema
+    text.interpret chains = text ∧ text.holdMs q rule = rule.approvalDelayMs :=
+  ⟨if_pos schema, by simp [Policy.holdMs, Policy.sharedDelayMs, schema]⟩
 
-/-- Under schema 4, an approved request has the approvals of every rule that applies, and each of
-them was held for that rule's whole delay. -/
-theorem schema_4_delays_run_from_approvals (schema : 4 ≤ text.schema)
-    (approved : evaluate (text.interpret q.chains) q = .approved)
-    (mem : rule ∈ (text.interpret q.chains).applicable q) :
-    rule.isMetBy ((text.interpret q.chains).approvals q rule.delayMs) := by
-  by_cases asks : rule.require = []
-  · simp [Rule.isMetBy, asks]
-  have known := (mem_allowRules.1 (mem_applicable.1 mem).1).1
-  rw [← interpret_delay schema known asks]
-  exact (approved_iff.1 approved).2.1 rule (mem_required.2 (.inl mem))
+/-- Under schema 4, every approval that an approved request needs, for a rule or for a budget that
+it exceeds, was held for the whole delay of every rule that applies. -/
+theorem schema_4_delays_run_from_approvals {delayed : Rule} (schema : 4 ≤ policy.schema)
+    (approved : evaluate policy q = .approved) (needed : rule ∈ policy.required q)
+    (applies : delayed ∈ policy.applicable q) :
+    rule.isMetBy (policy.approvals q delayed.delayMs) :=
+  isMetBy_of_longer ((approved_iff.1 approved).2.1 rule needed) (le_holdMs schema applies)
 
 /-- No tightening leaves schema 4 or enters it. -/
-theorem tightening_keeps_schema_4
-    (tightening :
-      Change.isTightening ⟨chains, oldText.interpret chains, newText.interpret chains⟩) :
-    oldText.schema = 4 ↔ newText.schema = 4 := by
+theorem tightening_keeps_schema_4 (tightening : Change.isTightening ⟨chains, old, new⟩) :
+    old.schema = 4 ↔ new.schema = 4 := by
   have kept := (Change.checks_of_tightening tightening).1
-  simp [Change.keepsSchema, interpret_schema] at kept
+  simp [Change.keepsSchema] at kept
   omega
 
-/-- Whatever a tightening of a schema 4 policy approves, the old policy approves, with approvals
-that were held for each delay of its rules. -/
-theorem schema_4_tightening_allows_nothing_new (schema : 4 ≤ oldText.schema)
-    (tightening :
-      Change.isTightening ⟨q.chains, oldText.interpret q.chains, newText.interpret q.chains⟩)
-    (assumptions : Assumptions (oldText.interpret q.chains) (newText.interpret q.chains) q)
-    (unaffected : NoRejectionByBudget (oldText.interpret q.chains) q)
-    (approved : evaluate (newText.interpret q.chains) q = .approved) :
-    evaluate (oldText.interpret q.chains) q = .approved ∧
-      ∀ rule ∈ (oldText.interpret q.chains).applicable q,
-        rule.isMetBy ((oldText.interpret q.chains).approvals q rule.delayMs) :=
+/-- Whatever a tightening of a schema 4 policy approves, the old policy approves, and each approval
+that the old policy needs was held for each of its delays. -/
+theorem schema_4_tightening_allows_nothing_new (schema : 4 ≤ old.schema)
+    (tightening : Change.isTightening ⟨q.chains, old, new⟩) (assumptions : Assumptions old new q)
+    (unaffected : NoRejectionByBudget old q) (approved : evaluate new q = .approved) :
+    evaluate old q = .approved ∧ ∀ rule ∈ old.required q, ∀ delayed ∈ old.applicable q,
+      rule.isMetBy (old.approvals q delayed.delayMs) :=
   have was := tightening_allows_nothing_new tightening assumptions unaffected approved
-  ⟨was, fun _ => schema_4_delays_run_from_approvals schema was⟩
+  ⟨was, fun _ needed _ => schema_4_delays_run_from_approvals schema was needed⟩
 
 /-- After a tightening of a schema 4 policy, each Bitcoin wallet has a bound on its change, and had
 one that was no lower. -/

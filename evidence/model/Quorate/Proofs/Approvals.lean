@@ -43,7 +43,7 @@ theorem approvals_le {long short : Nat} {group : Name} (delay : short ≤ long)
   exact held.imp (by grind)
 
 theorem isReachable_of_isApproved (h : policy.isApproved q rule) : policy.isReachable q rule := by
-  have few (group) : policy.approvals q rule.approvalDelayMs group ≤
+  have few (group) : policy.approvals q (policy.holdMs q rule) group ≤
       countDistinct (policy.eligible q group) :=
     countDistinct_mono fun _ mem => (List.mem_filter.1 mem).1
   simp only [Policy.isApproved, Policy.isReachable, Rule.isMetBy, List.all_eq_true,
@@ -78,8 +78,10 @@ theorem delayEnd : q.seenMs + old.delayMs ≤ q.delayEndMs rules := by
 variable (members : ∀ group ∈ old.groups, policy.eligible q group ⊆ before.eligible q group)
 include members
 
-theorem isApproved (met : ∀ new ∈ rules, policy.isApproved q new) : before.isApproved q old :=
-  h.isMetBy met fun _ delay group mem => approvals_le delay (members group mem)
+theorem isApproved (shared : before.sharedDelayMs q ≤ policy.sharedDelayMs q)
+    (met : ∀ new ∈ rules, policy.isApproved q new) : before.isApproved q old :=
+  h.isMetBy met fun _ _ group mem =>
+    approvals_le (by unfold Policy.holdMs; omega) (members group mem)
 
 theorem isReachable (met : ∀ new ∈ rules, policy.isReachable q new) : before.isReachable q old :=
   h.isMetBy met fun _ _ group mem => countDistinct_mono fun _ member => members group mem member

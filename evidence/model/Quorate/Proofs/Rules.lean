@@ -23,6 +23,7 @@ structure TightenedRequest (c : Change) (q : Query) (wallet : Wallet) : Prop whe
   allowlist : c.narrowsAllowlist
   budgets : c.keepsBudgets
   worths : c.keepsWorths
+  schema : c.keepsSchema
   denies : ∀ old ∈ c.remaining c.old.denyRules, c.new.denyRules.any (·.contains old)
   allows : ∀ new ∈ c.new.allowRules, c.wasAllowed c.submissionMode new
   conditions : ∀ old ∈ c.remaining c.old.allowRules,

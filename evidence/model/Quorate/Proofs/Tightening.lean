@@ -49,6 +49,16 @@ theorem applicable (mem : old ∈ c.old.applicable q) :
   have ⟨rules, kept, apply⟩ := h.imposed paid known m
   ⟨rules, kept, fun rule mem => mem_applicable.2 ((apply rule mem).imp_right (⟨t, paid, ·⟩))⟩
 
+theorem sharedDelay : c.old.sharedDelayMs q ≤ c.new.sharedDelayMs q := by
+  have schema := h.schema
+  have longer : q.delayEndMs (c.old.applicable q) ≤ q.delayEndMs (c.new.applicable q) :=
+    delayEndMs_le.2 ⟨Nat.le_add_right _ _, fun _ mem =>
+      have ⟨_, kept, apply⟩ := h.applicable mem
+      (Imposes.of kept apply).delayEnd⟩
+  simp [Change.keepsSchema, Query.delayEndMs] at schema longer
+  unfold Policy.sharedDelayMs
+  split <;> split <;> omega
+
 /-- Each old budget that applies to the request is kept by a new one. -/
 theorem budget (mem : before ∈ c.old.budgets) (applies : before.applies c.old q) :
     ∃ after ∈ c.new.budgets, KeptBudget c q before after := by
@@ -103,7 +113,7 @@ theorem isCharged {after : Budget} (mem : before ∈ c.old.budgets)
     have ⟨old, above, imposes⟩ :=
       (Option.any_eq_true _ _).1 ((Option.all_eq_true _ _).1 kept.above _ is)
     have imposes := Imposes.of imposes fun _ => id
-    have approved := imposes.isApproved (h.eligible (above_mem_oldRules mem above))
+    have approved := imposes.isApproved (h.eligible (above_mem_oldRules mem above)) h.sharedDelay
     have delay := imposes.delayEnd (q := q)
     simp [above, Policy.meets, Query.delayEndMs, greatest] at unmet approved delay ⊢
     grind
