@@ -369,3 +369,23 @@ fn a_mistake_is_refused_at_its_key() {
         assert!(problem.path == path && problem.message.contains(words), "{words}: {error}");
     }
 }
+
+#[test]
+fn in_schema_4_above_waits_for_the_rules_but_does_not_delay_them() {
+    let request_with = |each: &str| {
+        let above = "above = { require = [{ group = 'risk', min = 1 }] }";
+        let budget = format!("[[budget]]\nid = 'small'\neach = '{each}'\n{above}\n");
+        let rules = allow("pay", &[ONE, "delay = '4h'"]) + &budget;
+        let policy = installed(&text(&rules).edit("schema = 3", "schema = 4"));
+
+        let mut request = HeldRequest { policy, ..HeldRequest::new(&rules, "svc:payout") };
+        request.hold("alice", "laptop", NOW - 4 * HOUR);
+        request.approved_by(&["dave"])
+    };
+
+    assert!(is_approved(&request_with("1 SOL").decide(NOW)));
+
+    let beyond = request_with("0.5 SOL");
+    assert_eq!(beyond.needs(NOW + 4 * HOUR - 1).not_before_ms, NOW + 4 * HOUR);
+    assert!(is_approved(&beyond.decide(NOW + 4 * HOUR)));
+}

@@ -57,7 +57,7 @@ pub(super) fn check_conditions<'d>(
             continue;
         }
 
-        matched.add(above, candidate.request);
+        matched.add_above(above, candidate.request);
         let code = if charge.never_fits() { Code::ApprovalsMissing } else { Code::Limit };
         let remedy = if may_refill {
             "have it approved, or wait until the budget refills"
@@ -101,10 +101,10 @@ impl<'d> AttemptCharges<'d> {
             let budget = charge.budget;
             let own_excess = || excess(&charge, conflict_keys, &evaluation.facts);
             if let Some(above) = &budget.above
-                && lacks_only_time(evaluation, transfer, above)
+                && lacks_only_time(evaluation, transfer, matched, above)
                 && own_excess().is_some()
             {
-                matched.add(above, transfer.request);
+                matched.add_above(above, transfer.request);
                 continue;
             }
             if charge.never_fits() {
@@ -145,8 +145,8 @@ fn unapproved_charges<'d: 'm, 'm>(
 ) -> Vec<BudgetCharge<'d>> {
     let mut charges = charges(budgets, candidate.request, &evaluation.facts);
     charges.retain(|charge| match &charge.budget.above {
-        Some(above) if evaluation.meets(candidate, above) => {
-            matched.add(above, candidate.request);
+        Some(above) if evaluation.meets(candidate, above, hold(evaluation, matched, above)) => {
+            matched.add_above(above, candidate.request);
             false
         }
         _ => {
@@ -157,10 +157,21 @@ fn unapproved_charges<'d: 'm, 'm>(
     charges
 }
 
+/// Returns how long the approvals of `above` are held before they lift its budget.
+fn hold(evaluation: &Evaluation<'_>, matched: &Matched<'_>, above: &Rule) -> Period {
+    matched.delaying_rule(evaluation.document, above).delay
+}
+
 /// Returns whether an unmet `above` has all its approvals.
-fn lacks_only_time(evaluation: &Evaluation<'_>, candidate: &Candidate<'_>, above: &Rule) -> bool {
-    above.delay > Period::ZERO
-        && evaluation.meets(candidate, &Rule { delay: Period::ZERO, ..above.clone() })
+fn lacks_only_time(
+    evaluation: &Evaluation<'_>,
+    candidate: &Candidate<'_>,
+    matched: &Matched<'_>,
+    above: &Rule,
+) -> bool {
+    let undelayed = Rule { delay: Period::ZERO, ..above.clone() };
+    hold(evaluation, matched, above) > Period::ZERO
+        && evaluation.meets(candidate, &undelayed, Period::ZERO)
 }
 
 /// Returns the reason why a charge does not fit, if it does not.

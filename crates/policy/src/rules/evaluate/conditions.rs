@@ -20,7 +20,7 @@ use super::{Facts, Needs, blocked, change, limits, validity};
 use crate::base::id::PrincipalId;
 use crate::base::moment::Moment;
 use crate::base::record_id::PolicyHash;
-use crate::base::time::format_utc;
+use crate::base::time::{Period, format_utc};
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
@@ -142,8 +142,9 @@ impl<'a> Evaluation<'a> {
         limits::check(matched, request, &self.facts, denials)
     }
 
-    /// Returns whether a rule's approvals are complete and its delay has ended.
-    pub(super) fn meets(&self, candidate: &Candidate<'_>, rule: &Rule) -> bool {
+    /// Returns whether a rule's approvals were held for `hold`, and its delay from submission has
+    /// ended.
+    pub(super) fn meets(&self, candidate: &Candidate<'_>, rule: &Rule, hold: Period) -> bool {
         let Some(approved_ms) = self.quorums(candidate).approved_ms(rule) else {
             return false;
         };
@@ -151,7 +152,7 @@ impl<'a> Evaluation<'a> {
         let now_ms = self.facts.now_ms;
         let submission_end_ms = self.submitted_ms(candidate).saturating_add(rule.delay.as_ms());
         let approval_end_ms =
-            rule.approval_delay().map_or(0, |delay| approved_ms.saturating_add(delay.as_ms()));
+            if hold == Period::ZERO { 0 } else { approved_ms.saturating_add(hold.as_ms()) };
         now_ms >= submission_end_ms.max(approval_end_ms)
     }
 

@@ -116,7 +116,9 @@ impl Quorums<'_> {
     /// Returns the delays from approval that apply.
     ///
     /// From schema 4 on, the longest delay runs from the approvals of all matching rules. A rule or
-    /// restriction that has only a delay could otherwise be waited out before anybody approves.
+    /// restriction that has only a delay could otherwise be waited out before anybody approves. A
+    /// budget's `above` is timed apart: a payment that fits does not need its approvals, so they
+    /// must not hold it back.
     pub(super) fn delays<'r>(&self, matched: &Matched<'r>) -> Vec<ApprovalDelay<'r>> {
         let delay_of = |rule: &'r Rule, approved_ms: Option<u64>| ApprovalDelay {
             rule,
@@ -128,14 +130,21 @@ impl Quorums<'_> {
             return delayed.map(|rule| delay_of(rule, self.approved_ms(rule))).collect();
         }
 
-        let needs_approvals = matched.allows().any(|rule| !rule.require.is_empty());
-        let longest = matched.allows().max_by_key(|rule| rule.delay);
-        let Some(rule) = longest.filter(|rule| needs_approvals && rule.delay > Period::ZERO) else {
-            return Vec::new();
-        };
-        let approved_ms =
-            matched.allows().try_fold(0, |latest, rule| Some(self.approved_ms(rule)?.max(latest)));
-        vec![delay_of(rule, approved_ms)]
+        let mut delays = Vec::new();
+        if let Some(longest) = matched.without_budgets().max_by_key(|rule| rule.delay)
+            && matched.without_budgets().any(|rule| !rule.require.is_empty())
+        {
+            let approved_ms = matched
+                .without_budgets()
+                .try_fold(0, |latest, rule| Some(self.approved_ms(rule)?.max(latest)));
+            delays.push(delay_of(longest, approved_ms));
+        }
+        for above in matched.aboves() {
+            let delaying = matched.delaying_rule(self.document, above);
+            delays.push(delay_of(delaying, self.approved_ms(above)));
+        }
+        delays.retain(|delay| delay.rule.delay > Period::ZERO);
+        delays
     }
 
     /// Returns the members of a group whose approvals could count.

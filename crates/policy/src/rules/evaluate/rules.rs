@@ -51,6 +51,8 @@ pub(super) struct RuleMatch<'d> {
     pub(super) transfers: BTreeSet<usize>,
     /// The transfers that its conditions or its denial apply to, whether or not it matches them.
     governed: BTreeSet<usize>,
+    /// Whether it is the `above` of a budget.
+    is_above: bool,
 }
 
 /// An allow rule that fits a transfer in all but its destination. A denial names it as a remedy.
@@ -174,7 +176,7 @@ impl<'d> Matched<'d> {
         if transfers.is_empty() && governed.is_empty() {
             return;
         }
-        let found = RuleMatch { rule, transfers, governed };
+        let found = RuleMatch { rule, transfers, governed, is_above: false };
         match rule.effect {
             Effect::Allow => self.allow.push(found),
             Effect::Deny => self.deny.push(found),
@@ -184,9 +186,18 @@ impl<'d> Matched<'d> {
     /// Applies a rule's conditions to the whole request if it covers the wallet. Call this after
     /// [`Self::check`], or the rule would allow the request.
     pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
+        self.push(rule, request, false);
+    }
+
+    /// Like [`Self::add`], for the `above` of a budget.
+    pub(super) fn add_above(&mut self, above: &'d Rule, request: &Request<'_>) {
+        self.push(above, request, true);
+    }
+
+    fn push(&mut self, rule: &'d Rule, request: &Request<'_>, is_above: bool) {
         if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
             let transfers = (0..request.transaction.transfers.len()).collect();
-            self.allow.push(RuleMatch { rule, transfers, governed: BTreeSet::new() });
+            self.allow.push(RuleMatch { rule, transfers, governed: BTreeSet::new(), is_above });
         }
     }
 
@@ -198,6 +209,25 @@ impl<'d> Matched<'d> {
     /// The allow rules that apply.
     pub(super) fn allows(&self) -> impl Iterator<Item = &'d Rule> {
         self.allow.iter().map(|found| found.rule)
+    }
+
+    /// The allow rules that apply, except the `above` of budgets.
+    pub(super) fn without_budgets(&self) -> impl Iterator<Item = &'d Rule> {
+        self.allow.iter().filter(|found| !found.is_above).map(|found| found.rule)
+    }
+
+    /// The `above` of each budget that the request meets or waits for.
+    pub(super) fn aboves(&self) -> impl Iterator<Item = &'d Rule> {
+        self.allow.iter().filter(|found| found.is_above).map(|found| found.rule)
+    }
+
+    /// Returns the rule for whose delay the approvals of a budget's `above` are held. From schema 4
+    /// on, that is another rule if its delay is longer.
+    pub(super) fn delaying_rule(&self, document: &Document, above: &'d Rule) -> &'d Rule {
+        match self.without_budgets().max_by_key(|rule| rule.delay) {
+            Some(rule) if document.has_safe_meanings() && rule.delay > above.delay => rule,
+            _ => above,
+        }
     }
 
     /// Denies each kind of transfer that the wallet does not have.
