@@ -1,4 +1,4 @@
-"""Tests that generated cases detect every planted fault of the policy crate; see docs/internals/model-comparison.md.
+"""Checks that a test detects every planted fault of the policy crate; see docs/internals/model-comparison.md.
 
 `check` needs no build: every mutant of mutants_policy.toml must apply.
 `run` also weaves all mutants into one copy of the crate, builds it, and runs the tests with each mutant in turn.
@@ -19,6 +19,10 @@ from mutants_node import ROOT, Mutant, StaleMutantError, edit_file, read_mutants
 LIST, CRATE = "evidence/mutants/mutants_policy.toml", "crates/policy"
 # The mutants whose feature the model does not have are left to the tightening property.
 UNMODELLED = "Unmodelled"
+SCHEMA_4 = "Schema4"
+# No case is generated for governance, so its mutants are left to the example tests in one module.
+GOVERNANCE = "Governance"
+EXAMPLES = "safe_schema"
 # Seeds that are tried first, because a search from zero takes long to reach them. A stale one costs only time.
 LATE_SEEDS = {
     "DenyRulesMissSameKey": "11..12",
@@ -39,15 +43,19 @@ mod switch {
 """
 # Any other failure, such as a crash or a rare outcome, is not a detection.
 DETECTION = re.compile(r"(\w+ differ|a tightening allows more) on (\w+); repeat with QUORATE_MODEL_SEEDS=(\S+)")
+FAILED_TEST = re.compile(r"^test (\S+) \.\.\. FAILED$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
 class Detection:
-    """A case that shows a mutant."""
+    """A case that shows a mutant. An example test has no family or seeds."""
 
     failure: str
-    family: str
-    seeds: str
+    family: str | None = None
+    seeds: str | None = None
+
+    def __str__(self) -> str:
+        return f"{self.failure} on {self.family}, seeds {self.seeds}" if self.seeds else self.failure
 
 
 def woven_files(mutants: list[Mutant]) -> dict[str, str]:
@@ -57,7 +65,7 @@ def woven_files(mutants: list[Mutant]) -> dict[str, str]:
     edit_file(files, f"{CRATE}/Cargo.toml", 'name = "it"', 'name = "mutants"')
     # The compiler generates no code for the other tests once they are unused functions.
     for file in (ROOT / CRATE / "tests").rglob("*.rs"):
-        if file.parent.name != "model":
+        if file.parent.name not in ("model", EXAMPLES):
             files[str(file.relative_to(ROOT))] = file.read_text().replace("#[test]", "")
     return files
 
@@ -80,10 +88,30 @@ def build(files: dict[str, str], *, workspace: bool) -> str:
 def test_for(mutant: Mutant) -> str:
     if mutant.rule.startswith(UNMODELLED):
         return "tightening::"
+    if mutant.rule.startswith(SCHEMA_4):
+        compared = "verdicts" if "/evaluate/" in mutant.file else "classifications"
+        return f"comparison::schema_4_{compared}_agree"
     return "comparison::classifications_agree" if "/classify" in mutant.file else "comparison::verdicts_agree"
 
 
+def detect_by_example(binary: str, mutant: Mutant) -> Detection | None:
+    def run(rule: str) -> str:
+        command = [binary, f"decisions::{EXAMPLES}::"]
+        variables = os.environ | {"QUORATE_MUTANT": rule}
+        return subprocess.run(command, env=variables, capture_output=True, text=True, check=False).stdout
+
+    found = FAILED_TEST.search(run(mutant.rule))
+    if not found:
+        return None
+    if FAILED_TEST.search(output := run("")):
+        sys.exit(f"{output}\na test also fails without a mutant; fix that first")
+    return Detection(f"{found[1]} fails")
+
+
 def detect(binary: str, mutant: Mutant) -> Detection | None:
+    if mutant.rule.startswith(GOVERNANCE):
+        return detect_by_example(binary, mutant)
+
     def run(**variables: str) -> str:
         command = [binary, "--ignored", f"decisions::model::{test_for(mutant)}"]
         return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False).stdout
@@ -93,10 +121,9 @@ def detect(binary: str, mutant: Mutant) -> Detection | None:
     found = found or DETECTION.search(run(QUORATE_MUTANT=mutant.rule))
     if not found:
         return None
-    detection = Detection(*found.groups())
-    if DETECTION.search(output := run(QUORATE_MUTANT="", QUORATE_MODEL_SEEDS=detection.seeds)):
+    if DETECTION.search(output := run(QUORATE_MUTANT="", QUORATE_MODEL_SEEDS=found[3])):
         sys.exit(f"{output}\nthis case also fails without a mutant; fix that first")
-    return detection
+    return Detection(*found.groups())
 
 
 def main() -> None:
@@ -119,13 +146,13 @@ def main() -> None:
     missed = []
     for mutant in mutants:
         rule, found = mutant.rule, detect(binary, mutant)
-        text = f"{found.failure} on {found.family}, seeds {found.seeds}" if found else "not detected"
+        text = str(found) if found else "not detected"
         record = {"mutant": rule, "detection": asdict(found) if found else None}
         print(json.dumps(record) if arguments.json else f"{rule}: {text}", flush=True)
         if not found:
             missed.append(rule)
     if missed:
-        sys.exit(f"no case detects {', '.join(missed)}; extend the generator")
+        sys.exit(f"no case detects {', '.join(missed)}; extend the generator or the examples")
 
 
 if __name__ == "__main__":
