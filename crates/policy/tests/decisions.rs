@@ -47,6 +47,7 @@ mod replication;
 mod restrictions;
 mod retired_nodes;
 mod rules;
+mod safe_schema;
 mod schema;
 mod search;
 pub(crate) mod security_key;

@@ -202,7 +202,7 @@ impl SignedAddition {
         if let Some(ignored) = count.ignored.first() {
             return Err(format!("a signature does not count: {ignored}"));
         }
-        if count.missing > 0 || count.signers.len() != statements.len() {
+        if !count.is_complete() || count.signers.len() != statements.len() {
             return Err("it needs one signature from each member of the list's quorum".to_owned());
         }
         let policy_version = document.version();

@@ -54,6 +54,12 @@ pub(super) const UNSUSPENDED_GOVERNOR: &str = "1 governor whose credential is no
 /// The missing item reported when only passkeys have signed.
 pub(super) const KEY_SIGNATURE: &str = "1 signature that is not a passkey's";
 
+/// Returns [`KEY_SIGNATURE`] with the people who can give it.
+pub(super) fn key_signature_of(holders: &BTreeSet<PersonId>) -> String {
+    let names: Vec<&str> = holders.iter().map(PersonId::as_str).collect();
+    format!("{KEY_SIGNATURE} ({})", names.join(", "))
+}
+
 /// The signers and the assurance of each signature. A person may sign with several credentials.
 type Signers = BTreeMap<PersonId, BTreeSet<Assurance>>;
 
@@ -179,8 +185,7 @@ impl Consent {
 
         let holders = document.key_holders(quorum);
         if !holders.is_empty() {
-            let holders: Vec<&str> = holders.into_iter().map(PersonId::as_str).collect();
-            missing.push(format!("{KEY_SIGNATURE} ({})", holders.join(", ")));
+            missing.push(key_signature_of(&holders));
         } else if !has_key_signature(document, quorum, &self.suspended) {
             // All keys are suspended, so one of them counts: suspensions cannot block governance.
             missing.push(KEY_SIGNATURE.to_owned());

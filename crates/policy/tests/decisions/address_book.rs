@@ -28,7 +28,7 @@ const LOOSEN: &[&str] = &["erin", "frank", "grace"];
 /// The end of the wait of an addition that is accepted at `NOW`.
 const DUE: u64 = NOW + 2 * HOUR;
 
-fn list() -> String {
+pub(crate) fn list() -> String {
     format!(
         "[[address_list]]\nid = \"vendors\"\nchains = [\"solana:devnet\", \"ethereum:1\"]\nassets = [\"native\", \"{MINT}\"]\nadd = {{ group = \"treasury\", min = 2 }}\ndelay = \"2h\"\n"
     )
@@ -51,7 +51,7 @@ fn entry_for(to: Address, tag: Option<&str>, assets: &[Asset], label: &str) -> A
     AddressListEntry::new(recipient, assets.iter().copied().collect(), label).unwrap()
 }
 
-fn entry(to: Address) -> AddressListEntry {
+pub(crate) fn entry(to: Address) -> AddressListEntry {
     entry_for(to, None, &[Asset::Native], "vendor")
 }
 
@@ -70,7 +70,11 @@ pub(crate) fn signed(record: &AddressRecord, names: &[&str], now_ms: u64) -> Sig
     SignedDocument { document: record.render(), signatures: names.iter().map(consent).collect() }
 }
 
-fn addition(book: &RecordSet, entries: Vec<AddressListEntry>, now_ms: u64) -> AddressRecord {
+pub(crate) fn addition(
+    book: &RecordSet,
+    entries: Vec<AddressListEntry>,
+    now_ms: u64,
+) -> AddressRecord {
     AddressRecord::Addition(
         book.draft_additions(&vendors(), entries, &at(now_ms)).unwrap().remove(0),
     )

@@ -17,7 +17,7 @@ use crate::statements::{key_ref, seat};
 
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nlimits = [{ scope = \"tx\", asset = \"native\", max = \"1000\" }]\nrequire = [{ group = \"treasury\", min = 1 }]\n";
 
-fn refresh() -> Plan {
+pub(crate) fn refresh() -> Plan {
     let holders = vec![seat(1, 1), seat(2, 2), seat(3, 3)];
     Plan {
         request: [8; 32],
@@ -31,7 +31,7 @@ fn refresh() -> Plan {
     }
 }
 
-fn reshare() -> Plan {
+pub(crate) fn reshare() -> Plan {
     Plan {
         dealers: vec![1, 3],
         members: vec![seat(1, 1), seat(2, 3), seat(3, 4)],
@@ -41,7 +41,7 @@ fn reshare() -> Plan {
     }
 }
 
-fn export() -> KeyOperation {
+pub(crate) fn export() -> KeyOperation {
     KeyOperation::Export(KeyExport {
         request: [8; 32],
         key: key_ref(),

@@ -32,7 +32,7 @@ use crate::decisions::webauthn::{
 };
 
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\", to = \"any\" }\nrequire = [{ group = \"treasury\", min = 2 }]\n";
-const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
+pub(crate) const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
 const NO_SYNCED: &str = "synced_passkeys = false";
 const NO_PASSKEYS: &str = "passkeys = false";
 const VERIFY: &str = "user_verification = true";
@@ -45,7 +45,7 @@ fn table(id: &str, key: &CredentialKey) -> String {
     format!("[[person.credential]]\nid = \"{id}\"\n{}\n", key.toml_pairs().join("\n"))
 }
 
-fn laptop(name: &str) -> String {
+pub(crate) fn laptop(name: &str) -> String {
     table("laptop", &CredentialKey::Ed25519(public(name, "laptop")))
 }
 
@@ -66,14 +66,14 @@ pub(crate) fn with_passkeys(text: String) -> String {
     })
 }
 
-fn successor(text: &str) -> String {
+pub(crate) fn successor(text: &str) -> String {
     text.edit(
         "version = 1",
         &format!("version = 2\nprev_hash = \"{}\"", PolicyHash::of(text.as_bytes())),
     )
 }
 
-fn touch(statement: &Statement, flags: u8) -> SignedStatement {
+pub(crate) fn touch(statement: &Statement, flags: u8) -> SignedStatement {
     let body = statement.render();
     let json = client_data(&signed_hash(&body));
     let assertion =
@@ -96,12 +96,12 @@ fn consented(text: &str, flags: u8) -> SignedDocument {
     }
 }
 
-fn book(text: &str) -> RecordSet {
+pub(crate) fn book(text: &str) -> RecordSet {
     let first = GovernanceRecord::Policy(signed_document(text, &GOVERNORS, NOW));
     RecordSet::new(cluster()).with(first, Moment::of_wall(NOW)).unwrap()
 }
 
-fn suspend(book: &RecordSet, holder: &str, credential: &str) -> RecordSet {
+pub(crate) fn suspend(book: &RecordSet, holder: &str, credential: &str) -> RecordSet {
     let order = Statement::Suspend(Suspend {
         common: common("frank", "passkey", NOW),
         holder: holder.to_owned(),
@@ -452,27 +452,6 @@ fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them(
     let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let strict = self::book(&self::text(&group("security", NO_PASSKEYS)));
     strict.with(GovernanceRecord::Action(vec![touch(&stop, BOUND)]), now).unwrap();
-}
-
-#[test]
-fn lint_warns_where_passkeys_alone_can_loosen_reshare_or_export() {
-    let warned = |text: &str| -> Vec<String> {
-        let found = lint::credentials(&parse(text)).into_iter();
-        found
-            .filter(|one| one.level == Level::Warning)
-            .filter_map(|one| Some(one.message.strip_prefix("passkeys alone can ")?.to_owned()))
-            .collect()
-    };
-    assert_eq!(warned(&text("")), ["loosen the policy", "reshare a key"]);
-    assert!(warned(&document(RULE)).is_empty());
-    assert!(warned(&text("").edit(&enrolled(&passkey("erin")), "")).is_empty());
-    let guarded = text(&group("board", NO_PASSKEYS));
-    assert!(warned(&guarded).is_empty());
-    for (key, action) in [("reshare", "reshare a key"), ("export", "export a key")] {
-        let quorum =
-            format!("[governance]\n{key} = {{ quorum = [{{ group = 'security', min = 2 }}] }}");
-        assert_eq!(warned(&guarded.edit("[governance]", &quorum)), [action]);
-    }
 }
 
 pub(crate) fn bobs_assertion(challenge: &[u8; 32], flags: u8) -> Assertion {

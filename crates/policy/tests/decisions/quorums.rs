@@ -15,6 +15,8 @@ use quorate_policy::ledger::Ledger;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_testkit::edit::EditText as _;
 
+use crate::decisions::restrictions::{SIEM, at, book, guardian, restrict};
+use crate::decisions::safe_schema::with_schema;
 use crate::decisions::support::*;
 
 const ONE: &str = "require = [{ group = 'treasury', min = 1 }]";
@@ -284,6 +286,56 @@ fn each_rule_times_its_own_approvals() {
     request.assert_unlocks_at(NOW + 2 * HOUR);
 }
 
+/// Returns a request of the payout service under a policy with schema 4.
+fn under_schema_4(rules: &str) -> HeldRequest {
+    let policy = installed(&with_schema(4, &document(rules)));
+    HeldRequest { policy, ..HeldRequest::new(rules, "svc:payout") }
+}
+
+#[test]
+fn in_schema_4_the_longest_delay_runs_from_the_last_approval() {
+    let risk = "require = [{ group = 'risk', min = 1 }]";
+    let policies = [
+        allow("pay", &[ONE, "delay = '4h'"]),
+        allow("pay", &[ONE]) + &allow("wait", &["delay = '4h'"]),
+        allow("pay", &[ONE, "delay = '1h'"]) + &allow("risk", &[risk, "delay = '4h'"]),
+    ];
+    for rules in policies {
+        let mut earlier = HeldRequest::new(&rules, "svc:payout").approved_by(&["alice"]);
+        earlier.hold("dave", "laptop", NOW - 8 * HOUR);
+        assert!(is_approved(&earlier.decide(NOW)), "{rules}");
+
+        let mut request = under_schema_4(&rules).approved_by(&["alice"]);
+        request.hold("dave", "laptop", NOW - 8 * HOUR);
+        assert!(has_approval_delay(request.policy.document()), "{rules}");
+        request.assert_unlocks_at(NOW + 4 * HOUR);
+    }
+
+    // Without approvals, it runs from the first sight of the request.
+    under_schema_4(&allow("wait", &["delay = '12h'"])).assert_unlocks_at(NOW + 2 * HOUR);
+}
+
+#[test]
+fn in_schema_4_the_delay_of_a_restriction_runs_from_the_approvals() {
+    let rules = allow("pay", &[ONE]) + &guardian(SIEM);
+    let open = book(&with_schema(4, &document(&rules)));
+    let delayed = restrict(&open, "delay = \"2h\"");
+    let policy = delayed.in_force(&at(NOW)).unwrap().clone();
+    assert!(has_approval_delay(policy.document()));
+
+    let request = HeldRequest { policy, ..under_schema_4(&rules) };
+    request.approved_by(&["alice"]).assert_unlocks_at(NOW + 2 * HOUR);
+}
+
+#[test]
+fn schema_4_has_no_delay_from() {
+    for start in ["approval", "submission"] {
+        let rules = allow("pay", &[ONE, &FOUR_HOURS.replace("approval", start)]);
+        let refusal = Document::parse(with_schema(4, &document(&rules)).as_bytes()).unwrap_err();
+        assert!(refusal.to_string().contains("remove delay_from"), "{refusal}");
+    }
+}
+
 #[test]
 fn the_delay_from_submission_also_applies() {
     let mut request = HeldRequest::new(&allow("pay", &[ONE, FOUR_HOURS]), "svc:payout");
@@ -334,7 +386,7 @@ fn each_key_needs_schema_3() {
         allow("pay", &[ONE, FOUR_HOURS]),
     ] {
         let error = Document::parse(document(&rules).as_bytes()).unwrap_err();
-        assert!(error.to_string().contains("set schema = 3"), "{error}");
+        assert!(error.to_string().contains("set schema = 4"), "{error}");
     }
 }
 

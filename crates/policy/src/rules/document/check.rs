@@ -1,6 +1,7 @@
 //! Consistency checks across a document: no duplicate names, no undefined names, and no governance
 //! quorum that cannot be met, which would lock the document permanently.
 
+use core::slice;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::address_list::{AddressList, check_lists};
@@ -328,20 +329,8 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
 ///
 /// Two people must be able to give it for a loosening, if the quorum has two. Enrolling a key is a
 /// loosening, so the loss of the only key would lock the policy for good.
-pub(super) fn check_governors_have_keys(parts: &Parts, problems: &mut Problems<'_>) {
-    let Some(Placed { value, offset, path }) = &parts.authority else {
-        return;
-    };
-    // The `tighten` quorum authorises refreshes, which are key operations.
-    let quorums: [(&str, &[Requirement], usize); 5] = [
-        ("loosen", &value.loosen.quorum, 2),
-        ("tighten", &value.tighten.quorum, 1),
-        ("unfreeze", &value.unfreeze.quorum, 1),
-        ("reshare", value.reshare.as_deref().unwrap_or_default(), 1),
-        ("export", value.export.as_deref().unwrap_or_default(), 1),
-    ];
-
-    for (name, quorum, wanted) in quorums {
+pub(super) fn check_quorums_have_keys(parts: &Parts, problems: &mut Problems<'_>) {
+    let mut check = |quorum: &[Requirement], wanted: usize, offset: usize, path: String| {
         let people = parts.people.iter().map(|person| &person.value);
         let (with_key, without_key): (Vec<&Person>, Vec<&Person>) = people
             .filter(|person| quorum.iter().any(|it| person.groups.contains(&it.group)))
@@ -354,7 +343,24 @@ pub(super) fn check_governors_have_keys(parts: &Parts, problems: &mut Problems<'
                 "too few people of this quorum have a credential that is not a passkey; enrol an SSH or Ed25519 key for {lacking} more of {}",
                 names.join(", ")
             );
-            problems.add(*offset, &format!("{path}.{name}.quorum"), message);
+            problems.add(offset, &path, message);
         }
+    };
+
+    if let Some(Placed { value, offset, path }) = &parts.authority {
+        // The `tighten` quorum authorises refreshes, which are key operations.
+        let quorums: [(&str, &[Requirement], usize); 5] = [
+            ("loosen", &value.loosen.quorum, 2),
+            ("tighten", &value.tighten.quorum, 1),
+            ("unfreeze", &value.unfreeze.quorum, 1),
+            ("reshare", value.reshare.as_deref().unwrap_or_default(), 1),
+            ("export", value.export.as_deref().unwrap_or_default(), 1),
+        ];
+        for (name, quorum, wanted) in quorums {
+            check(quorum, wanted, *offset, format!("{path}.{name}.quorum"));
+        }
+    }
+    for Placed { value, offset, path } in &parts.address_lists {
+        check(slice::from_ref(&value.add), 1, *offset, format!("{path}.add"));
     }
 }

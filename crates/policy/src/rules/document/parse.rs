@@ -157,7 +157,7 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
         // be reported as undefined.
         check::check(&parts, problems);
         if has_safe_meanings {
-            check::check_governors_have_keys(&parts, problems);
+            check::check_quorums_have_keys(&parts, problems);
         }
     }
 

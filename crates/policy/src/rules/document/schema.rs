@@ -3,7 +3,8 @@
 //! Signed documents cannot be migrated, so each schema keeps its meaning. Schemas 2 and 3 differ
 //! from schema 1 in how changes are classified. Schema 4 has the *safe meanings*:
 //!
-//! * A loosening, an unfreeze and a key operation need one signature that is not a passkey's.
+//! * A loosening, an addition to an address list, an unfreeze and a key operation need one
+//!   signature that is not a passkey's.
 //! * A payment's longest delay runs from the last approval that it needs.
 //! * An unfreeze leaves those who froze time to react.
 //! * Bitcoin change is always bounded.

@@ -19,14 +19,19 @@ impl Document {
     }
 
     /// Returns the people of a quorum who have an unsuspended credential that is not a passkey.
-    pub(crate) fn key_holders(&self, quorum: &[Requirement]) -> BTreeSet<&PersonId> {
+    pub(crate) fn key_holders(&self, quorum: &[Requirement]) -> BTreeSet<PersonId> {
         let is_member =
             |person: &&Person| quorum.iter().any(|it| person.groups.contains(&it.group));
         let has_key = |person: &&Person| {
             let mut keys = person.credentials.values();
             keys.any(|key| key.passkey().is_none() && !self.is_suspended(key))
         };
-        self.people.values().filter(is_member).filter(has_key).map(|person| &person.id).collect()
+        self.people
+            .values()
+            .filter(is_member)
+            .filter(has_key)
+            .map(|person| person.id.clone())
+            .collect()
     }
 
     /// Returns whether a person's suspended key still counts towards a governance requirement,

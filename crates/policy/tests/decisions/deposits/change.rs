@@ -125,6 +125,21 @@ fn no_change_address_gains_above_max_change_index() {
 }
 
 #[test]
+fn schema_4_bounds_change_by_default() {
+    let gain =
+        |policy: &str, index| decide(policy, &spend(&[(MAIN, 9_000)], &[(&[3, 1, index], 8_000)]));
+    approved(gain(&bounded(""), 20_000));
+
+    let policy = bounded("").edit("schema = 3", "schema = 4");
+    approved(gain(&policy, 19_999));
+    assert!(sentences(&gain(&policy, 20_000))[0].contains("max_change_index of 19999"));
+
+    let raised = policy.edit(CHILDREN, &format!("{CHILDREN}\nmax_change_index = 20000"));
+    approved(gain(&raised, 20_000));
+    assert_eq!(classify(&parse(&policy), &parse(&raised)).change, Change::Loosen);
+}
+
+#[test]
 fn max_change_index_does_not_bound_deposit_addresses() {
     let request = spend(&[(MAIN, 9_000)], &[(&[3, 0, 99], 8_000)]);
     let verdict = decide(&bounded("max_change_index = 19"), &request);
@@ -151,7 +166,7 @@ fn an_invalid_max_change_index_is_refused_with_its_cause() {
         ("index = 19", "index = 1000000", "from 19 to 999999"),
         ("index = 19", "index = '19'", "a whole number"),
         ("bitcoin:regtest", "ethereum:1", "not supported on ethereum:1"),
-        ("schema = 3", "schema = 2", "set schema = 3"),
+        ("schema = 3", "schema = 2", "set schema = 4"),
     ] {
         let error = Document::parse(valid.edit(old, new).as_bytes()).unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");

@@ -1,16 +1,18 @@
 //! Counts the signatures on an addition to an address list, or on a removal from one. An addition
-//! needs the list's `add` quorum, and a removal needs one person.
+//! needs the list's `add` quorum, and a removal needs one person. An addition allows more, so from
+//! schema 4 on one of its signatures must not be a passkey's.
 //!
 //! Unlike in a governance quorum, a suspended key never counts: if a list has too few other
 //! maintainers, a policy version can name new ones.
 
+use core::slice;
 use std::collections::BTreeSet;
 
 use super::record::named_list;
 use super::{AddressBookError, AddressRecord};
 use crate::base::id::PersonId;
 use crate::base::record_id::RecordId;
-use crate::governance::quorum::{SignatureCheck, check as check_statement};
+use crate::governance::quorum::{SignatureCheck, check as check_statement, key_signature_of};
 use crate::rules::document::address_book::record::RecordKind;
 use crate::rules::document::{Document, Voter, restriction};
 use crate::rules::statement::{SignedStatement, Statement};
@@ -21,12 +23,14 @@ use crate::rules::statement::{SignedStatement, Statement};
 pub struct SignatureCount {
     /// The people whose signature counts.
     pub signers: BTreeSet<PersonId>,
-    /// The number of further signatures needed.
+    /// The number of further people needed.
     pub missing: u32,
     /// The people who could still sign.
     pub candidates: BTreeSet<PersonId>,
     /// The submitted signatures that do not count, each with the reason.
     pub ignored: Vec<String>,
+    /// The people of whom one must still sign with a credential that is not a passkey, if one must.
+    key_holders: Option<BTreeSet<PersonId>>,
 }
 
 /// Counts the people who may sign the record with this id and have done so.
@@ -75,34 +79,50 @@ pub(in crate::governance::records) fn count(
         // A group may reject a kind of credential, such as a plain key.
         match group.and_then(|group| document.objection(group, assurance)) {
             Some(objection) => Err(objection),
-            None => Ok(person.id.clone()),
+            None => Ok((person.id.clone(), assurance)),
         }
     };
 
     let mut signers = BTreeSet::new();
     let mut ignored = Vec::new();
+    let mut needs_key = record.kind() == RecordKind::Addition && document.has_safe_meanings();
     for signed in signatures {
         match verify_signer(signed) {
-            Ok(person) => signers.extend([person]),
+            Ok((person, assurance)) => {
+                signers.insert(person);
+                needs_key &= assurance.is_passkey();
+            }
             Err(why) => ignored.push(format!("{} ({why})", signed.person())),
         }
     }
 
     candidates.retain(|person| !signers.contains(person));
     let missing = min.saturating_sub(u32::try_from(signers.len()).unwrap_or(u32::MAX));
-    Ok(SignatureCount { signers, missing, candidates, ignored })
+    let key_holders = needs_key.then(|| document.key_holders(slice::from_ref(&list.add)));
+    Ok(SignatureCount { signers, missing, candidates, ignored, key_holders })
 }
 
 impl SignatureCount {
+    /// Returns whether no signature is missing.
+    #[must_use]
+    pub const fn is_complete(&self) -> bool {
+        self.missing == 0 && self.key_holders.is_none()
+    }
+
     /// Returns the signers if no signature is missing.
     pub(in crate::governance::records) fn complete(
         self,
     ) -> Result<BTreeSet<PersonId>, AddressBookError> {
-        if self.missing == 0 {
+        if self.is_complete() {
             return Ok(self.signers);
         }
-        let people: Vec<&str> = self.candidates.iter().map(PersonId::as_str).collect();
-        let needed = format!("{} more of {}", self.missing, people.join(", "));
-        Err(AddressBookError::Signatures { needed, ignored: self.ignored })
+
+        let mut needed = Vec::new();
+        if self.missing > 0 {
+            let people: Vec<&str> = self.candidates.iter().map(PersonId::as_str).collect();
+            needed.push(format!("{} more of {}", self.missing, people.join(", ")));
+        }
+        needed.extend(self.key_holders.as_ref().map(key_signature_of));
+        Err(AddressBookError::Signatures { needed: needed.join(" and "), ignored: self.ignored })
     }
 }
