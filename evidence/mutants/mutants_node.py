@@ -73,7 +73,7 @@ class Mutant:
         pattern = re.compile(r"\s*".join(tokens))
         code = without_comments(source)
         # rustfmt indents a function's closing brace like its first line.
-        bodies = re.finditer(rf"(?ms)^( *+)[\w() ]*?\bfn {self.function}\b.*?\{{$(.*?)^\1\}}", code)
+        bodies = re.finditer(rf"(?ms)^( *+)[\w(): ]*?\bfn {self.function}\b.*?\{{$(.*?)^\1\}}", code)
         spans = [found.span() for body in bodies for found in pattern.finditer(code, *body.span(2))]
         if len(spans) != 1:
             raise StaleMutantError(
