@@ -76,6 +76,21 @@ fn an_attempt_is_denied_without_approvals_and_waits_for_their_delay() {
 }
 
 #[test]
+fn in_schema_4_an_attempt_waits_until_above_was_held_for_the_delay_of_a_rule() {
+    let wait = "[[rule]]\nid = 'wait'\neffect = 'allow'\nmatch = {}\ndelay = '30m'\n";
+    let text = bitcoin::text(&budget(&["each = '0 BTC'\n", ASK_RISK, wait]));
+    let mut party = Party::new(&text.edit("schema = 1", "schema = 4"), bitcoin::keys());
+    let (transfers, attempt) = batch(&party, &["alice"]);
+
+    let approval = [party.vote(&transfers[0], "dave", Decision::Approve)];
+    party.first_seen.insert(transfers[0].digest(), NOW - HOUR);
+    party.first_seen.insert(time_key(&approval[0]), NOW - 30 * MINUTE + 1);
+    assert_eq!(needs(&party.decide(&attempt, &approval)), [Code::Delay]);
+    party.now_ms += 1;
+    assert_eq!(party.charges(&attempt, &approval), []);
+}
+
+#[test]
 fn a_ready_transfer_shows_the_end_of_the_delay_from_approval() {
     let above = ASK_RISK.edit("] }", "], delay = '30m' }");
     let mut party = bitcoin_party(&["each = '0 BTC'\n", &above]);
