@@ -10,8 +10,11 @@ use thiserror::Error;
 /// The version of every greeting. A peer that announces no version supports only this one.
 pub const GREETING: u32 = 1;
 
+/// The first version whose hosts can read a policy with schema 4.
+pub const POLICY_SCHEMA_4: u32 = 17;
+
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.16");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.17");
 
 /// An inclusive range of supported versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,8 +25,9 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports. Version 15 is that of release 0.1.7. Version 16 has the
-    /// same frames, and its hosts send none of the forms that served earlier releases.
-    pub const OURS: Self = Self { lowest: 15, highest: 16 };
+    /// same frames, and its hosts send none of the forms that served earlier releases. Version 17
+    /// is [`POLICY_SCHEMA_4`].
+    pub const OURS: Self = Self { lowest: 15, highest: 17 };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.
