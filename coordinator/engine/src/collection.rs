@@ -11,7 +11,7 @@ use quorate_policy::{
     cluster::ClusterFile,
     credential::CredentialKey,
     document::{Clause, Document, Requirement, address_book::record::Addition},
-    governance::Installed,
+    governance::{Installed, REACTION_TIME_MS},
     records::{RecordId, addresses::AddressRecord},
     statement::{MAX_LIFTED, NamedUnfreeze, SignedStatement, Statement, StatementHeader, Unfreeze},
     time::Period,
@@ -134,11 +134,17 @@ impl GroupProgress {
 
     fn missing(&self) -> Option<String> {
         let more = self.min.checked_sub(self.have).filter(|more| *more > 0)?;
-        let mut names: Vec<&str> =
-            self.candidates.iter().take(MAX_NAMES_IN_LINE).map(String::as_str).collect();
-        names.extend((self.candidates.len() > MAX_NAMES_IN_LINE).then_some("..."));
-        Some(format!("{more} more of {} ({})", self.group, names.join(", ")))
+        Some(format!("{more} more of {} ({})", self.group, names_in_line(&self.candidates)))
     }
+}
+
+/// Joins names, and shortens a long list.
+fn names_in_line(people: &[String]) -> String {
+    let mut names: Vec<&str> = people.iter().take(MAX_NAMES_IN_LINE).map(String::as_str).collect();
+    if people.len() > MAX_NAMES_IN_LINE {
+        names.push("...");
+    }
+    names.join(", ")
 }
 
 impl Signers {
@@ -228,6 +234,8 @@ pub struct Collection {
     pub statements: Vec<SignedStatement>,
     /// Everybody who has signed, even if the signature no longer counts.
     signed_by: BTreeSet<String>,
+    /// The people and guardians whose freezes an unfreeze lifts.
+    freezers: BTreeSet<String>,
 }
 
 impl Collection {
@@ -242,7 +250,56 @@ impl Collection {
         let decoded = own.iter().filter_map(|it| SignedStatement::decode(&it.statement).ok());
         let statements = decoded.filter(counts).collect();
         let signed_by = own.iter().map(|consent| consent.person.clone()).collect();
-        Self { id, subject, signers, statements, signed_by }
+        Self { id, subject, signers, statements, signed_by, freezers: BTreeSet::new() }
+    }
+
+    pub(crate) fn with_freezers(self, freezers: BTreeSet<String>) -> Self {
+        Self { freezers, ..self }
+    }
+
+    /// Returns the policy in force and the clause, if the safe meanings of schema 4 apply to this
+    /// change: it is a loosening or an unfreeze.
+    fn safe_clause(&self) -> Option<(&Document, &Clause)> {
+        let Signers::Clause(policy, clause) = &self.signers else {
+            return None;
+        };
+        let is_tightening = self.proposal().is_some_and(|proposal| !proposal.loosens);
+        if is_tightening || !policy.document().has_safe_meanings() {
+            return None;
+        }
+        Some((policy.document(), clause))
+    }
+
+    /// Returns the people who can give the signature that is not a passkey's, if the change still
+    /// needs it. The list is empty if all their keys are suspended.
+    #[must_use]
+    pub fn missing_key_signers(&self) -> Option<Vec<String>> {
+        let (document, clause) = self.safe_clause()?;
+        let holders = document.key_holders(&clause.quorum);
+        let is_key_signature = |signed: &SignedStatement| {
+            signed.assertion().is_none()
+                && (holders.is_empty() || !self.signers.is_suspended(signed))
+        };
+        if self.statements.iter().any(is_key_signature) {
+            return None;
+        }
+        Some(holders.iter().map(ToString::to_string).collect())
+    }
+
+    /// Returns the people who froze and have not signed this unfreeze, if that lengthens its wait.
+    #[must_use]
+    pub fn overruled_freezers(&self) -> Vec<String> {
+        let Some((document, clause)) = self.safe_clause() else {
+            return Vec::new();
+        };
+        if clause.delay.as_ms() >= REACTION_TIME_MS {
+            return Vec::new();
+        }
+
+        let has_signed =
+            |name: &str| self.statement_of(name).is_some_and(|it| !self.signers.is_suspended(it));
+        let people = self.freezers.iter().filter(|name| document.guardian(name).is_none());
+        people.filter(|name| !has_signed(name)).cloned().collect()
     }
 
     /// Returns the stored proposal; an unfreeze has none.
@@ -276,7 +333,11 @@ impl Collection {
         self.signers.progress(&self.statements)
     }
 
-    pub(crate) fn delay(&self) -> Period {
+    /// Returns the wait after the last signature, given those so far.
+    fn delay(&self) -> Period {
+        if !self.overruled_freezers().is_empty() {
+            return Period::from_ms(REACTION_TIME_MS);
+        }
         self.signers.clause().map_or(Period::ZERO, |clause| clause.delay)
     }
 
@@ -296,6 +357,8 @@ impl Collection {
         let mut groups = self.progress();
         if groups.iter().any(|group| group.have < group.min) {
             groups.retain(|group| group.have < group.min);
+        } else if let Some(holders) = self.missing_key_signers().filter(|it| !it.is_empty()) {
+            return holders.into_iter().collect();
         }
         groups.into_iter().flat_map(|group| group.candidates).collect()
     }
@@ -322,15 +385,32 @@ impl Collection {
     pub(crate) fn describe_missing(&self) -> v1::WaitingItem {
         let mut missing: Vec<_> =
             self.progress().iter().filter_map(GroupProgress::missing).collect();
+        // Before the first signature, the item would read as a further signer.
+        if let Some(holders) = self.missing_key_signers()
+            && !self.statements.is_empty()
+        {
+            let mut item = "1 signature that is not a passkey's".to_owned();
+            if !holders.is_empty() {
+                item.push_str(&format!(" ({})", names_in_line(&holders)));
+            }
+            missing.push(item);
+        }
         if missing.is_empty() {
             // Only suspended keys have signed, or a coordinator stopped before it could install.
             missing.push("1 more signature by a credential that is not suspended".to_owned());
+        }
+
+        let mut item = self.describe();
+        let freezers = self.overruled_freezers();
+        if !freezers.is_empty() {
+            let names = names_in_line(&freezers);
+            item.summary.push_str(&format!(", which waits an hour unless it is signed by {names}"));
         }
         v1::WaitingItem {
             missing,
             candidates: self.candidates().into_iter().take(MAX_NAMES).collect(),
             expires_ms: self.proposal().map_or(0, |it| it.expires_ms),
-            ..self.describe()
+            ..item
         }
     }
 }

@@ -18,6 +18,7 @@ use quorate_policy::{
         entry::{evaluate_with, obligations},
     },
     governance::Installed,
+    governance::REACTION_TIME_MS,
     id::WalletId,
     intent::{Intent, MAX_SIGNED, SignedIntent},
     payload::PayloadKind,
@@ -318,7 +319,14 @@ fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
         (Stage::New, false) => "",
         (Stage::Waiting, _) => "; then this request continues automatically",
     };
-    format!("signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
+    let wait = if document.has_safe_meanings() && clause.delay.as_ms() < REACTION_TIME_MS {
+        ", or an hour after their signatures if a person who froze has not signed it"
+    } else {
+        ""
+    };
+    format!(
+        "signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){wait}{then}"
+    )
 }
 
 /// Returns whether a denial is final, and another policy version or address could prevent it.

@@ -23,6 +23,10 @@ pub(super) struct Quorum {
     pub(super) may_discard: bool,
     pub(super) groups: Vec<Fact>,
     pub(super) delay: Option<String>,
+    /// Says who can give the signature that is not a passkey's, while it is missing.
+    pub(super) missing_key: Option<String>,
+    /// Says whose signatures spare an unfreeze the longer wait.
+    pub(super) longer_wait: Option<String>,
 }
 
 impl Quorum {
@@ -47,7 +51,15 @@ impl Quorum {
             visit.is_in(&asked.group) && visit.passkey_counts_in(&asked.group)
         };
 
+        let missing_key = collection.missing_key_signers().map(|holders| {
+            format!("{} {}", t.say("quorum.needs_key"), display::candidates(t, &holders))
+        });
+        let freezers = collection.overruled_freezers();
+
         Some(Self {
+            missing_key,
+            longer_wait: (!freezers.is_empty())
+                .then(|| t.one("quorum.longer_wait", t.list(&freezers))),
             subject: hex::encode(collection.id),
             signed: collection.statements.iter().map(|one| one.person().to_owned()).collect(),
             asks_me: !has_mine && clause.quorum.iter().any(takes_mine),

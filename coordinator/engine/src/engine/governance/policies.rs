@@ -22,7 +22,8 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
-pub(super) use self::cache::RecordCache;
+use self::validation::Origin;
+pub(super) use self::{cache::RecordCache, validation::check_schema};
 use super::{Governance, decode_statement, freeze, stops::stop_failure};
 use crate::{
     clock,
@@ -279,7 +280,7 @@ impl Governance {
         request: &v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
         check_is_version(request)?;
-        let (_, info) = self.prepare(request, clock::now_ms())?;
+        let (_, info) = self.prepare(request, Origin::Activation, clock::now_ms())?;
         Ok(info)
     }
 
@@ -326,9 +327,15 @@ impl Governance {
             return self.policy_info(version);
         }
 
+        let origin = match self.proposal_text(*hash.as_bytes()).await {
+            Ok(_) => Origin::OpenProposal,
+            Err(failure) if failure.code() == FailureCode::Unknown => Origin::Activation,
+            Err(failure) => return Err(failure),
+        };
         let governance = Arc::clone(self);
         let document = request.clone();
-        let (after, info) = off_runtime(move || governance.prepare(&document, now_ms)).await?;
+        let (after, info) =
+            off_runtime(move || governance.prepare(&document, origin, now_ms)).await?;
         let signed = signed_document(&request.document, &request.signatures)?;
         self.record_sign_counts(&signed.signatures).await?;
         self.store_records(after, &[record]).await?;

@@ -200,9 +200,13 @@ impl Governance {
             }
             let signers = &collection.signers;
             self.verify_consent(signers, signed)?;
-            // A stolen, suspended key must not displace its owner's signature.
-            let earlier = collection.statement_of(signed.person());
-            if signers.is_suspended(signed) && earlier.is_some_and(|it| !signers.is_suspended(it)) {
+            // A stolen, suspended key must not displace its owner's signature. Nor may a passkey
+            // displace a key, whose signature the quorum may need.
+            let is_better = |earlier: &SignedStatement| {
+                let is_weaker_kind = signed.assertion().is_some() && earlier.assertion().is_none();
+                !signers.is_suspended(earlier) && (signers.is_suspended(signed) || is_weaker_kind)
+            };
+            if collection.statement_of(signed.person()).is_some_and(is_better) {
                 return Err(not_authorised(signed, "its owner has signed with another credential"));
             }
             collection.statements.retain(|one| one.person() != signed.person());

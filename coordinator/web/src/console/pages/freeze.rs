@@ -25,6 +25,7 @@ struct Page {
     suspended: bool,
     groups: String,
     clause: String,
+    has_safe_meanings: bool,
     credentials: Vec<String>,
     vetoes: Vec<Veto>,
 }
@@ -143,6 +144,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         credentials: credentials(visit.document()),
         groups: t.list(&authority.freeze),
         clause: display::clause(t, &authority.unfreeze),
+        has_safe_meanings: visit.document().has_safe_meanings(),
     };
     visit.show("", t.say("frame.freeze"), &page).await
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use quorate_core::id::KeyId;
 use quorate_policy::{
     document::{Document, PolicyHash},
-    governance::{Change, Installed, check_quota_holders, check_tightening, classify},
+    governance::{
+        Change, Installed, check_current_schema, check_quota_holders, check_tightening, classify,
+    },
     installed::networks::{NetworkConflict, check_networks},
     optional_families::OptionalFamilies,
     records::{self, GovernanceRecord, Moment},
@@ -16,6 +18,7 @@ use quorate_policy::{
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
+    versions::POLICY_SCHEMA_4,
 };
 
 use super::{info, no_policy, policy_row, refused, signed_document};
@@ -23,6 +26,26 @@ use crate::{engine::governance::Governance, links::Link};
 
 /// Maximum loosened items listed in the explanation of a delay.
 const MAX_LOOSENED_ITEMS: usize = 8;
+
+/// How a version reached the coordinator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// It was submitted with all its signatures.
+    Activation,
+    /// Its schema was checked when the proposal was opened, possibly by an earlier release.
+    OpenProposal,
+}
+
+/// Refuses a first policy or a loosening with an older schema.
+pub(in crate::engine::governance) fn check_schema(
+    before: Option<&Installed>,
+    after: &Document,
+) -> Result<(), Failure> {
+    check_current_schema(before.map(Installed::document), after).map_err(|error| {
+        let problems = Vec::from_iter(error.problems.into_iter().map(|problem| problem.message));
+        Failure::new(FailureCode::Conflict, problems.join("; ")).hint("nothing was changed")
+    })
+}
 
 /// Explains why a document does not take effect at once, one sentence per reason.
 fn waits(before: Option<&Installed>, installed: &Installed, now_ms: u64) -> Vec<String> {
@@ -59,6 +82,7 @@ impl Governance {
     pub(super) fn prepare(
         &self,
         request: &v1::InstallPolicy,
+        origin: Origin,
         now_ms: u64,
     ) -> Result<(records::RecordSet, v1::PolicyInfo), Failure> {
         let signed = signed_document(&request.document, &request.signatures)?;
@@ -83,6 +107,9 @@ impl Governance {
         self.check_networks(before.as_ref(), installed.document())?;
         if before.is_none() {
             self.check_none_is_restored(&hash)?;
+        }
+        if origin == Origin::Activation {
+            check_schema(before.as_ref(), installed.document())?;
         }
         self.check_support(before.as_ref(), installed.document())?;
 
@@ -128,14 +155,34 @@ impl Governance {
             .hint("`quorate node status` shows what the node waits for; the coordinator then takes the policy from the nodes"))
     }
 
-    /// Refuses a document that names a chain family which a node lacks, or a first risk gate for
-    /// which this coordinator has no address.
+    /// Refuses while a connected node cannot read schema 4, because it would keep the previous
+    /// version.
+    fn check_nodes_read_schema_4(&self) -> Result<(), Failure> {
+        let links = self.links.all();
+        let older = links.iter().filter(|link| link.version() < POLICY_SCHEMA_4);
+        let older = Vec::from_iter(older.map(|link| format!("node {}", link.index())));
+        if older.is_empty() {
+            return Ok(());
+        }
+
+        let message = format!("the build of {} cannot read policy schema 4", older.join(", "));
+        Err(Failure::new(FailureCode::Version, message)
+            .hint("upgrade every node first; `quorate cluster upgrade-check` says which is next"))
+    }
+
+    /// Refuses a document with a schema or a chain family that a node lacks, or a first risk gate
+    /// for which this coordinator has no address.
     pub(in crate::engine::governance) fn check_support(
         &self,
         before: Option<&Installed>,
         after: &Document,
     ) -> Result<(), Failure> {
         let before = before.map(Installed::document);
+
+        // Once the schema is in force, a node must not block every change by claiming an old build.
+        if after.schema() >= 4 && before.is_none_or(|before| before.schema() < 4) {
+            self.check_nodes_read_schema_4()?;
+        }
 
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.quota_holders().cloned().unwrap_or_else(all_nodes);

@@ -186,7 +186,9 @@ impl Governance {
             let clause = policy.document().authority().unfreeze.clone();
             let signers = Signers::Clause(Arc::clone(policy), clause);
             let own = by_subject.remove(&id).unwrap_or_default();
-            all.push(Collection::new(id, Subject::Unfreeze(freezes), signers, &own));
+            let freezers = freeze.standing.iter().map(|one| one.by.clone()).collect();
+            let unfreeze = Collection::new(id, Subject::Unfreeze(freezes), signers, &own);
+            all.push(unfreeze.with_freezers(freezers));
         }
 
         for (proposal, size) in proposals {

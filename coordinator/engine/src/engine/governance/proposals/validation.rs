@@ -19,7 +19,11 @@ use quorate_proto::v1::{Failure, FailureCode};
 use tokio::sync::Semaphore;
 
 use super::{
-    super::{Governance, policies::off_runtime, verify_statement},
+    super::{
+        Governance,
+        policies::{check_schema, off_runtime},
+        verify_statement,
+    },
     listing::{NO_POLICY, addition_collection, policy_collection},
     malformed, not_authorised,
 };
@@ -71,6 +75,7 @@ fn validate_policy(
         check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
     }
     governance.check_networks(current, &document)?;
+    check_schema(current, &document)?;
     governance.check_support(current, &document)?;
 
     let loosens_from =
