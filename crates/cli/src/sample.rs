@@ -6,6 +6,7 @@ use quorate_policy::{
     chain::{Chain, implementation},
     cluster::ClusterFile,
     credential::CredentialKey,
+    document::CURRENT_SCHEMA,
     time,
 };
 
@@ -137,7 +138,7 @@ impl Sample {
 
     fn write(&self, machines: &[(String, [u8; 32])], to: &mut String) -> std::fmt::Result {
         writeln!(to, "# Signing policy. Requests that no rule allows are denied.")?;
-        writeln!(to, "schema = 3\npolicy_id = \"{GROUP}\"\nversion = 1")?;
+        writeln!(to, "schema = {CURRENT_SCHEMA}\npolicy_id = \"{GROUP}\"\nversion = 1")?;
         writeln!(to, "cluster_id = \"{}\"", self.cluster)?;
         writeln!(to, "not_before = \"{}\"\n", time::format_utc(self.not_before_ms))?;
 
@@ -375,9 +376,9 @@ mod tests {
     #[test]
     fn generated_policies_have_the_newest_schema() {
         let text = sample(vec![]).render();
-        assert!(text.contains("\nschema = 3\n"), "{text}");
+        assert!(text.contains("\nschema = 4\n"), "{text}");
 
-        let newer = text.replace("schema = 3", "schema = 4");
+        let newer = text.replace("schema = 4", "schema = 5");
         assert!(Document::parse(newer.as_bytes()).is_err(), "write the newest schema");
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, Subcommand, ValueEnum, builder::ArgPredicate};
+use clap::{Arg, Args, Subcommand, builder::ArgPredicate};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     child_range::ChildRange,
@@ -31,6 +31,40 @@ pub(crate) struct ChangeArgs {
     pub(crate) previous: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) signer: SignerArgs,
+}
+
+/// `quorate policy upgrade`.
+#[derive(Debug, Args)]
+pub(crate) struct PolicyUpgradeArgs {
+    /// Also enrol this approver's public key: a .pub file from `approver keygen` or ssh-keygen;
+    /// repeatable
+    #[arg(long, value_name = "NAME=FILE", value_parser = enrolment)]
+    pub(crate) enrol: Vec<(PrincipalId, PathBuf)>,
+    /// The highest change index that a Bitcoin wallet has used; required for each one without
+    /// max_change_index
+    #[arg(long = "highest-change-index", value_name = "WALLET=N", value_parser = change_index)]
+    pub(crate) highest_change_indices: Vec<(WalletId, u32)>,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+/// Parses a value of `--enrol`.
+fn enrolment(text: &str) -> Result<(PrincipalId, PathBuf), String> {
+    let (name, file) =
+        text.split_once('=').ok_or("expected NAME=FILE, as in alice=alice.key.pub")?;
+    let name = PrincipalId::parse(name).map_err(|error| error.to_string())?;
+    Ok((name, file.into()))
+}
+
+/// Parses a value of `--highest-change-index`.
+fn change_index(text: &str) -> Result<(WalletId, u32), String> {
+    let (wallet, index) = text.split_once('=').ok_or("expected WALLET=N, as in btc-hot=250")?;
+    let wallet = WalletId::parse(wallet).map_err(|error| error.to_string())?;
+    let highest = *CHANGE_BOUNDS.end();
+    match index.parse() {
+        Ok(index) if index <= highest => Ok((wallet, index)),
+        _ => Err(format!("expected an index from 0 to {highest}")),
+    }
 }
 
 /// `quorate approver`.
@@ -117,24 +151,12 @@ pub(crate) struct SpendingArgs {
     /// The group that approves [default: as for the wallet's coin, or the only group]
     #[arg(long, value_name = "GROUP")]
     pub(crate) group: Option<GroupId>,
-    /// The time that such a payment waits [default: as for the wallet's coin, or 30m]
+    /// The time that such a payment waits after its last approval [default: as for the wallet's coin, or 30m]
     #[arg(long, value_name = "DURATION", value_parser = Period::parse)]
     pub(crate) delay: Option<Period>,
-    /// The start of that time [default: as for the wallet's coin, or submission]
-    #[arg(long, value_name = "EVENT")]
-    pub(crate) delay_from: Option<DelayStart>,
     /// Accept that existing rules will allow more, outside the new limit and approvals
     #[arg(long)]
     pub(crate) widen_existing_rules: bool,
-}
-
-/// The event from which a delay runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum DelayStart {
-    /// The last approval, so that a late one leaves time to reject or freeze
-    Approval,
-    /// The submission of the request
-    Submission,
 }
 
 /// `quorate wallet`.

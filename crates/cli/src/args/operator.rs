@@ -166,6 +166,9 @@ pub(crate) enum KeyCommand {
     )]
     Reshare(WithState<KeyReshareArgs>),
     /// Retire a key permanently; it never signs again
+    ///
+    /// No wallet may have used the key during the last delay of a loosening. To stop signing now,
+    /// freeze.
     #[command(
         after_help = "Examples:\n  quorate key retire hot --reason moved --dry-run\n  quorate key retire hot --reason moved --person alice --credential key --signing-key people/alice.key"
     )]
@@ -304,6 +307,11 @@ pub(crate) enum PolicyCommand {
         after_help = "Examples:\n  quorate policy edit\n  quorate policy edit next.toml --no-editor\n  quorate policy edit --previous policy.toml"
     )]
     Edit(PolicyEditArgs),
+    /// Propose the next version with the newest schema, and explain what changes
+    #[command(
+        after_help = "Examples:\n  quorate policy upgrade\n  quorate policy upgrade --enrol bob=bob.key.pub --highest-change-index btc-hot=250\n  quorate policy upgrade --previous policy.toml --draft next.toml"
+    )]
+    Upgrade(Box<super::change::PolicyUpgradeArgs>),
     /// Draft rules for a contract's functions from its ABI or its ERC-7730 descriptor
     #[command(
         after_help = "Examples:\n  quorate policy import-abi Disperse.json --wallet hot --contract 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed\n  quorate policy import-abi calldata-pool.json --wallet hot --function supply --draft next.toml"

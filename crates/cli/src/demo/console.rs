@@ -116,7 +116,7 @@ async fn play(
     loop {
         let round = async {
             for colleague in &mut *colleagues {
-                for deed in colleague.second().await? {
+                for deed in colleague.second(cluster).await? {
                     output.say(&format!("{} has signed {deed}", colleague.name));
                 }
             }

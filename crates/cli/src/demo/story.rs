@@ -403,7 +403,8 @@ impl Story<'_> {
         self.report.summary("bob froze the cluster; a payment of 0.1 SOL: denied");
 
         let mut statements = Vec::new();
-        for person in ["alice", "carol"] {
+        // Without the signature of bob, who froze, signing would resume only after an hour.
+        for person in ["alice", "bob"] {
             let common = people::common(self.cluster.id(), person, sample::CREDENTIAL)?;
             statements.push(self.cluster.sign(person, &Statement::Unfreeze(Unfreeze { common }))?);
         }
@@ -418,9 +419,9 @@ impl Story<'_> {
             "alice alone cannot unfreeze it",
         );
         let state = self.client.unfreeze(&statements).await?;
-        self.report.check("unfreeze", !state.frozen, "alice and carol together unfroze it");
+        self.report.check("unfreeze", !state.frozen, "alice and bob together unfroze it");
         self.small("after-unfreeze", "0.1 SOL after the unfreeze", SOL / 10).await?;
-        self.report.summary("alice and carol together unfroze it; a payment of 0.1 SOL: signed");
+        self.report.summary("alice and bob together unfroze it; a payment of 0.1 SOL: signed");
         Ok(())
     }
 

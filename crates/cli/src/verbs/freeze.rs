@@ -22,6 +22,8 @@ use crate::{
     people::{self, Signing},
 };
 
+const WHY_IT_WAITS: &str = "an unfreeze waits for the policy's delay, and from schema 4 on at least an hour unless each person who froze has signed it";
+
 /// `quorate freeze`.
 ///
 /// # Errors
@@ -138,6 +140,9 @@ pub(crate) async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<R
 
     let client = context.connect("client").await?;
     match client.unfreeze(&statements).await {
+        Ok(state) if state.frozen && state.lifts_ms > 0 => {
+            Ok(state_reply(&state).line(WHY_IT_WAITS))
+        }
         Ok(state) if state.frozen => Ok(state_reply(&state)),
         Ok(state) => Ok(Reply::new("freeze lifted; signing resumed", state_object(&state))),
         Err(error) => Err(refused(&client, error).await),

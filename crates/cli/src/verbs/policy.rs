@@ -53,6 +53,7 @@ mod warnings;
 pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
         PolicyCommand::Edit(args) => Box::pin(edit::run(context, &args)).await,
+        PolicyCommand::Upgrade(args) => Box::pin(change::upgrade::run(context, &args)).await,
         PolicyCommand::ImportAbi(args) => Box::pin(change::import_abi::run(context, &args)).await,
         PolicyCommand::Lint(args) => check::run(context, &args).await,
         PolicyCommand::Explain(args) => explain::run(context, &args),

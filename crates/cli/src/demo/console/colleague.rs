@@ -5,14 +5,14 @@ use hyper::{Method, Request, StatusCode, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
 use quorate_policy::{
     passkey::{Passkey, SoftwareAuthenticator},
-    statement::signed_hash,
+    statement::{NamedUnfreeze, PolicyConsent, Statement, signed_hash},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpStream;
 
-use crate::{demo::WebListener, fail::Fail, people};
+use crate::{demo::WebListener, fail::Fail, local::LocalCluster, people, sample};
 
 pub(super) struct SimulatedApprover {
     pub(super) name: &'static str,
@@ -65,7 +65,7 @@ impl SimulatedApprover {
 
     /// Signs, without review, every new passkey and everything that someone else has signed.
     /// Returns a description of each.
-    pub(super) async fn second(&mut self) -> Result<Vec<String>, Fail> {
+    pub(super) async fn second(&mut self, cluster: &LocalCluster) -> Result<Vec<String>, Fail> {
         self.sign_in().await?;
         let open: Option<Vec<Quorum>> =
             serde_json::from_value(self.call("quorums.json", None).await?).map_err(Fail::failed)?;
@@ -77,17 +77,35 @@ impl SimulatedApprover {
                 None if quorum.action == "lift" => "the unfreeze".to_owned(),
                 None => "the proposed policy".to_owned(),
             });
-            self.sign(&quorum.action, &quorum.subject).await?;
+            self.sign_with_key(cluster, &quorum).await?;
         }
         Ok(deeds)
     }
 
-    pub(super) async fn sign(&mut self, action: &str, subject: &str) -> Result<(), Fail> {
+    /// Signs as the CLI does, because passkeys alone neither loosen the policy nor lift a freeze.
+    async fn sign_with_key(&mut self, cluster: &LocalCluster, quorum: &Quorum) -> Result<(), Fail> {
+        let text = self.statement(&quorum.action, &quorum.subject).await?;
+        let common = people::common(cluster.id(), self.name, sample::CREDENTIAL)?;
+        let statement = match Statement::parse(text.as_bytes()).map_err(Fail::failed)? {
+            Statement::Policy(consent) => Statement::Policy(PolicyConsent { common, ..consent }),
+            Statement::Lift(lift) => Statement::Lift(NamedUnfreeze { common, ..lift }),
+            _ => return Err(Fail::failed("the console asked for an unexpected statement")),
+        };
+
+        let signed = cluster.sign(self.name, &statement)?;
+        cluster.client("client").await?.sign_proposal(&signed).await?;
+        Ok(())
+    }
+
+    /// Returns the text that the console asks this user to sign.
+    async fn statement(&mut self, action: &str, subject: &str) -> Result<String, Fail> {
         self.sign_in().await?;
-        let text = text(
-            &self.call("statements", Some(json!({"action": action, "subject": subject}))).await?,
-            "text",
-        )?;
+        let request = json!({"action": action, "subject": subject});
+        text(&self.call("statements", Some(request)).await?, "text")
+    }
+
+    pub(super) async fn sign(&mut self, action: &str, subject: &str) -> Result<(), Fail> {
+        let text = self.statement(action, subject).await?;
         let answer = self.answer(&signed_hash(text.as_bytes()))?;
         self.call("signatures", Some(json!({"text": text, "answer": answer}))).await.map(drop)
     }

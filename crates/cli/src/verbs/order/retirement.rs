@@ -12,9 +12,10 @@ use crate::{
 
 const UNKNOWN_WALLETS: &str = "cannot list the wallets that use this key, because no policy is available; check them with `quorate policy show`, or add --state FILE when you sign offline";
 
-const FINAL: &str = "A retirement is final: it has no delay and cannot be undone. Only rebuilding the whole key can move the funds that remain.";
+const FINAL: &str =
+    "A retirement is final. Only rebuilding the whole key can move the funds that remain.";
 
-/// Shows the wallets that name the key, and that its retirement is final.
+/// Shows the wallets that keep the key from being retired, and that its retirement is final.
 pub(super) async fn warn(context: &Context, client: &Client, retirement: &Retirement) {
     let warn = |text: &str| context.output.must_see(&format!("warning    {text}"));
     match policy(context, client).await {
@@ -41,7 +42,12 @@ async fn policy(context: &Context, client: &Client) -> Option<Document> {
 fn wallet_lines(policy: &Document, retirement: &Retirement) -> Vec<String> {
     let wallets = policy.wallets().values().filter(|wallet| wallet.key_id == retirement.key.key);
     let mut lines = Vec::from_iter(wallets.map(|wallet| {
-        format!("wallet {} on {} uses this key, and will never pay again", wallet.id, wallet.chain)
+        format!(
+            "wallet {} on {} uses this key, so the retirement will be refused; move its funds, remove it from the policy, and wait for the loosening delay of {}",
+            wallet.id,
+            wallet.chain,
+            policy.authority().loosen.delay
+        )
     }));
     if lines.is_empty() {
         lines.push(format!(

@@ -1,4 +1,5 @@
-//! Everyday changes: `quorate approver`, `wallet`, `asset`, `limit` and `relayer add`.
+//! Everyday changes: `quorate approver`, `wallet`, `asset`, `limit`, `relayer add` and
+//! `policy upgrade`.
 //!
 //! Each subcommand edits a draft of the next policy version, then proposes it or saves it to a
 //! file. The coordinator's text is only a starting point: the draft names its hash, so nodes refuse
@@ -18,6 +19,7 @@ mod quorums;
 pub(in crate::verbs) mod service;
 mod spending;
 pub(in crate::verbs) mod unlisted;
+pub(in crate::verbs) mod upgrade;
 pub(in crate::verbs) mod wallet;
 
 use std::path::Path;
@@ -26,8 +28,9 @@ use quorate_client::Client;
 use quorate_policy::{
     chain::implementation,
     compare::compare,
-    document::{Document, PolicyHash, Wallet},
+    document::{CURRENT_SCHEMA, Document, PolicyHash, Wallet},
     draft,
+    governance::check_current_schema,
     id::WalletId,
     lint::budgets::lint_budgets,
 };
@@ -107,18 +110,48 @@ impl Draft {
     }
 
     fn parse(text: String) -> Result<Self, Fail> {
+        Self::parse_with_key_hint(
+            text,
+            "nothing was changed; first enrol another governor's key with `quorate approver add NAME FILE`, in the same version if you pass --draft FILE to both commands",
+        )
+    }
+
+    /// Like [`Self::parse`], with the hint for a policy in which too few governors have a key that
+    /// is not a passkey.
+    fn parse_with_key_hint(text: String, key_hint: &str) -> Result<Self, Fail> {
         let document = Document::parse(text.as_bytes()).map_err(|error| {
             // The text is in no file, so line numbers would not help.
             let problems = error.problems.iter().map(|it| format!("{}: {}", it.path, it.message));
             let problems = Vec::from_iter(problems).join("; ");
+            let lacks_keys = error.problems.iter().any(|it| it.message.contains("not a passkey"));
+            let hint =
+                if lacks_keys { key_hint } else { "nothing was changed; correct the arguments" };
             Fail::invalid(format_args!("the changed policy would be invalid: {problems}"))
-                .hint("nothing was changed; correct the arguments")
+                .hint(hint)
         })?;
         Ok(Self { text, document, client: None })
     }
 
     fn is_first(&self) -> bool {
         self.document.prev_hash().is_none()
+    }
+
+    /// Refuses an older schema. For edits that always loosen, and may write keys that it lacks.
+    fn require_current_schema(&self) -> Result<(), Fail> {
+        if self.document.schema() < CURRENT_SCHEMA {
+            return Err(self.outdated());
+        }
+        Ok(())
+    }
+
+    fn outdated(&self) -> Fail {
+        let schema = self.document.schema();
+        let change = if self.is_first() { "a first policy" } else { "a loosening" };
+        let message =
+            format!("the policy has schema {schema}, and {change} needs schema {CURRENT_SCHEMA}");
+        Fail::new(Exit::Conflict, message).hint(
+            "run `quorate policy upgrade` first; pass --draft FILE to both commands to make one version of both changes",
+        )
     }
 
     /// Returns a wallet that makes payments.
@@ -151,6 +184,8 @@ impl Draft {
     ) -> Result<Reply, Fail> {
         let name = args.draft.as_deref().unwrap_or_else(|| Path::new("draft"));
         check::cluster_of(context, &edited.document, name)?;
+        let before = if self.is_first() { None } else { Some(&self.document) };
+        check_current_schema(before, &edited.document).map_err(|_| self.outdated())?;
 
         // A new wallet or token falls under existing budgets, which may be unable to measure it.
         let known = lint_budgets(&self.document);

@@ -12,7 +12,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::{cancellations, read, restriction::RestrictionDocument, review::Review};
+use super::{cancellations, read, restriction::RestrictionDocument, review::Review, warnings};
 use crate::{
     args::PolicySignArgs,
     bounded,
@@ -43,6 +43,9 @@ async fn review_version(context: &Context, args: &PolicySignArgs) -> Result<Revi
     let mut review =
         Review::of_version(context, hash, &document, previous.as_ref(), cancelled).await?;
     review.warnings.extend(not_compared);
+    if previous.is_some() || document.prev_hash().is_none() {
+        review.warnings.extend(warnings::outdated_schema(previous.as_ref(), &document));
+    }
 
     match pending {
         // With --previous the signer does not depend on the coordinator, whose word may be false.

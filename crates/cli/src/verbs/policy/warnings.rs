@@ -5,7 +5,7 @@ use quorate_client::restrictions::Listed;
 use quorate_policy::{
     compare::{NewKey, cautions, first_governors::governor_mismatches},
     document::{Document, change_bound::max_change_index_of},
-    governance::check_tightening,
+    governance::{check_current_schema, check_tightening},
     id::{CredentialId, PrincipalId},
     installed::senders::check_senders_kept,
     records::RecordId,
@@ -76,6 +76,13 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all.extend(of_keys);
     all.extend(of_networks);
     all
+}
+
+/// Warns of a version that the coordinator refuses for its schema, unless it is already proposed.
+pub(super) fn outdated_schema(old: Option<&Document>, new: &Document) -> Option<String> {
+    let error = check_current_schema(old, new).err()?;
+    let problems = Vec::from_iter(error.problems.into_iter().map(|problem| problem.message));
+    Some(problems.join("; "))
 }
 
 /// Warns if fewer people may suffice to loosen a first policy than must sign it.

@@ -1,10 +1,10 @@
 //! `quorate approver add` and `remove`.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use quorate_policy::{
     document::{Document, Voter},
-    id::{CredentialId, GroupId},
+    id::{CredentialId, GroupId, PrincipalId},
     rule_keys::{RuleKeys, rule_keys},
     statement::MACHINE_CREDENTIAL,
 };
@@ -38,35 +38,27 @@ pub(in crate::verbs) async fn run(
 }
 
 async fn add(context: &Context, args: &ApproverAddArgs) -> Result<Reply, Fail> {
-    let (name, file) = (args.name.as_str(), public_key::read(&args.file)?);
-    if let Some(holder) = file.holder.as_deref().filter(|holder| *holder != name) {
-        let (path, holder) = (args.file.display(), printable(holder));
-        return Err(Fail::invalid(format_args!("{path} is the key of {holder}, not of {name}"))
-            .hint("check the name and the file"));
-    }
+    let name = args.name.as_str();
+    let file = read_key_of(name, &args.file)?;
 
     let draft = Draft::open(context, &args.change).await?;
     let groups = checked_groups(&draft.document, args)?;
     check_holder(&draft.document, args, &file, &groups)?;
     let named = args.credential_name.as_ref().map(CredentialId::as_str);
     let credential = named.or(file.credential.as_deref()).unwrap_or(MACHINE_CREDENTIAL);
-    let with_key = |id: &str| {
-        let id = format!("id = {}", string(id));
-        NewTable::from_pairs([id].into_iter().chain(file.pairs.iter().cloned()).collect())
-    };
 
     let edited = draft.edit(|editor| {
         let root = editor.root();
         if file.is_machine {
-            editor.add_tables(root, "machine", &[with_key(name)])
+            editor.add_tables(root, "machine", &[with_key(name, &file)])
         } else if groups.is_empty() {
             let person = root.key("person").find(name);
-            editor.add_tables(person, "person.credential", &[with_key(credential)])
+            editor.add_tables(person, "person.credential", &[with_key(credential, &file)])
         } else {
             let person = NewTable::default()
                 .with("id", string(name))
                 .with("groups", strings(&groups))
-                .with_child("credential", with_key(credential));
+                .with_child("credential", with_key(credential, &file));
             editor.add_tables(root, "person", &[person])
         }
     })?;
@@ -74,6 +66,48 @@ async fn add(context: &Context, args: &ApproverAddArgs) -> Result<Reply, Fail> {
     let code = edited.document.enrolled(name, credential).map(|(_, key)| key.check_code());
     let reply = draft.finish(context, &args.change, edited, Vec::new()).await?;
     Ok(reply.field("check_code", code.into()))
+}
+
+/// Returns the draft with the key in this file as a further credential of one of its people.
+pub(super) fn enrol(draft: &Draft, name: &PrincipalId, path: &Path) -> Result<Draft, Fail> {
+    let file = read_key_of(name.as_str(), path)?;
+    if file.is_machine {
+        return Err(Fail::invalid(format_args!("{} has a backend's key", path.display()))
+            .hint("pass the .pub file from `quorate approver keygen NAME` or ssh-keygen"));
+    }
+    if !matches!(draft.document.voter(name.as_str()), Some(Voter::Person(_))) {
+        return Err(Fail::invalid(format_args!("the policy has no approver {name}"))
+            .hint(format_args!("its approvers are: {}", listed(draft.document.people().keys()))));
+    }
+
+    let credential = file.credential.as_deref().unwrap_or(MACHINE_CREDENTIAL);
+    if draft.document.enrolled(name.as_str(), credential).is_some() {
+        let message = format!("{name} already has a credential named {}", printable(credential));
+        return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+            "generate a key with another name: `quorate approver keygen {name} --credential NAME`"
+        )));
+    }
+    draft.edit(|editor| {
+        let person = editor.root().key("person").find(name.as_str());
+        editor.add_tables(person, "person.credential", &[with_key(credential, &file)])
+    })
+}
+
+/// Reads a public key, and refuses a file that names another holder.
+fn read_key_of(name: &str, path: &Path) -> Result<PublicKeyFile, Fail> {
+    let file = public_key::read(path)?;
+    if let Some(holder) = file.holder.as_deref().filter(|holder| *holder != name) {
+        let message =
+            format!("{} is the key of {}, not of {name}", path.display(), printable(holder));
+        return Err(Fail::invalid(message).hint("check the name and the file"));
+    }
+    Ok(file)
+}
+
+/// Returns the table of a machine or a credential.
+fn with_key(id: &str, file: &PublicKeyFile) -> NewTable {
+    let id = format!("id = {}", string(id));
+    NewTable::from_pairs([id].into_iter().chain(file.pairs.iter().cloned()).collect())
 }
 
 /// Returns the groups that a new approver joins. Only `--new-group` creates one, so that a typing

@@ -64,9 +64,6 @@ pub(in crate::verbs) async fn run(
         payments.rules(document, &Units::of_chain(document, wallet.chain), &args.spending)?;
 
     let edited = named.edit(|editor| {
-        if spending::needs_schema(&args.spending) {
-            spending::raise_schema(editor)?;
-        }
         if !wallet.kinds.contains(&kind) {
             let table = editor.root().key("wallet").find(wallet.id.as_str());
             editor.add_value(table.key("kinds"), string(kind))?;

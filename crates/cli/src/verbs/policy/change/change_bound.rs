@@ -1,14 +1,11 @@
 //! Chooses the `max_change_index` of a new wallet.
 
-use quorate_policy::chain::implementation;
+use quorate_policy::{chain::implementation, document::change_bound::DEFAULT_CHANGE_BOUND};
 
 use crate::{
     args::change::WalletAddArgs,
     fail::{Exit, Fail},
 };
-
-/// The watcher derives and stores three times as many addresses for each wallet.
-const DEFAULT_MAX_CHANGE_INDEX: u32 = 19_999;
 
 /// Returns the bound of a Bitcoin wallet, with a note for its author.
 pub(super) fn choose(args: &WalletAddArgs) -> Result<Option<(u32, String)>, Fail> {
@@ -22,7 +19,7 @@ pub(super) fn choose(args: &WalletAddArgs) -> Result<Option<(u32, String)>, Fail
         };
     }
 
-    let bound = args.max_change_index.unwrap_or(DEFAULT_MAX_CHANGE_INDEX);
+    let bound = args.max_change_index.unwrap_or(DEFAULT_CHANGE_BOUND);
     let note = format!(
         "wallet {} may send change up to index {bound}; raise its max_change_index before your wallet software gets there",
         args.name

@@ -205,6 +205,24 @@ impl<'t> Editor<'t> {
         removed.ok_or_else(unsupported)
     }
 
+    /// Removes a key from a table that has others. A comment on its line stays.
+    pub(super) fn remove_key(&mut self, table: Cursor<'_>, key: &str) -> Result<(), Fail> {
+        self.try_remove_key(table, key).ok_or_else(unsupported)
+    }
+
+    fn try_remove_key(&mut self, table: Cursor<'_>, key: &str) -> Option<()> {
+        let (name, value) = table.0?.as_table_like()?.get_key_value(key)?;
+        let pair = name.span()?.start..value.span()?.end;
+        let end = self.after_comma(pair.end).unwrap_or(pair.end);
+        let rest = self.text.get(end..self.line_end(end)?)?.trim_start();
+        if rest.starts_with('#') {
+            let comment = self.line_end(end)?.checked_sub(rest.len())?;
+            self.splices.push((pair.start..comment, String::new()));
+            return Some(());
+        }
+        self.remove_entry(pair)
+    }
+
     fn try_set(&mut self, table: Cursor<'_>, key: &str, value: &str) -> Option<()> {
         if let Some(old) = table.key(key).0 {
             self.splices.push((old.as_value()?.span()?, value.to_owned()));
@@ -272,7 +290,11 @@ impl<'t> Editor<'t> {
     }
 
     fn remove_from_array(&mut self, array: &Array, index: usize) -> Option<()> {
-        let entry = array.get(index)?.span()?;
+        self.remove_entry(array.get(index)?.span()?)
+    }
+
+    /// Removes an array's value or a table's pair with its comma, or its line if it stands alone.
+    fn remove_entry(&mut self, entry: Range<usize>) -> Option<()> {
         let comma = self.after_comma(entry.end);
         let end = comma.unwrap_or(entry.end);
         let before = self.text.get(self.line_start(entry.start)?..entry.start)?;

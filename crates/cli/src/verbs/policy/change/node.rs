@@ -9,7 +9,7 @@ use quorate_proto::{
     v1::{ClusterInfo, KeyHolder, KeyInfo},
 };
 
-use super::{Draft, editor::array, spending};
+use super::{Draft, editor::array};
 use crate::{
     args::{NodeReplaceArgs, change::ChangeArgs, retire::NodeRetireArgs},
     context::Context,
@@ -91,8 +91,8 @@ pub(in crate::verbs) async fn replace_quota_holder(
         )));
     }
 
-    // Under a lower schema, nodes refuse a change of the quota holders.
-    let edited = with_quota_holders(&draft, &holders)?.edit(spending::raise_schema)?;
+    draft.require_current_schema()?;
+    let edited = with_quota_holders(&draft, &holders)?;
     let change = ChangeArgs { signer: order.into(), ..ChangeArgs::default() };
     draft.finish(context, &change, edited, Vec::new()).await.map(Some)
 }

@@ -17,11 +17,11 @@ use quorate_policy::{
 
 use super::{
     Draft,
-    editor::{Editor, NewTable, array, string},
+    editor::{NewTable, array, string},
     grants, listed, quorums,
 };
 use crate::{
-    args::change::{DelayStart, SpendingArgs},
+    args::change::SpendingArgs,
     fail::{Exit, Fail},
 };
 
@@ -107,16 +107,6 @@ pub(super) fn copy_limit(units: &Units<'_>, limit: &Limit) -> NewTable {
         .with_optional("count", limit.count.map(|count| count.to_string()))
 }
 
-/// Returns whether the flags ask for a key that needs schema 3.
-pub(super) const fn needs_schema(args: &SpendingArgs) -> bool {
-    matches!(args.delay_from, Some(DelayStart::Approval))
-}
-
-/// Sets the schema that the keys for spending controls need.
-pub(super) fn raise_schema(editor: &mut Editor<'_>) -> Result<(), Fail> {
-    editor.set(editor.root(), "schema", "3")
-}
-
 /// The approvals that one group must give, and the requirement that may replace them.
 #[derive(Debug)]
 struct Approvals {
@@ -140,7 +130,6 @@ impl Approvals {
 pub(super) struct Conditions {
     require: BTreeMap<GroupId, Approvals>,
     delay: Period,
-    delays_from_approval: bool,
     expires: Option<Period>,
 }
 
@@ -153,7 +142,6 @@ impl Conditions {
             all.expires = all.expires.into_iter().chain(rule.expires).min();
 
             for keys in rule_keys(document).filter(|keys| *keys.id == rule.id) {
-                all.delays_from_approval |= keys.delays_from_approval;
                 for (first, alternative) in keys.approvals {
                     all.require(first, alternative);
                 }
@@ -181,13 +169,6 @@ impl Conditions {
         let is_new = self.require.is_empty();
         let default_delay = if is_new { self.delay.max(DEFAULT_DELAY) } else { self.delay };
         self.delay = args.delay.unwrap_or(default_delay);
-        if let Some(start) = args.delay_from {
-            self.delays_from_approval = start == DelayStart::Approval;
-        }
-        if args.delay_from == Some(DelayStart::Approval) && self.delay == Period::ZERO {
-            return Err(Fail::new(Exit::Usage, "--delay-from approval needs a delay")
-                .hint("pass a --delay above zero, or omit --delay-from"));
-        }
 
         if is_new || args.group.is_some() || args.approvals.is_some() {
             let inherited = self.require.first_key_value().filter(|_| self.require.len() == 1);
@@ -215,10 +196,8 @@ impl Conditions {
         });
 
         let has_delay = self.delay != Period::ZERO;
-        let delay_from = (has_delay && self.delays_from_approval).then(|| string("approval"));
         rule.with_optional("require", (!self.require.is_empty()).then(|| array(require)))
             .with_optional("delay", has_delay.then(|| string(self.delay)))
-            .with_optional("delay_from", delay_from)
             .with_optional("expires", self.expires.map(string))
     }
 }

@@ -35,6 +35,7 @@ const DEFAULT_MAX_FEES: [(&str, u64); 4] = [
 
 pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
     let mut draft = Draft::open(context, &args.change).await?;
+    draft.require_current_schema()?;
     // The commented example would only mislead next to a real wallet.
     draft.text = draft.text.replacen(sample::TEMPLATE, "", 1);
     let name = &args.name;
@@ -95,9 +96,6 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
         .with("max_fee", max_fee);
 
     let edited = named.edit(|editor| {
-        if max_change_index.is_some() || spending::needs_schema(&args.spending) {
-            spending::raise_schema(editor)?;
-        }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
         list.iter().try_for_each(|list| add_list(editor, document, list, args))?;
         editor.add_tables(editor.root(), "rule", &rules)
@@ -156,9 +154,6 @@ async fn add_opaque(
         .with("kinds", strings(implementation(args.chain.family()).info().kinds));
 
     let edited = draft.edit(|editor| {
-        if spending::needs_schema(&args.spending) {
-            spending::raise_schema(editor)?;
-        }
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
         editor.add_tables(editor.root(), "rule", &[rule])
     })?;

@@ -1,0 +1,218 @@
+//! `quorate policy upgrade`: drafts the version that moves a policy to the current schema.
+//!
+//! Each step rewrites what one change of meaning needs, and returns a note for each edit.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::{
+    chain::implementation,
+    document::{
+        CURRENT_SCHEMA, Document, Rule,
+        change_bound::{CHANGE_BOUNDS, DEFAULT_CHANGE_BOUND, max_change_index_of},
+    },
+    id::WalletId,
+    rule_keys::rule_keys,
+    time::Period,
+};
+use serde_json::json;
+
+use super::{
+    Draft, approver,
+    editor::{self, Editor, string},
+    listed,
+};
+use crate::{
+    args::change::PolicyUpgradeArgs,
+    context::Context,
+    fail::{Exit, Fail},
+    output::{Reply, shell_word},
+};
+
+/// The change addresses that a wallet's bound leaves above the highest one in use.
+const SPARE_CHANGE_ADDRESSES: u32 = 10_000;
+
+/// The meanings that change without an edit of the text, each with the schema that introduced it.
+const MEANINGS: [(u8, &str); 4] = [
+    (
+        3,
+        "changes that look stricter but can allow more, such as a change of the quota holders, count as loosenings",
+    ),
+    (4, "a loosening, an unfreeze or a key operation needs one signature that is not a passkey's"),
+    (4, "a rule's delay runs from its approvals, so a payment that is approved late still waits"),
+    (
+        4,
+        "an unfreeze waits at least an hour, unless each person whose freeze it lifts has signed it; a guardian's freeze adds no wait",
+    ),
+];
+
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    args: &PolicyUpgradeArgs,
+) -> Result<Reply, Fail> {
+    let draft = Draft::open(context, &args.change).await?;
+    let schema = draft.document.schema();
+    if schema == CURRENT_SCHEMA {
+        return nothing_to_do(args);
+    }
+
+    let mut notes = Vec::new();
+    let mut enrolled = draft.edit(|_| Ok(()))?;
+    for (person, file) in &args.enrol {
+        enrolled = approver::enrol(&enrolled, person, file)?;
+        notes.push(format!("{person} can also sign with the key in {}", shell_word(file)));
+    }
+
+    // The text is valid under neither schema until all of these edits are made.
+    let document = &enrolled.document;
+    let steps = |editor: &mut Editor<'_>| {
+        editor.set(editor.root(), "schema", &CURRENT_SCHEMA.to_string())?;
+        notes.extend(start_delays_at_approval(editor, document)?);
+        notes.extend(lengthen_expiries(editor, document)?);
+        notes.extend(bound_change(editor, document, args)?);
+        Ok(())
+    };
+    let text = editor::apply(&enrolled.text, Box::new(steps))?;
+    let upgraded = Draft::parse_with_key_hint(
+        text,
+        "have each of those people run `quorate approver keygen NAME`, then run `quorate policy upgrade --enrol NAME=NAME.key.pub`, with one --enrol for each",
+    )?;
+
+    let meanings = MEANINGS.iter().filter(|(since, _)| *since > schema);
+    notes.extend(meanings.map(|(_, meaning)| format!("under schema {CURRENT_SCHEMA}, {meaning}")));
+    let reply = draft.finish(context, &args.change, upgraded, notes).await?;
+    Ok(reply.field("schema", CURRENT_SCHEMA.into()))
+}
+
+fn nothing_to_do(args: &PolicyUpgradeArgs) -> Result<Reply, Fail> {
+    let message = format!("the policy already has schema {CURRENT_SCHEMA}");
+    if !args.enrol.is_empty() {
+        return Err(Fail::new(Exit::Conflict, format_args!("{message}, so no key was enrolled"))
+            .hint("enrol each key with `quorate approver add NAME FILE`"));
+    }
+    let json = json!({"changed": false, "notes": [], "schema": CURRENT_SCHEMA});
+    Ok(Reply::new(format!("{message}; there is nothing to upgrade"), json))
+}
+
+/// Returns the rules that need approvals, and whose delay runs only from the submission.
+fn delayed_from_submission(document: &Document) -> impl Iterator<Item = &Rule> {
+    // `rule_keys` lists the rules first, in the same order.
+    let rules = document.rules().iter().zip(rule_keys(document));
+    let delayed = rules.filter(|(rule, keys)| {
+        rule.delay != Period::ZERO && !rule.require.is_empty() && !keys.delays_from_approval
+    });
+    delayed.map(|(rule, _)| rule)
+}
+
+/// Removes `delay_from`, and names the rules that then wait longer.
+fn start_delays_at_approval(
+    editor: &mut Editor<'_>,
+    document: &Document,
+) -> Result<Vec<String>, Fail> {
+    let mut notes = Vec::new();
+    for rule in document.rules() {
+        let table = editor.root().key("rule").find(rule.id.as_str());
+        if table.key("delay_from").exists() {
+            editor.remove_key(table, "delay_from")?;
+            notes.push(format!("rule {} no longer has or needs delay_from", rule.id));
+        }
+    }
+
+    notes.extend(delayed_from_submission(document).map(|rule| {
+        format!(
+            "rule {} will wait {} after the last approval, instead of after the submission; a backend that sets its own `lifetime` must allow for that",
+            rule.id, rule.delay
+        )
+    }));
+    Ok(notes)
+}
+
+/// Adds the delay to each `expires` of which it would otherwise take more than half. `expires`
+/// still runs from the submission, and applies to a request whichever rule delays it.
+fn lengthen_expiries(editor: &mut Editor<'_>, document: &Document) -> Result<Vec<String>, Fail> {
+    let mut notes = Vec::new();
+    for rule in document.rules() {
+        let Some(expires) = rule.expires else {
+            continue;
+        };
+        let delays = delayed_from_submission(document)
+            .filter(|delayed| share_a_wallet(rule, delayed) && delayed.delay < expires)
+            .map(|delayed| delayed.delay);
+        let delay = delays.max().unwrap_or(Period::ZERO);
+        if expires.as_ms() >= delay.as_ms().saturating_mul(2) {
+            continue;
+        }
+
+        let longer = Period::from_ms(expires.as_ms().saturating_add(delay.as_ms()));
+        editor.set(editor.root().key("rule").find(rule.id.as_str()), "expires", &string(longer))?;
+        notes.push(format!(
+            "rule {} expires after {longer} instead of {expires}, so that approvers still have {expires} before the delay of {delay}",
+            rule.id
+        ));
+    }
+    Ok(notes)
+}
+
+fn share_a_wallet(first: &Rule, second: &Rule) -> bool {
+    match (&first.matches.wallets, &second.matches.wallets) {
+        (Some(first), Some(second)) => !first.is_disjoint(second),
+        _ => true,
+    }
+}
+
+/// Writes a `max_change_index` for each Bitcoin wallet that has none. Only the wallet's software
+/// knows which change addresses it has used, so the author must say.
+fn bound_change(
+    editor: &mut Editor<'_>,
+    document: &Document,
+    args: &PolicyUpgradeArgs,
+) -> Result<Vec<String>, Fail> {
+    let unbounded = document.wallets().values().filter(|wallet| {
+        implementation(wallet.chain.family()).info().owns_child_keys
+            && max_change_index_of(document, &wallet.id).is_none()
+    });
+    let unbounded = Vec::from_iter(unbounded.map(|wallet| &wallet.id));
+    let in_use = highest_change_indices(&unbounded, args)?;
+
+    let mut notes = Vec::new();
+    for (wallet, index) in in_use {
+        let wanted = index.saturating_add(SPARE_CHANGE_ADDRESSES);
+        let bound = wanted.clamp(DEFAULT_CHANGE_BOUND, *CHANGE_BOUNDS.end());
+        let table = editor.root().key("wallet").find(wallet.as_str());
+        editor.set(table, "max_change_index", &bound.to_string())?;
+        notes.push(format!(
+            "wallet {wallet} may send change up to index {bound}, and watchers and recovery cover those addresses; raise its max_change_index before your wallet software gets there"
+        ));
+    }
+    Ok(notes)
+}
+
+/// Returns the values of `--highest-change-index`, which must name each of `unbounded` once.
+fn highest_change_indices<'a>(
+    unbounded: &[&WalletId],
+    args: &'a PolicyUpgradeArgs,
+) -> Result<BTreeMap<&'a WalletId, u32>, Fail> {
+    let mut indices = BTreeMap::new();
+    for (wallet, index) in &args.highest_change_indices {
+        if !unbounded.contains(&wallet) || indices.insert(wallet, *index).is_some() {
+            let message = format!("unexpected --highest-change-index for wallet {wallet}");
+            return Err(Fail::new(Exit::Usage, message).hint(format_args!(
+                "pass it once for each Bitcoin wallet without max_change_index: {}",
+                listed(unbounded)
+            )));
+        }
+    }
+
+    let missing = Vec::from_iter(unbounded.iter().filter(|it| !indices.contains_key(**it)));
+    if missing.is_empty() {
+        return Ok(indices);
+    }
+    let flags = unbounded.iter().map(|wallet| format!(" --highest-change-index {wallet}=N"));
+    let message = format!(
+        "schema {CURRENT_SCHEMA} bounds Bitcoin change, and the highest change index in use is unknown for these wallets: {}",
+        listed(missing)
+    );
+    Err(Fail::new(Exit::Usage, message).hint(format_args!(
+        "run `quorate policy upgrade{}`; take N from the software that builds the wallet's transactions, or use 19 if only relayers and sweepers do",
+        String::from_iter(flags)
+    )))
+}
