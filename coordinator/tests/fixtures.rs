@@ -26,7 +26,7 @@ pub(crate) fn policy_head(
 ) -> String {
     let min = people.iter().filter(|(_, group)| *group == "security").count();
     format!(
-        r#"schema = 1
+        r#"schema = 4
 policy_id = "main"
 version = 1
 cluster_id = "{CLUSTER}"

@@ -10,6 +10,7 @@
 # one released transaction, and nothing has failed.
 #
 # The old build also records an address book and two ended freezes. Every upgrade must leave them and the policy as they were.
+# The governors then upgrade the policy's schema.
 #
 # With --offline-node, the old and the new coordinator each start while node 3 is offline, and so do not know its version. The node
 # returns once the others have signed for every payer.
@@ -325,3 +326,8 @@ done
 [ "$(try_payment $listed 3)" = 0 ] || fail "an ended freeze is in force again"
 patiently 60 has_same_decisions
 say "the policy, the address book and the ended freezes are unchanged"
+
+as "$new" alice policy upgrade --draft upgraded.toml
+for person in alice bob; do as "$new" $person policy sign upgraded.toml --yes --out $person.upgrade; done
+"$new" policy activate upgraded.toml --statement alice.upgrade --statement bob.upgrade >/dev/null
+say "every node accepts the upgraded policy"

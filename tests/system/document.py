@@ -36,7 +36,7 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     forbidden signature.
     """
     lines = [
-        "schema = 3",
+        f"schema = {cluster.operator.policy_schema}",
         'policy_id = "treasury"',
         f"version = {policy.version + 1}",
         f'cluster_id = "{cluster.id}"',

@@ -63,6 +63,7 @@ def _resend(world: World) -> None:
 
 
 def _replace_governors(world: World) -> None:
+    stops.lift_freezes(world)
     policies.replace_governors(world, world.rng.sample(world.decisions.policy.governors, world.rng.randint(1, 2)))
 
 

@@ -229,6 +229,7 @@ def mix(world: World) -> None:
 
 def _remove_founders(world: World) -> None:
     noise(world)
+    stops.lift_freezes(world)
     policies.replace_governors(world, world.rng.sample(FOUNDERS, QUORUM))
 
 

@@ -134,7 +134,7 @@ test("people at work", async (t) => {
     await cluster.as("carol", `reject ${id} --yes`);
   });
 
-  await t.test("one person freezes, and two lift it one after the other", async () => {
+  await t.test("one person freezes, and two lift it, one of them in a terminal", async () => {
     await alice.open("Freeze");
     await alice.inspect("freeze");
     await alice.press("Freeze with");
@@ -146,7 +146,11 @@ test("people at work", async (t) => {
     await bob.open("Lift the freeze");
     assert.equal((await bob.post(`proposals/${await bob.page.getAttribute("#lift", "data-subject")}/discard`)).status, 403);
     await bob.inspect("frozen");
+    const subject = await bob.page.getAttribute("#lift", "data-subject");
     await bob.press("Sign to lift");
+    await bob.sees("2 of 2 signatures");
+    await bob.sees(`quorate proposal sign ${subject}`);
+    await cluster.as("bob", `proposal sign ${subject} --yes`);
     await bob.sees("Freeze all payments");
   });
 
@@ -184,7 +188,13 @@ test("people at work", async (t) => {
     await bob.signIn();
     await bob.open("A change that loosens");
     assert.equal((await discard(bob)).status, 403, "it is not his");
-    await bob.open("Sign with", "button");
+    await bob.press("Sign with");
+    await bob.sees("2 of 2 signatures");
+    await bob.sees("must be made in a terminal");
+    const loosening = bob.page.url().slice(-64);
+    await bob.page.goto("about:blank");
+    await cluster.as("bob", `proposal sign ${loosening} --yes`);
+    await bob.page.goto("/console/policy");
     await bob.sees("Version 6 is signed and pending");
     await bob.sees(/in 23 hrs? 5\d min/);
     await bob.inspect("policy-waiting");
@@ -239,9 +249,10 @@ test("people at work", async (t) => {
     await bob.page.goto("/");
     await bob.press("Sign in with");
     await bob.sees("or it is suspended");
-    await alice.open("Freeze");
-    await alice.press("Freeze with");
-    await alice.sees("alice has frozen all payments");
+    // A suspended credential does not spare its holder's freeze the wait, so carol freezes.
+    await cluster.as("carol", "freeze");
+    await alice.page.goto("/console/freeze");
+    await alice.sees("carol has frozen all payments");
     // That leaves carol, who is enough to tighten, but not to loosen or to lift.
     for (const name of ["bob/key", "alice/key", "alice/passkey"]) {
       await alice.page.getByLabel("Credential").selectOption(name);

@@ -16,7 +16,7 @@ const MINT: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 fn policy() -> Document {
     let key = hex::encode(person_key("erin").verifying_key().to_bytes());
     let text = format!(
-        r#"schema = 1
+        r#"schema = 4
 policy_id = "main"
 version = 1
 cluster_id = "c-test"

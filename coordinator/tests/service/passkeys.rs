@@ -2,7 +2,7 @@
 
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_cluster_testkit::people::common;
+use quorate_cluster_testkit::people::{common, person_key};
 use quorate_policy::{
     approval::{Approval, Decision},
     credential::CredentialKey,
@@ -14,7 +14,10 @@ use quorate_policy::{
 };
 use quorate_proto::{
     channel::identity::Role,
-    v1::{self, Failure, FailureCode, operator_client::OperatorClient},
+    v1::{
+        self, Failure, FailureCode, operator_client::OperatorClient,
+        proposals_client::ProposalsClient,
+    },
 };
 use quorate_testkit::edit::EditText as _;
 
@@ -31,11 +34,14 @@ fn phone() -> SoftwareAuthenticator {
     device(1, "https://example.org")
 }
 
-/// The usual policy and Heidi, who approves and governs with a passkey.
+/// The usual policy and Heidi, who approves and governs with a passkey, and has a spare key.
 fn policy(cluster: &Cluster) -> String {
+    let key = hex::encode(person_key("heidi").verifying_key().to_bytes());
+    let spare =
+        format!("[[person.credential]]\nid = \"spare\"\nkind = \"ed25519\"\nkey = \"{key}\"\n");
     let pairs = CredentialKey::from(phone().passkey()).toml_pairs().join("\n");
     let heidi = "[[person]]\nid = \"heidi\"\ngroups = [\"treasury\", \"security\"]\n";
-    format!("{}{heidi}[[person.credential]]\nid = \"laptop\"\n{pairs}\n", cluster.policy())
+    format!("{}{heidi}[[person.credential]]\nid = \"laptop\"\n{pairs}\n{spare}", cluster.policy())
 }
 
 fn touch(device: &SoftwareAuthenticator, statement: &Statement, count: u32) -> Bytes {
@@ -144,5 +150,32 @@ async fn a95_a_stale_counter_permits_nothing_but_can_still_stop_payments() {
         tokio::task::yield_now().await;
     }
     let resume = Statement::Unfreeze(Unfreeze { common: fresh() });
-    client.unfreeze(order(&phone, &resume, 7)).await.expect("resumes");
+    let mut both = order(&phone, &resume, 7);
+    let alone = outcome(client.unfreeze(both.clone()).await);
+    refused(alone, FailureCode::NotYet, "1 signature that is not a passkey's (erin, heidi)");
+
+    let common = StatementHeader { issued_ms: now_ms(), ..common("erin") };
+    both.statements.push(sign(&Statement::Unfreeze(Unfreeze { common })));
+    assert!(!client.unfreeze(both).await.expect("resumes").into_inner().frozen);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_loosening_that_passkeys_have_signed_waits_for_a_key() {
+    let (cluster, running) = start("");
+    let first = policy(&cluster);
+    let hash = cluster.install(&running, first.clone(), 1).await;
+    let head = format!("version = 2\nprev_hash = \"{hash}\"");
+    let looser = first.edit("version = 1", &head).edit("\"20000000\"", "\"30000000\"");
+
+    let mut service = ProposalsClient::new(cluster.channel(Role::Client, &running).await);
+    let signatures = vec![touch(&phone(), &consent(&looser, 2, common("heidi")), 1)];
+    let opened =
+        service.open_proposal(v1::InstallPolicy { document: looser.clone().into(), signatures });
+    let change = opened.await.expect("opened").into_inner().change.expect("a change");
+    assert_eq!(change.missing, ["1 signature that is not a passkey's (erin, heidi)"]);
+    assert_eq!(change.candidates, ["erin", "heidi"]);
+
+    let statement = sign(&consent(&looser, 2, common("erin")));
+    let signed = service.sign_proposal(v1::ProposalStatement { statement }).await;
+    assert!(signed.expect("installed").into_inner().change.expect("a change").effective_ms > 0);
 }

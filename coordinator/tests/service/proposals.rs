@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use coordinator::store::proposals::PER_AUTHOR;
+use coordinator::store::{
+    Store as _,
+    proposals::{PER_AUTHOR, Proposal, Step},
+};
 use prost::bytes::Bytes;
 use quorate_cluster_testkit::people::{common, person_key};
 use quorate_policy::{
@@ -21,7 +24,10 @@ use quorate_policy::{
 };
 use quorate_proto::{
     channel::identity::Role,
-    v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
+    v1::{
+        self, Failure, FailureCode, operator_client::OperatorClient,
+        proposals_client::ProposalsClient,
+    },
 };
 use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
@@ -292,6 +298,40 @@ async fn many_additions_collect_and_wait_at_once() {
     assert_eq!(Vec::from_iter(states), expected.concat());
     assert_eq!(waiting.changes.iter().map(|it| it.entries).sum::<u64>(), 8_010);
     assert_eq!(waiting.approved_requests, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_schema_is_refused_unless_its_proposal_was_already_open() {
+    let (cluster, running) = start("");
+    let old = first_policy(&cluster).edit("schema = 4", "schema = 3");
+    let opened = Proposals::at(&cluster, &running).await.open(&old, "erin").await;
+    refused(opened, FailureCode::Conflict, "quorate policy upgrade");
+
+    let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
+    let signatures = vec![consent(&old, "erin")];
+    let activated =
+        operator.install_policy(v1::InstallPolicy { document: old.clone().into(), signatures });
+    let activated = activated.await.map_err(|status| Failure::from(&status));
+    refused(activated, FailureCode::Conflict, "quorate policy upgrade");
+    running.stop().await;
+
+    // An earlier release has stored the proposal.
+    let now_ms = common("erin").issued_ms;
+    let proposal = Proposal {
+        id: id(&old),
+        base: [0; 32],
+        author: "erin".to_owned(),
+        invitee: None,
+        loosens: true,
+        expires_ms: now_ms + HOUR_MS,
+    };
+    let store = cluster.store();
+    store.gather_consent(Step::Propose(proposal, old.clone()), now_ms).await.expect("stored");
+    drop(store);
+
+    let running = start_again(&cluster);
+    let signed = Proposals::at(&cluster, &running).await.sign(consent(&old, "erin")).await;
+    assert!(signed.expect("installed").effective_ms > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,8 +2,13 @@
 //! that this build does not know.
 
 use coordinator::store::Store as _;
+use quorate_cluster_testkit::people::{common, signed_policy};
 use quorate_proto::{
-    v1::{self, Failure, FailureCode, NodeFrame, RequestState, node_frame},
+    channel::identity::Role,
+    v1::{
+        self, Failure, FailureCode, NodeFrame, RequestState, node_frame,
+        operator_client::OperatorClient,
+    },
     versions::Versions,
 };
 use quorate_testkit::wait::Deadline;
@@ -53,6 +58,29 @@ async fn a_link_uses_the_highest_common_version() {
         out.send(NodeFrame { version: chosen + 1, ..status }).await.expect("open");
         connected(&cluster, &running, false).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn schema_4_is_refused_while_a_node_of_an_earlier_release_is_connected() {
+    let (cluster, running) = start("");
+    let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
+    let install = signed_policy(&cluster.policy(), "main", 1, [common("erin")]);
+
+    // The ranges of 0.1.7 and 0.2.0.
+    for versions in [(1, 15), (15, 16)] {
+        let hello = hello_with(&cluster, versions);
+        let link = greet_with(&cluster, &running, &cluster.identities[0], hello).await;
+        connected(&cluster, &running, true).await;
+
+        let failure =
+            Failure::from(&operator.install_policy(install.clone()).await.expect_err("refused"));
+        assert_eq!(failure.code(), FailureCode::Version);
+        assert_eq!(failure.message, "the build of node 1 cannot read policy schema 4");
+
+        drop(link);
+        connected(&cluster, &running, false).await;
+    }
+    operator.install_policy(install).await.expect("installed");
 }
 
 fn hello_with(cluster: &Cluster, (lowest_version, highest_version): (u32, u32)) -> v1::Hello {

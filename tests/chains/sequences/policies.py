@@ -92,18 +92,21 @@ class Cluster:
         file.write_text(Path("custody/policy.toml").read_text())
         coin, *tokens = runtime.assets.values()
         self.cli(f"wallet add hot --chain {runtime.chain} {layout.options} --initiator backend {limit_options(coin)} --draft {file}")
-        file.write_text(with_change_bound(file.read_text(), layout.last_change))
         for token in tokens:
             contract = f"--token {token.policy_name.split(':')[1]} --decimals {token.decimals}"
             self.cli(f"wallet asset add {token.symbol} --wallet hot {contract} {limit_options(token)} --draft {file}")
 
         fragments = " ".join(sorted(map(str, Path("custody/clients").glob("*/policy-fragment.toml"))))
         self.cli(f"relayer add {fragments} --draft {file}")
+        file.write_text(with_change_bound(file.read_text(), layout.last_change))
         return Policy(self.program, file, runtime, layout)
 
 
 def with_change_bound(policy: str, last_change: int) -> str:
     """Replaces or removes the `max_change_index` that `wallet add` gives a Bitcoin wallet."""
+    if last_change == LAST_CHANGE_INDEX and "max_change_index" in policy:
+        # Only an older schema leaves change unbounded.
+        policy = policy.replace("schema = 4", "schema = 3")
     line = "" if last_change == LAST_CHANGE_INDEX else f"max_change_index = {last_change}\n"
     return re.sub(r"max_change_index = \d+\n", line, policy)
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from chain import Chain
 from cluster import NODE_CONFIG
 from history import Fault
-from model import BACKEND, ETHEREUM_RAW, SOLANA_RAW, THRESHOLD, Recipient, Stop, StopKind
+from model import BACKEND, ETHEREUM_RAW, QUORUM, SOLANA_RAW, THRESHOLD, Recipient, Stop, StopKind
 from operations import payments, policies
 from party import on_each
 from waiting import until
@@ -64,6 +64,13 @@ def lift(world: World, stop: Stop) -> None:
 def lift_all(world: World) -> None:
     for stop in world.decisions.stops:
         lift(world, stop)
+
+
+def lift_freezes(world: World) -> None:
+    """Lifts the freezes while their signers are governors. Afterwards, an unfreeze would wait an hour."""
+    for stop in world.decisions.stops:
+        if stop.kind is StopKind.FREEZE:
+            lift(world, stop)
 
 
 def is_listed(world: World, stop: Stop) -> bool:
@@ -124,7 +131,11 @@ def _note_in_force(world: World, stop: Stop) -> None:
 
 
 def _unfreeze(world: World, stop: Stop) -> None:
-    signers, statements = world.quorum(), []
+    # Without the signature of whoever froze, the unfreeze would wait an hour.
+    freezer = world.cluster.people[stop.signer]
+    others = [signer for signer in world.quorum() if signer is not freezer]
+    signers = [freezer, *others[: QUORUM - 1]]
+    statements: list[str] = []
     for signer in signers:
         file = f"unfreeze-{world.serial()}.statement"
         signer.run("unfreeze", "--freeze", stop.record, "--out", file)

@@ -156,6 +156,9 @@ async fn operate(served: &Served) {
     // With this quorum, one signature leaves a key operation waiting.
     let loosen = "loosen = { quorum = [";
     let document = document.edit(loosen, &format!("{loosen}{{ group = \"treasury\", min = 1 }}, "));
+    // A key that a wallet uses cannot be retired.
+    let key_id = hex::encode(served.cluster.shares[0].public().key_id().as_bytes());
+    let document = document.edit(&key_id, &"77".repeat(32));
     let consent = sign(&Statement::Policy(PolicyConsent {
         common: common(OPERATOR),
         policy_id: "main".into(),
@@ -245,7 +248,7 @@ async fn order(served: &Served) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn budgets_are_listed_for_the_cluster_and_for_a_waiting_request() {
     let served = serve("tls = \"none\"");
-    let policy = served.cluster.policy().edit("schema = 1", "schema = 3");
+    let policy = served.cluster.policy();
     let budget = r#"
 [[budget]]
 id = "daily"

@@ -17,7 +17,7 @@ const ABOVE: &str = "above = { require = [{ group = \"treasury\", min = 1 }] }\n
 const DAY_MS: u64 = 86_400_000;
 
 fn with_budget(cluster: &Cluster, keys: &[&str]) -> String {
-    let policy = policy(cluster).edit("schema = 1", "schema = 3");
+    let policy = policy(cluster);
     format!("{policy}[[budget]]\nid = \"daily\"\n{}", keys.concat())
 }
 

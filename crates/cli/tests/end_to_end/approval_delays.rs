@@ -50,8 +50,8 @@ impl DelayFixture {
             window: "24h".to_owned(),
         });
 
-        let from_approval = "delay_from = \"approval\"\nexpires = \"7d\"";
-        install_first(&cluster, &sample.render().edit("expires = \"24h\"", from_approval)).await;
+        let text = sample.render().edit("expires = \"24h\"", "expires = \"7d\"");
+        install_first(&cluster, &text).await;
         Self { client: cluster.client("client").await.expect("a client"), cluster, _dir: dir }
     }
 

@@ -49,7 +49,8 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     let world = TestCluster::new(1_000_000_000, 6_000).await;
     let root = world.cluster.layout().root();
     let bob = connect(root, "approver", "bob").await;
-    let key = bob.keys().await.expect("the keys").remove(0);
+    world.cluster.create_key("spare").await.expect("a key without a wallet");
+    let key = bob.key("spare").await.expect("the key");
     let draft =
         || KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     assert!(!bob.records().await.expect("the records").records.is_empty());
@@ -113,7 +114,7 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
         let signer = "--person alice --credential key --signing-key people/alice.key";
         run_ok(root, &format!("suspend {holder} key {signer}"));
     }
-    let key = bob.keys().await.expect("the keys").remove(0);
+    let key = bob.key("spare").await.expect("the key");
     let matter = KeyOperation::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     let both = ["alice", "bob"].map(|person| sign(&world, &matter, (person, person), HOUR_MS));
     assert_eq!(bob.submit_order(&both, true).await.expect("a dry run").state, "running");

@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::end_to_end::{
+    offline::by,
     readings::faulty,
+    verbs::run_ok,
     world::{PAYEE, TestCluster, WALLET, start_cluster_with},
 };
 
@@ -117,7 +119,7 @@ async fn cluster_with_console(more: &str) -> (TestCluster, Browser) {
         (1_000_000, 1),
         "0s",
     ));
-    faulty::install_with_schema_1(&cluster, &(sample.render() + more)).await;
+    faulty::install_first(&cluster, &(sample.render() + more)).await;
     alice.sign_in();
     (TestCluster::around(cluster, dir, key).await, alice)
 }
@@ -170,6 +172,26 @@ async fn the_console_offers_approval_only_when_it_would_be_valid() {
         &["reading-differs"],
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfreeze_names_the_key_and_the_freezer_that_it_waits_for() {
+    let (world, alice) = cluster_with_console("").await;
+    let root = world.root();
+    run_ok(root, &format!("freeze {}", by("carol")));
+    let listed = run_ok(root, "proposal list")["waiting"][0].clone();
+    let summary = "the unfreeze, which waits an hour unless it is signed by carol";
+    assert_eq!(listed["summary"], summary);
+    assert_eq!(listed["delay_ms"], 3_600_000);
+
+    let id = listed["id"].as_str().expect("an id");
+    alice.press("lift", id);
+    let page = alice.send("GET", "freeze", "");
+    assert!(page.contains(&format!("quorate proposal sign {id}")), "{page}");
+    assert!(page.contains("id=\"longer-wait\""), "{page}");
+
+    run_ok(root, &format!("proposal sign {id} --yes {}", by("carol")));
+    assert_eq!(run_ok(root, "cluster status")["frozen"], false);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 mod budgets;
 mod services;
 mod spellings;
+mod upgrade;
 
 use std::fs;
 

@@ -74,10 +74,13 @@ async fn every_signer_of_a_retirement_sees_its_wallets_and_that_it_is_final() {
     let first = format!("{retire} {}", signer("alice"));
     assert_shows(&format!("{retire} --dry-run"), 0, WALLET_LINE);
     assert_shows(&format!("{first} --quiet --out first"), 0, WALLET_LINE);
-    let order = json_of(root, &first, 5);
+    assert_shows(&first, 4, "wallet hot uses this key, so it cannot be retired");
+
+    world.cluster.create_key("spare").await.expect("a key without a wallet");
+    let order = json_of(root, &first.replace("hot", "spare"), 5);
     let id = order["order"].as_str().expect("an id");
     let by_id = format!("proposal sign {id} --key-operation {} --out by-id", signer("bob"));
-    assert_shows(&by_id, 0, WALLET_LINE);
+    assert_shows(&by_id, 0, "no wallet of policy version 1 uses this key");
     let second = format!("proposal sign --statement first {}", signer("bob"));
     assert_shows(&format!("{second} --out online"), 0, WALLET_LINE);
 

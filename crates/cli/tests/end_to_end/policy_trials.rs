@@ -164,9 +164,9 @@ fn a_mistake_in_a_cases_file_is_an_error_and_never_a_pass() {
 #[test]
 fn a_draft_keeps_its_lines_and_is_no_policy() {
     let policy = recipe("time-lock");
-    let line = policy.lines().position(|line| line.starts_with("delay_from")).expect("the key") + 1;
-    let (_, error) = run(&policy.edit("delay_from", "delay_form"), "", TEST, 3);
-    assert!(error.contains(&format!("policy.toml:{line}:1: rule[0].delay_form")), "{error}");
+    let line = policy.lines().position(|line| line.starts_with("delay =")).expect("the key") + 1;
+    let (_, error) = run(&policy.edit("delay =", "dealy ="), "", TEST, 3);
+    assert!(error.contains(&format!("policy.toml:{line}:1: rule[0].dealy")), "{error}");
 
     let (_, note) = run(&policy, &recipe("time-lock.cases"), TEST, 0);
     assert!(note.contains("is a draft") && note.contains("wallet.key_id"), "{note}");
@@ -191,7 +191,7 @@ fn a_delay_from_submission_passes_while_approvals_are_missing() {
     let flags = "--initiator ann --amount 1_ETH --approved-by fay,fred --approved-after 3h";
     let policy = recipe("time-lock");
     assert_eq!(try_payment(&policy, flags, 0)["delay_ms"], 4 * 3_600_000);
-    let policy = policy.edit("delay_from = \"approval\"", "");
+    let policy = format!("schema = 3\n{policy}");
     assert_eq!(try_payment(&policy, flags, 0)["delay_ms"], 3_600_000);
 }
 
@@ -316,7 +316,7 @@ fn one_byte_order_mark_is_accepted() {
 
 #[test]
 fn a_delay_that_outlasts_the_expiry_is_named() {
-    let rule = "require = [{ group = 'cfo', min = 1 }]\ndelay = '48h'\ndelay_from = 'approval'\nexpires = '7d'";
+    let rule = "require = [{ group = 'cfo', min = 1 }]\ndelay = '48h'\nexpires = '7d'";
     let policy = refunds(rule, "count = 9\nwindow = '1d'");
     let late = |after: &str| {
         run(&policy, "", &format!("{REFUND} --approved-by cora --approved-after {after}"), 4).0

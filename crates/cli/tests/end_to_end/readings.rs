@@ -25,22 +25,12 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::{
     hostile::take_over,
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, poll, start_cluster},
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, poll},
 };
-
-async fn cluster_with_schema_1() -> TestCluster {
-    let (cluster, dir) = start_cluster().await;
-    let key = cluster.create_key(WALLET).await.expect("a key");
-    let (payee, limits) = (("payee", PAYEE), (1_000_000, 1000));
-    let mut policy = cluster.made().sample.clone();
-    policy.wallets.push(sample::SampleWallet::solana(WALLET, key.id, payee, limits, "1s"));
-    faulty::install_with_schema_1(&cluster, &policy.render()).await;
-    TestCluster::around(cluster, dir, key).await
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a104_approvals_cover_the_summary_that_the_nodes_sign() {
-    let mut world = cluster_with_schema_1().await;
+    let mut world = TestCluster::new(1_000_000, 1000).await;
     world.cluster.connected(3).await.expect("all nodes connect");
     let kept = waiting(&mut world, 4_000).await;
     let review = reviewed(&world, &kept, Agrees).await;

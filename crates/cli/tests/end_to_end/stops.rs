@@ -12,6 +12,7 @@ use crate::end_to_end::{
 async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
     let root = &world.cluster.layout().root().to_owned();
+    world.cluster.create_key("spare").await.expect("a key without a wallet");
     let (send, on_host) = ("freeze --statement used", "node order --config node-1/node.toml");
     run_ok(root, &format!("freeze {} --out used", by("alice")));
     for _ in 0..2 {
@@ -36,13 +37,13 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     assert!(failure.contains("at node 1,") && failure.contains("node 2 lacks it"), "{failure}");
 
     let signer = |name| by(name) + " --yes";
-    let order = json_of(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
+    let order = json_of(root, &format!("key retire spare --reason unused {}", signer("alice")), 5);
     let order = order["order"].as_str().expect("an id");
     let failure =
         json_of(root, &format!("proposal sign --key-operation {order} {}", signer("bob")), 9)
             .to_string();
     assert!(failure.contains("nodes 2, 3 lack the retirement"), "{failure}");
-    assert_eq!(run_ok(root, "key show hot")["state"], "retired");
+    assert_eq!(run_ok(root, "key show spare")["state"], "retired");
 
     // A coordinator that has lost the operation learns the key's state from the nodes.
     let cluster = &mut world.cluster;
@@ -50,7 +51,7 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
         cluster.start_node(node).expect("it starts");
     }
     cluster.connected(3).await.expect("all nodes reconnect");
-    let order = json_of(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
+    let order = json_of(root, &format!("key retire spare --reason unused {}", signer("alice")), 5);
     let order = order["order"].as_str().expect("an id");
     run_ok(root, &format!("proposal sign --key-operation {order} {}", signer("bob")));
     cluster.crash_coordinator().expect("the process was running");
@@ -58,7 +59,7 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     cluster.start_coordinator().expect("it starts");
     cluster.connected(3).await.expect("all nodes reconnect");
     let operator = cluster.client("operator").await.expect("a client");
-    let state = async || operator.key("hot").await.ok().map(|key| key.state);
+    let state = async || operator.key("spare").await.ok().map(|key| key.state);
     poll(state, |state| state.as_deref() == Some("retired")).await;
 }
 

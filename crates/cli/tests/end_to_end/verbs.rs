@@ -464,7 +464,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
 }
 
 #[test]
-fn lint_notes_each_weak_default_until_it_is_changed() {
+fn lint_warns_of_an_old_schema_and_notes_a_sole_group() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let dir = init_cluster(home.path());
     let generated = std::fs::read_to_string(dir.join("policy.toml")).expect("the first policy");
@@ -473,20 +473,14 @@ fn lint_notes_each_weak_default_until_it_is_changed() {
         expect_exit(&quorate(&dir, &["policy", "lint", "--strict", "draft.toml"]), 0)
     };
 
-    let weak = generated.edit("schema = 3", "schema = 1");
-    let found = lint(&weak);
-    let reshare = "[governance]\nreshare = { quorum = [{ group = 'treasury', min = 3 }] }";
-    for (note, default, replacement) in [
-        ("the schema is lower than 3", "schema = 1", "schema = 3"),
-        ("can retire a key at once", "[governance]", reshare),
-        ("unfreezing has no delay", "delay = \"0s\"", "delay = \"1h\""),
-    ] {
-        assert!(found.contains(note), "{note}: {found}");
-        assert!(!lint(&weak.replace(default, replacement)).contains(note), "{note}");
-    }
+    std::fs::write(dir.join("old.toml"), generated.edit("schema = 4", "schema = 3"))
+        .expect("written");
+    let said = expect_exit(&quorate(&dir, &["policy", "lint", "--strict", "old.toml"]), 11);
+    assert!(said.contains("quorate policy upgrade"), "{said}");
 
+    let found = lint(&generated);
     let sole_group = "group treasury governs and suspends keys";
-    let separated = weak
+    let separated = generated
         .edit("groups = [\"treasury\"]", "groups = [\"treasury\", \"security\"]")
         .edit("any_of = [\"treasury\"]", "any_of = [\"security\"]");
     assert!(found.contains(sole_group), "{found}");

@@ -14,6 +14,7 @@ use std::{
 };
 
 use cli::transactions::{TRANSFER_GAS, ethereum};
+use quorate_testkit::edit::EditText as _;
 use serde_json::{Value, json};
 
 use self::releases::{
@@ -338,6 +339,41 @@ fn the_cluster_of_f1ac19c2_opens_whole_certifies_its_pending_policy_and_signs() 
 #[test]
 fn the_cluster_of_a2c778e9_opens_whole_certifies_its_pending_policy_and_signs() {
     open_whole_with_pending_policy(RELEASE_A2C778E9, &["o1", "g1"], [113, 49, 49, 45]);
+}
+
+#[test]
+fn the_cluster_of_a2c778e9_upgrades_its_policy_pays_and_verifies_its_old_receipts() {
+    let mut cluster = ArchivedCluster::unpack(RELEASE_A2C778E9);
+    cluster.start_and_certify_pending_policy();
+    let bob = ALICE.replace("alice", "bob");
+    let refusal = |line: &str, code| expect_exit(&cluster.try_run(line), code);
+
+    // Neither an editor nor the coordinator loosens the old schema.
+    let said = refusal(&format!("approver remove dora --yes {ALICE}"), 8);
+    assert!(said.contains("quorate policy upgrade"), "{said}");
+    cluster.run("policy edit looser.toml --no-editor");
+    let looser = cluster.read("custody/looser.toml").edit("delay = \"20s\"", "delay = \"1s\"");
+    fs::write(cluster.root.join("looser.toml"), looser).expect("written");
+    let said = refusal(&format!("proposal open looser.toml --yes {ALICE}"), 8);
+    assert!(said.contains("quorate policy upgrade"), "{said}");
+
+    let upgrade = format!("policy upgrade --yes {ALICE}");
+    assert!(refusal(&upgrade, 2).contains("--highest-change-index tap=N"));
+    let proposed = cluster.run(&format!("{upgrade} --highest-change-index tap=19"));
+    let id = proposed["proposals"][0]["id"].as_str().expect("an id");
+    cluster.run(&format!("proposal sign {id} --yes {bob}"));
+
+    cluster.policy_version += 1;
+    cluster.await_ready();
+    cluster.until("policy show", |policy| policy["hash"] == id);
+    assert_eq!(cluster.run(&upgrade)["changed"], false);
+
+    cluster.await_archived_decisions();
+    cluster.sign_with_every_key(31337);
+    for key in ["p3", "o1", "g1"] {
+        let receipt = cluster.run(&format!("receipt verify ../receipt-{key}.json"));
+        assert_eq!(receipt["idempotency_key"], key);
+    }
 }
 
 /// `receipts` has the idempotency keys of the archive's further receipts.

@@ -1,6 +1,7 @@
 //! Everyday changes, `policy lint` and `policy explain` on policies with budgets, alternative
 //! quorums, groups of initiators and delays from approval.
 
+use quorate_policy::rule_keys::rule_keys;
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 
@@ -26,37 +27,31 @@ const EITHER: &str = r#"{ group = "treasury", min = 2, or = { group = "cfo", min
 /// Returns a policy in which alice is the CFO, and carol is the only trader.
 fn with_groups(extra: &str) -> String {
     (policy(SECTIONS) + extra)
-        .edit("schema = 1", "schema = 3")
         .edit("\"alice\"\ngroups = [", "\"alice\"\ngroups = [\"cfo\", ")
         .edit("\"carol\"\ngroups = [", "\"carol\"\ngroups = [\"traders\", ")
 }
 
 #[test]
-fn a_delay_from_approval_is_written_only_when_asked_for() {
+fn the_delay_of_a_new_wallet_runs_from_the_approvals() {
     let draft = DraftFile::new(&policy(SECTIONS));
     draft.change(&add_wallet("a", 1));
-    assert!(!draft.text().contains("delay_from") && draft.text().contains("schema = 1"));
 
-    let add = format!("{} --delay-from approval", add_wallet("b", 2));
-    draft.refuses(&format!("{add} --delay 0s"), 2, "needs a delay");
-    draft.change(&add);
-    assert!(draft.text().contains("schema = 3"));
-
-    draft.change(&add_wallet("c", 3));
-    assert_eq!(draft.text().matches("delay_from = \"approval\"").count(), 1);
+    let document = draft.document();
+    let large = rule_keys(&document).find(|keys| keys.id.as_str() == "a-large");
+    assert!(large.expect("the rule").delays_from_approval);
 }
 
 #[test]
 fn a_token_copies_the_new_keys_of_the_coin() {
     let by_traders = "initiator = { group = \"traders\" }";
-    let text = with_groups("delay_from = \"approval\"\n")
+    let text = with_groups("")
         .edit("initiator = [\"backend\", \"carol\"]", by_traders)
         .edit("require = [{ group = \"treasury\", min = 2 }]", &format!("require = [{EITHER}]"));
     let draft = DraftFile::new(&text);
     draft.change(&add_usdc("hot"));
 
     let count = |key: &str| draft.text().matches(key).count();
-    assert_eq!([by_traders, EITHER, "delay_from"].map(count), [3, 2, 2]);
+    assert_eq!([by_traders, EITHER].map(count), [3, 2]);
 }
 
 #[test]

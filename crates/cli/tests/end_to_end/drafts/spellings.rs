@@ -3,7 +3,7 @@
 pub(super) const KEY_ID: &str = "2222222222222222222222222222222222222222222222222222222222222222";
 
 pub(super) const HEAD: &str = r#"# Our policy.
-schema = 1
+schema = 4
 policy_id = "main"
 version = 1
 cluster_id = "c-01"

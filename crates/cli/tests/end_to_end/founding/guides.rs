@@ -269,7 +269,7 @@ fn a_node_is_added_and_another_removed_by_the_guide() {
     }
     readers.founders.wait_for_connected(&all);
 
-    let edit = "s/^schema = .*/schema = 3/; s/^nodes = .*/nodes = [1, 2, 3, 4, 5, 6]/";
+    let edit = "s/^nodes = .*/nodes = [1, 2, 3, 4, 5, 6]/";
     readers.founders.write("north", "edit.sed", edit);
     readers.founders.environment.insert("VISUAL", "sed -i -f edit.sed".to_owned());
     readers.follow("committee.md", &["Add a node"]);

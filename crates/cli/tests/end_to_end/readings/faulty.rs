@@ -30,7 +30,6 @@ use quorate_signer_node::{
     seal::{Kind, Label, Owner, Secret},
     store::Store,
 };
-use quorate_testkit::edit::EditText as _;
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
@@ -42,11 +41,6 @@ pub(super) const OTHER_POLICY: u64 = 7_002;
 pub(super) const BAD_SIGNATURE: u64 = 7_003;
 pub(super) const NO_ANSWER: u64 = 7_004;
 pub(super) const OTHER_VERSION: u64 = 7_005;
-
-/// Installs a generated first policy with schema 1.
-pub(crate) async fn install_with_schema_1(cluster: &LocalCluster, policy: &str) {
-    install_first(cluster, &policy.edit("schema = 3", "schema = 1")).await;
-}
 
 /// Installs the text of a first policy, signed by Alice and Bob.
 pub(crate) async fn install_first(cluster: &LocalCluster, text: &str) {
