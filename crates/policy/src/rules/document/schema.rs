@@ -46,7 +46,8 @@ impl Document {
     }
 
     /// Returns whether the document has the safe meanings that came with schema 4.
-    pub(crate) const fn has_safe_meanings(&self) -> bool {
+    #[must_use]
+    pub const fn has_safe_meanings(&self) -> bool {
         self.schema >= SAFE_SCHEMA
     }
 

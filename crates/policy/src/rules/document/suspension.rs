@@ -19,7 +19,8 @@ impl Document {
     }
 
     /// Returns the people of a quorum who have an unsuspended credential that is not a passkey.
-    pub(crate) fn key_holders(&self, quorum: &[Requirement]) -> BTreeSet<&PersonId> {
+    #[must_use]
+    pub fn key_holders(&self, quorum: &[Requirement]) -> BTreeSet<&PersonId> {
         let is_member =
             |person: &&Person| quorum.iter().any(|it| person.groups.contains(&it.group));
         let has_key = |person: &&Person| {
