@@ -335,6 +335,18 @@ async fn an_older_schema_is_refused_unless_its_proposal_was_already_open() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_renamed_budget_is_refused() {
+    let (cluster, running) = start("");
+    let service = Proposals::at(&cluster, &running).await;
+    let budget = "[[budget]]\nid = 'daily'\nmax = '1 SOL'\nwindow = '24h'\n";
+    let first = first_policy(&cluster) + budget;
+    service.open(&first, "erin").await.expect("installed");
+
+    let renamed = with_limit(&first, 20_000_000).edit("'daily'", "'each-day'");
+    refused(service.open(&renamed, "erin").await, FailureCode::Conflict, "keep id = \"daily\"");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unfreeze_is_collected_like_a_proposal() {
     let (cluster, running, service, _) = founded().await;
     let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;

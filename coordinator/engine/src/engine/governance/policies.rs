@@ -23,7 +23,7 @@ use quorate_policy::{
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 use self::validation::Origin;
-pub(super) use self::{cache::RecordCache, validation::check_schema};
+pub(super) use self::{cache::RecordCache, validation::check_new_version};
 use super::{Governance, decode_statement, freeze, stops::stop_failure};
 use crate::{
     clock,

@@ -71,7 +71,7 @@ impl SimulatedApprover {
             serde_json::from_value(self.call("quorums.json", None).await?).map_err(Fail::failed)?;
         let mut deeds = Vec::new();
         for quorum in open.into_iter().flatten() {
-            deeds.push(match quorum.invitee {
+            deeds.push(match &quorum.invitee {
                 Some(person) => format!("the policy with {person}'s new passkey"),
                 None if quorum.signed.is_empty() => continue,
                 None if quorum.action == "lift" => "the unfreeze".to_owned(),

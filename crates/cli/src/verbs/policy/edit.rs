@@ -64,7 +64,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
         changes::needs(&comparison, &document)?,
     );
     let mut warnings = warnings::of(context, Some(&base.document), &document).await;
-    warnings.extend(warnings::outdated_schema(Some(&base.document), &document));
+    warnings.extend(warnings::refusals(Some(&base.document), &document));
     human.extend(warnings.iter().map(|one| format!("warning    {one}\n")));
     if let Some(from) = base.waiting_ms.map(format_utc) {
         human.push_str(&format!(

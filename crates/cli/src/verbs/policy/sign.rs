@@ -44,7 +44,7 @@ async fn review_version(context: &Context, args: &PolicySignArgs) -> Result<Revi
         Review::of_version(context, hash, &document, previous.as_ref(), cancelled).await?;
     review.warnings.extend(not_compared);
     if previous.is_some() || document.prev_hash().is_none() {
-        review.warnings.extend(warnings::outdated_schema(previous.as_ref(), &document));
+        review.warnings.extend(warnings::refusals(previous.as_ref(), &document));
     }
 
     match pending {

@@ -5,7 +5,7 @@ use quorate_client::restrictions::Listed;
 use quorate_policy::{
     compare::{NewKey, cautions, first_governors::governor_mismatches},
     document::{Document, change_bound::max_change_index_of},
-    governance::{check_current_schema, check_tightening},
+    governance::{check_budget_ids, check_current_schema, check_tightening},
     id::{CredentialId, PrincipalId},
     installed::senders::check_senders_kept,
     records::RecordId,
@@ -78,11 +78,12 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all
 }
 
-/// Warns of a version that the coordinator refuses for its schema, unless it is already proposed.
-pub(super) fn outdated_schema(old: Option<&Document>, new: &Document) -> Option<String> {
-    let error = check_current_schema(old, new).err()?;
-    let problems = Vec::from_iter(error.problems.into_iter().map(|problem| problem.message));
-    Some(problems.join("; "))
+/// Returns the reasons for which the coordinator refuses a version, unless it is already proposed.
+pub(super) fn refusals(old: Option<&Document>, new: &Document) -> Vec<String> {
+    let schema = check_current_schema(old, new).err();
+    let budgets = old.and_then(|old| check_budget_ids(old, new).err());
+    let problems = schema.into_iter().chain(budgets).flat_map(|error| error.problems);
+    problems.map(|problem| problem.message).collect()
 }
 
 /// Warns if fewer people may suffice to loosen a first policy than must sign it.

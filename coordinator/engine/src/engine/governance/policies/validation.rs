@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use quorate_core::id::KeyId;
 use quorate_policy::{
-    document::{Document, PolicyHash},
+    document::{Document, DocumentError, PolicyHash},
     governance::{
-        Change, Installed, check_current_schema, check_quota_holders, check_tightening, classify,
+        Change, Installed, check_budget_ids, check_current_schema, check_quota_holders,
+        check_tightening, classify,
     },
     installed::networks::{NetworkConflict, check_networks},
     optional_families::OptionalFamilies,
@@ -32,19 +33,24 @@ const MAX_LOOSENED_ITEMS: usize = 8;
 pub(super) enum Origin {
     /// It was submitted with all its signatures.
     Activation,
-    /// Its schema was checked when the proposal was opened, possibly by an earlier release.
+    /// It was admitted when its proposal was opened, possibly by an earlier release.
     OpenProposal,
 }
 
-/// Refuses a first policy or a loosening with an older schema.
-pub(in crate::engine::governance) fn check_schema(
+/// Refuses a renamed budget, and a first policy or a loosening with an older schema. Earlier
+/// releases accepted both, so this applies only to a version that nobody has submitted before.
+pub(in crate::engine::governance) fn check_new_version(
     before: Option<&Installed>,
     after: &Document,
 ) -> Result<(), Failure> {
-    check_current_schema(before.map(Installed::document), after).map_err(|error| {
+    let refused = |error: DocumentError| {
         let problems = Vec::from_iter(error.problems.into_iter().map(|problem| problem.message));
         Failure::new(FailureCode::Conflict, problems.join("; ")).hint("nothing was changed")
-    })
+    };
+
+    let before = before.map(Installed::document);
+    check_current_schema(before, after).map_err(refused)?;
+    before.map_or(Ok(()), |before| check_budget_ids(before, after).map_err(refused))
 }
 
 /// Explains why a document does not take effect at once, one sentence per reason.
@@ -109,7 +115,7 @@ impl Governance {
             self.check_none_is_restored(&hash)?;
         }
         if origin == Origin::Activation {
-            check_schema(before.as_ref(), installed.document())?;
+            check_new_version(before.as_ref(), installed.document())?;
         }
         self.check_support(before.as_ref(), installed.document())?;
 

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use super::{
     super::{
         Governance,
-        policies::{check_schema, off_runtime},
+        policies::{check_new_version, off_runtime},
         verify_statement,
     },
     listing::{NO_POLICY, addition_collection, policy_collection},
@@ -75,7 +75,7 @@ fn validate_policy(
         check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
     }
     governance.check_networks(current, &document)?;
-    check_schema(current, &document)?;
+    check_new_version(current, &document)?;
     governance.check_support(current, &document)?;
 
     let loosens_from =

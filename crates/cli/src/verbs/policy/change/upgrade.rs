@@ -38,7 +38,10 @@ const MEANINGS: [(u8, &str); 4] = [
         "changes that look stricter but can allow more, such as a change of the quota holders, count as loosenings",
     ),
     (4, "a loosening, an unfreeze or a key operation needs one signature that is not a passkey's"),
-    (4, "a rule's delay runs from its approvals, so a payment that is approved late still waits"),
+    (
+        4,
+        "the longest delay of a payment's rules runs from its last approval, so a payment that is approved late still waits",
+    ),
     (
         4,
         "an unfreeze waits at least an hour, unless each person whose freeze it lifts has signed it; a guardian's freeze adds no wait",
@@ -93,13 +96,12 @@ fn nothing_to_do(args: &PolicyUpgradeArgs) -> Result<Reply, Fail> {
     Ok(Reply::new(format!("{message}; there is nothing to upgrade"), json))
 }
 
-/// Returns the rules that need approvals, and whose delay runs only from the submission.
+/// Returns the rules whose delay runs only from the submission.
 fn delayed_from_submission(document: &Document) -> impl Iterator<Item = &Rule> {
     // `rule_keys` lists the rules first, in the same order.
     let rules = document.rules().iter().zip(rule_keys(document));
-    let delayed = rules.filter(|(rule, keys)| {
-        rule.delay != Period::ZERO && !rule.require.is_empty() && !keys.delays_from_approval
-    });
+    let delayed =
+        rules.filter(|(rule, keys)| rule.delay != Period::ZERO && !keys.delays_from_approval);
     delayed.map(|(rule, _)| rule)
 }
 
@@ -119,7 +121,7 @@ fn start_delays_at_approval(
 
     notes.extend(delayed_from_submission(document).map(|rule| {
         format!(
-            "rule {} will wait {} after the last approval, instead of after the submission; a backend that sets its own `lifetime` must allow for that",
+            "rule {} will wait {} after the last approval that a payment needs, instead of after its submission; a backend that sets its own `lifetime` must allow for that",
             rule.id, rule.delay
         )
     }));
