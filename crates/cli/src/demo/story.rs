@@ -280,14 +280,15 @@ impl Story<'_> {
         self.report.summary("  alice approved: still waiting");
 
         let (second, how) = self.second_approval(&review)?;
+        let approved = Instant::now();
         self.client.decide(prepared.id(), &second).await?;
         // Long enough for signing to finish if the delay were not enforced.
         tokio::time::sleep(Duration::from_millis(500)).await;
         let (held, said) = match self.client.fetch(prepared.id()).await {
             Err(error @ Error::Ask(Ask::Approvals { .. })) => (true, format!("{how}; {error}")),
-            // On a busy machine the approvals can take longer than the delay.
+            // On a busy machine this check can come after the delay.
             Ok(_) | Err(Error::Retry(Retry::Deadline { .. }))
-                if started.elapsed() >= APPROVAL_DELAY =>
+                if approved.elapsed() >= APPROVAL_DELAY =>
             {
                 (true, format!("{how}; the delay had already passed"))
             }
@@ -297,12 +298,12 @@ impl Story<'_> {
         self.report.check("large-locked", held, said);
 
         let end = self.client.wait(prepared.id(), TIMEOUT).await?;
-        let waited = started.elapsed();
+        let waited = approved.elapsed();
         self.report.released("large", CHAIN, &raw, &end, started);
         self.report.check(
             "large-released",
             waited >= APPROVAL_DELAY,
-            format!("signed {:.2} s after submission", waited.as_secs_f64()),
+            format!("signed {:.2} s after the last approval", waited.as_secs_f64()),
         );
         self.report.summary(&format!("  {how}: signed after the delay"));
         Ok(())

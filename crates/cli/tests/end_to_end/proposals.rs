@@ -152,6 +152,6 @@ fn an_unfreeze_is_collected(dir: &Path) {
     run_ok(dir, &format!("freeze {}", signer("carol")));
     let id = run_ok(dir, "proposal list")["waiting"][0]["id"].as_str().expect("an id").to_owned();
     let first = run_ok(dir, &format!("proposal sign {id} {} --yes", signer("alice")));
-    let last = run(dir, &format!("{} {} --yes", next(&first), signer("bob")));
+    let last = run(dir, &format!("{} {} --yes", next(&first), signer("carol")));
     assert_says(&last, 0, &["lift the freeze by carol", "coordinator's claims", "is in force"]);
 }
