@@ -280,14 +280,15 @@ impl Story<'_> {
         self.report.summary("  alice approved: still waiting");
 
         let (second, how) = self.second_approval(&review)?;
+        let approved = Instant::now();
         self.client.decide(prepared.id(), &second).await?;
         // Long enough for signing to finish if the delay were not enforced.
         tokio::time::sleep(Duration::from_millis(500)).await;
         let (held, said) = match self.client.fetch(prepared.id()).await {
             Err(error @ Error::Ask(Ask::Approvals { .. })) => (true, format!("{how}; {error}")),
-            // On a busy machine the approvals can take longer than the delay.
+            // On a busy machine this check can come after the delay.
             Ok(_) | Err(Error::Retry(Retry::Deadline { .. }))
-                if started.elapsed() >= APPROVAL_DELAY =>
+                if approved.elapsed() >= APPROVAL_DELAY =>
             {
                 (true, format!("{how}; the delay had already passed"))
             }
@@ -297,12 +298,12 @@ impl Story<'_> {
         self.report.check("large-locked", held, said);
 
         let end = self.client.wait(prepared.id(), TIMEOUT).await?;
-        let waited = started.elapsed();
+        let waited = approved.elapsed();
         self.report.released("large", CHAIN, &raw, &end, started);
         self.report.check(
             "large-released",
             waited >= APPROVAL_DELAY,
-            format!("signed {:.2} s after submission", waited.as_secs_f64()),
+            format!("signed {:.2} s after the last approval", waited.as_secs_f64()),
         );
         self.report.summary(&format!("  {how}: signed after the delay"));
         Ok(())
@@ -403,7 +404,8 @@ impl Story<'_> {
         self.report.summary("bob froze the cluster; a payment of 0.1 SOL: denied");
 
         let mut statements = Vec::new();
-        for person in ["alice", "carol"] {
+        // Without the signature of bob, who froze, signing would resume only after an hour.
+        for person in ["alice", "bob"] {
             let common = people::common(self.cluster.id(), person, sample::CREDENTIAL)?;
             statements.push(self.cluster.sign(person, &Statement::Unfreeze(Unfreeze { common }))?);
         }
@@ -418,9 +420,9 @@ impl Story<'_> {
             "alice alone cannot unfreeze it",
         );
         let state = self.client.unfreeze(&statements).await?;
-        self.report.check("unfreeze", !state.frozen, "alice and carol together unfroze it");
+        self.report.check("unfreeze", !state.frozen, "alice and bob together unfroze it");
         self.small("after-unfreeze", "0.1 SOL after the unfreeze", SOL / 10).await?;
-        self.report.summary("alice and carol together unfroze it; a payment of 0.1 SOL: signed");
+        self.report.summary("alice and bob together unfroze it; a payment of 0.1 SOL: signed");
         Ok(())
     }
 
