@@ -15,7 +15,7 @@ use quorate_policy::{
     document::PolicyHash,
     governance::KeyOperation,
     intent::Intent,
-    statement::Plan,
+    statement::{Plan, pair_setups::PairSetups},
 };
 use quorate_proto::{
     channel::{dial, identity::Role},
@@ -332,7 +332,12 @@ impl World {
             dealers: dealers.iter().copied().collect(),
             fresh_pairs: false,
         };
-        draft.plan(&self.roster()).expect("a plan")
+        // As a client of 0.1.7 drafts it. Tests that need new pair setups ask for them.
+        Plan {
+            request,
+            pair_setups: PairSetups::Kept,
+            ..draft.plan(&self.roster()).expect("a plan")
+        }
     }
 
     /// Returns one signed statement for each of these approvers.

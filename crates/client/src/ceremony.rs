@@ -40,12 +40,13 @@ pub struct Change {
     /// The dealers, by node number. Empty means all current holders. If a node is lost, list the
     /// available ones.
     pub dealers: BTreeSet<u16>,
-    /// Whether to renew the pair setups too. Applies to ECDSA only, and also lifts the ban on a
-    /// poisoned pair. Without it, an earlier copy of a node's store can expose its new share.
+    /// Whether to lift the bans on poisoned pairs. Without it, a node with a poisoned pair refuses
+    /// to reshare an ECDSA key.
     pub fresh_pairs: bool,
 }
 
-/// Drafts the reshare plan that approvers review and sign.
+/// Drafts the reshare plan that approvers review and sign. A plan with an ECDSA key renews the
+/// committee's pair setups.
 ///
 /// # Errors
 /// [`Fix::Malformed`] if a key is not active, the keys have different committees, or the change is

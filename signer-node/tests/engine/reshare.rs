@@ -81,7 +81,11 @@ impl Cluster {
             fresh_pairs: wish.fresh,
         };
         let mut plan = draft.plan(&self.roster).unwrap();
-        if wish.fresh && request == PairSetups::renewed_request(request) {
+        if !wish.fresh {
+            // As a client of 0.1.7 drafts it.
+            plan.request = request;
+            plan.pair_setups = PairSetups::Kept;
+        } else if request == PairSetups::renewed_request(request) {
             plan.pair_setups = PairSetups::Renewed;
         }
         let sign = |person: &str| {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_client::Client;
 use quorate_client::ceremony::{self, Change};
 use quorate_policy::governance::KeyOperation;
-use quorate_policy::statement::reshare::MAX_KEYS;
+use quorate_policy::statement::{pair_setups::PairSetups, reshare::MAX_KEYS};
 use quorate_proto::{
     states::{OperationState, Stateful as _},
     v1::KeyInfo,
@@ -91,14 +91,13 @@ pub(super) async fn measure(
     let store = cluster.layout().node(1).join("node.db");
     let (before, size_before) = (used(cluster.node_process(1)), size(&store));
     let mut rounds = Vec::new();
-    for fresh_pairs in [true, false] {
+    for renews_pairs in [true, false] {
         let bar = Progress::bar(context.output, u64::from(args.keys), "replacing shares");
         let begun = Instant::now();
         let mut keys = operator.keys().await?;
         keys.sort_by(|left, right| left.name.cmp(&right.name));
         for (at, batch) in keys.chunks(MAX_KEYS).enumerate() {
-            let change = Change { fresh_pairs: fresh_pairs && at == 0, ..Change::default() };
-            order(cluster, &operator, batch, &change).await?;
+            order(cluster, &operator, batch, renews_pairs && at == 0).await?;
             batch.iter().for_each(|_| bar.step());
         }
         rounds.push(begun.elapsed());
@@ -142,14 +141,20 @@ async fn make(context: &Context, operator: &Client, args: &BenchArgs) -> Result<
     Ok(())
 }
 
-/// Submits one key operation for `keys` and waits for it to finish.
+/// Submits one refresh of `keys` and waits for it to finish. Without `renews_pairs` it does the work
+/// of a scheduled refresh that follows another key's renewal of the pair setups.
 async fn order(
     cluster: &LocalCluster,
     operator: &Client,
     keys: &[KeyInfo],
-    change: &Change,
+    renews_pairs: bool,
 ) -> Result<(), Fail> {
-    let matter = KeyOperation::Reshare(ceremony::draft(&cluster.read()?, keys, change)?);
+    let mut plan = ceremony::draft(&cluster.read()?, keys, &Change::default())?;
+    if !renews_pairs {
+        plan.pair_setups = PairSetups::Kept;
+    }
+
+    let matter = KeyOperation::Reshare(plan);
     let people = &cluster.made().sample.people;
     let person =
         people.first().ok_or_else(|| Fail::failed("the sample policy has no governors"))?;

@@ -14,7 +14,7 @@ use super::{PlanError, by_number, key_ref, seats};
 /// The inputs of a reshare plan.
 #[derive(Clone, Debug)]
 pub struct Draft<'a> {
-    /// The request id: 32 random bytes.
+    /// 32 random bytes, from which the request id is made.
     pub request: [u8; 32],
     /// The keys: name, active sharing, first and last attempt. All of one committee.
     pub keys: Vec<(&'a str, &'a PublicKeyPackage, u32, u32)>,
@@ -24,8 +24,7 @@ pub struct Draft<'a> {
     pub threshold: u16,
     /// The dealers, by node number; empty for all holders.
     pub dealers: BTreeSet<u16>,
-    /// Whether to renew the pair setups. Only a plan's first key does that, so ECDSA keys then come
-    /// first.
+    /// Whether to lift the bans on poisoned pairs. An ECDSA key renews the pair setups either way.
     pub fresh_pairs: bool,
 }
 
@@ -59,17 +58,16 @@ impl Draft<'_> {
         let dealers = if self.dealers.is_empty() { &holding } else { &self.dealers };
         let threshold = first.params().threshold();
 
+        // Only a plan's first key renews the pair setups, so ECDSA keys come first.
         let mut keys = self.keys.clone();
-        if self.fresh_pairs {
-            keys.sort_by_key(|(_, package, ..)| !package.purpose().needs_pairs());
-        }
+        keys.sort_by_key(|(_, package, ..)| !package.purpose().needs_pairs());
         let keys = keys.iter().map(|(name, package, first, last)| ReshareKey {
             key: key_ref(name, package),
             first: *first,
             last: *last,
         });
 
-        Ok(Plan {
+        let mut plan = Plan {
             request: self.request,
             keys: keys.collect(),
             holders,
@@ -78,6 +76,13 @@ impl Draft<'_> {
             members,
             new_threshold: if self.threshold == 0 { threshold } else { self.threshold },
             pair_setups: if self.fresh_pairs { PairSetups::Fresh } else { PairSetups::Kept },
-        })
+        };
+
+        // With the old setups, an earlier copy of a node's store could expose its new share.
+        if !self.fresh_pairs && PairSetups::are_used_by_first_key(&plan) {
+            plan.pair_setups = PairSetups::Renewed;
+            plan.request = PairSetups::renewed_request(plan.request);
+        }
+        Ok(plan)
     }
 }

@@ -51,7 +51,7 @@ impl Recovery {
         {
             let remedy = if refusal.code() == FailureCode::NeedCertificate {
                 format!(
-                    "restore this node again from a backup of the newer epoch, or run `quorate key refresh {name} --fresh-pairs --dealers NODES` with a threshold of members that have its shares; if too few have them, follow docs/runbooks/backups-outdated.md"
+                    "restore this node again from a backup of the newer epoch, or run `quorate key refresh {name} --dealers NODES` with a threshold of members that have its shares; if too few have them, follow docs/runbooks/backups-outdated.md"
                 )
             } else if refusal.code() == FailureCode::Unknown {
                 "restore the other members from backups that have this key; if there are none, keep its backup and restore this node again without it".to_owned()

@@ -2,6 +2,7 @@
 
 use quorate_policy::governance::KeyOperation;
 use quorate_policy::statement::pair_setups::PairSetups;
+use quorate_proto::convert::reshare::Draft;
 use quorate_proto::v1::FailureCode;
 use quorate_testkit::edit::EditText as _;
 
@@ -201,4 +202,29 @@ async fn a_scheduled_refresh_makes_no_first_setup_at_a_restored_node() {
     let failure = cluster.begin(0, &cluster.scheduled_refresh(true)).await.unwrap_err();
 
     assert!(failure.message.contains("whether its pair with node"), "{failure:?}");
+}
+
+#[tokio::test]
+async fn a_draft_renews_the_pair_setups_unless_it_has_no_ecdsa_key() {
+    let (mut cluster, _) = ready().await;
+    cluster.generate("sol", "ed25519").await;
+
+    for (names, fresh_pairs, expected) in [
+        (&["sol"][..], false, PairSetups::Kept),
+        (&["eth"], false, PairSetups::Renewed),
+        (&["sol", "eth"], false, PairSetups::Renewed),
+        (&["sol", "eth"], true, PairSetups::Fresh),
+    ] {
+        let draft = Draft {
+            request: [7; 32],
+            keys: names.iter().map(|name| (*name, &cluster.keys[*name], 1, 1)).collect(),
+            members: [].into(),
+            threshold: 0,
+            dealers: [].into(),
+            fresh_pairs,
+        };
+        let plan = draft.plan(&cluster.roster).unwrap();
+        assert_eq!(plan.pair_setups, expected, "{names:?}");
+        plan.check().unwrap();
+    }
 }
