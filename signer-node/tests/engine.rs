@@ -18,6 +18,7 @@ mod export;
 mod idempotency;
 mod life;
 mod limits;
+mod networks;
 mod passkeys;
 mod recovery;
 mod replication;

@@ -19,6 +19,7 @@ use quorate_policy::{
     },
     governance::Installed,
     id::WalletId,
+    installed::networks::{NetworkConflict, check_test_wallet},
     intent::{Intent, MAX_SIGNED, SignedIntent},
     payload::PayloadKind,
     reading::summary::{Summaries, Summary, decode_intent, details},
@@ -86,7 +87,7 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
 /// # Errors
 /// `MALFORMED` for bytes that are no signed intent; `NOT_AUTHORISED` for another cluster, an
 /// unknown initiator or a signature that does not verify; `UNKNOWN` for a wallet that the policy
-/// does not have or whose key is not ready.
+/// does not have or whose key is not ready; `DENIED` for a wallet that signs nothing.
 pub(crate) fn read(
     cluster_id: &str,
     policy: &Installed,
@@ -140,6 +141,12 @@ pub(crate) fn read(
             "use another wallet for new payments; one that was sent before may have been paid",
         ));
     }
+
+    // The nodes would refuse it, but only after it has been approved.
+    let public_keys = |key_id: &[u8; 32], path: &[u32]| keys.public_key_at(key_id, path);
+    check_test_wallet(policy, intent, &public_keys).map_err(|conflict| {
+        refuse(FailureCode::Denied, conflict.to_string(), NetworkConflict::REQUEST_HINT)
+    })?;
 
     let (lines, conflict_keys) = describe(document, intent, &key);
     Ok(Intake {

@@ -15,7 +15,8 @@ use quorate_core::{
     lineage::{Learned, Lineage, LineageRefusal, Sharing},
     reshare::Certificate,
 };
-use quorate_policy::{document::Wallet, intent::SignedIntent};
+use quorate_policy::{document::Wallet, intent::SignedIntent, transaction::WalletKeys as _};
+use quorate_proto::convert::wallet_keys::PackageKeys;
 
 /// The coordinator's node id in a lineage: it tracks the sharings but is a member of none.
 const OUTSIDER: NodeId = NodeId::from_bytes([0; 32]);
@@ -170,6 +171,12 @@ impl Keys {
     /// Returns the key with this id.
     pub(crate) fn get(&self, id: &KeyId) -> Option<Arc<Key>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    }
+
+    /// Returns the public key at a path below a key.
+    pub(crate) fn public_key_at(&self, key_id: &[u8; 32], path: &[u32]) -> Option<Vec<u8>> {
+        let key = self.get(&KeyId::from_bytes(*key_id))?;
+        PackageKeys(&key.package).public_key_at(path)
     }
 
     /// Returns a wallet's key.

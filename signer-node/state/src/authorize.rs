@@ -13,6 +13,7 @@
 mod approval_times;
 mod closing;
 mod late_blockhash;
+mod networks;
 mod non_signing;
 mod opaque;
 mod retired_nodes;
@@ -42,6 +43,7 @@ use quorate_proto::non_signing::max_evidence;
 use quorate_proto::v1::{self, FailureCode};
 
 use self::late_blockhash::check_late_blockhash;
+use self::networks::check_network;
 use self::opaque::check_opaque_key;
 use crate::State;
 use crate::effects::{Effects, PeerTimes};
@@ -233,6 +235,7 @@ impl<S> State<S> {
             self.evaluate_policy(now, public, signed, approvals, &facts, &embedded_first_seen)?;
         check_late_blockhash(&self.keyring, self.limits.ledger(), public, &approved)?;
         check_opaque_key(&self.keyring, public, &approved)?;
+        check_network(&self.keyring, self.governance.active(&now)?, signed.intent())?;
 
         let is_asked_to_sign = matches!(limit_check.role, LimitRole::Signer(_));
         let quorum = if is_asked_to_sign {

@@ -4,7 +4,6 @@ use std::{fs, path::Path};
 
 use cli::transactions::solana::transfer;
 use ed25519_dalek::SigningKey;
-use quorate_testkit::edit::EditText as _;
 
 use crate::end_to_end::{
     opaque::{import, signer, submit},
@@ -32,14 +31,12 @@ fn sign_next_version(dir: &Path, added: &str) {
 
     for person in ["alice", "bob"] {
         let line = format!("policy sign next.toml --yes --out {person}.policy {}", signer(person));
-        let signed = run(dir, &line);
-        assert_output(&signed, 0, CONFLICT);
-        assert_output(&signed, 0, "has an imported key");
+        assert_output(&run(dir, &line), 0, "has an imported key");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_test_wallet_on_a_mainnet_secret_is_refused_unless_it_is_in_force() {
+async fn a_test_wallet_on_a_mainnet_secret_is_refused_and_signs_nothing_if_it_is_in_force() {
     let (mut cluster, _dir) = start_cluster().await;
     let dir = &cluster.layout().root().to_owned();
     fs::write(dir.join("seed"), hex::encode(SEED)).expect("a file");
@@ -73,28 +70,13 @@ async fn a_test_wallet_on_a_mainnet_secret_is_refused_unless_it_is_in_force() {
     poll(versions, |versions| versions.iter().all(|version| *version == 2)).await;
 
     let address = SigningKey::from_bytes(&SEED).verifying_key().to_bytes();
-    for (wallet, lamports) in [("mainnet", 1), ("devnet", 2)] {
+    let pay = |wallet, lamports| {
         let payment = transfer(address, PAYEE, lamports, [9; 32]).expect("a transfer");
-        expect_exit(&submit(dir, wallet, (wallet, &payment), "--wait 60 --tx"), 0);
-    }
+        submit(dir, wallet, (wallet, &payment), "--wait 60 --tx")
+    };
+    expect_exit(&pay("mainnet", 1), 0);
+    let refused = pay("devnet", 2);
+    assert_output(&refused, 4, CONFLICT);
+    assert_output(&refused, 4, "quorate key create");
     assert_output(&run(dir, "key address rehearsal"), 0, "cannot get a wallet on solana:mainnet");
-
-    // Signers of a further mainnet wallet on that key are warned too.
-    expect_exit(&run(dir, "policy edit more.toml --no-editor"), 0);
-    let draft = fs::read_to_string(dir.join("more.toml")).expect("the draft");
-    let savings = wallet("mainnet", &real).replace("'mainnet'", "'savings'");
-    let savings = savings.edit("kinds =", "path = 'm/1'\nkinds =");
-    fs::write(dir.join("more.toml"), draft + &savings).expect("a file");
-    let line = format!("policy sign more.toml --yes --out more.policy {}", signer("alice"));
-    assert_output(&run(dir, &line), 0, CONFLICT);
-
-    // The warning outlasts the main wallet.
-    assert_output(&run(dir, "policy lint next.toml --strict"), 11, CONFLICT);
-    let both = fs::read_to_string(dir.join("next.toml")).expect("the policy");
-    let (before, after) = both.split_once(&wallet("mainnet", &real)).expect("the main wallet");
-    fs::write(dir.join("next.toml"), [before, after].concat()).expect("a file");
-    assert_output(&run(dir, "policy lint next.toml"), 0, CONFLICT);
-
-    cluster.crash_coordinator().expect("the process was running");
-    assert_output(&run(dir, "policy lint next.toml"), 0, "were not compared");
 }

@@ -4,10 +4,10 @@ use quorate_policy::chain::Chain;
 use quorate_policy::compare::describe;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::installed::key_history::KeyHistory;
-use quorate_policy::installed::networks::check_networks;
+use quorate_policy::installed::networks::{check_networks, check_test_wallet};
+use quorate_policy::intent::Intent;
 use quorate_policy::lint::limits::lint_limit_chains;
-use quorate_policy::lint::wallets::{lint_change_branches, lint_networks};
+use quorate_policy::lint::wallets::lint_change_branches;
 use quorate_policy::records::{GovernanceAttestation, GovernanceRecord, RecordSet, Role};
 
 use crate::decisions::restrictions::at;
@@ -130,7 +130,7 @@ fn an_accepted_test_wallet_may_stay_but_not_grow_and_the_main_wallet_may_return(
 }
 
 #[test]
-fn an_accepted_history_loads_replicates_and_signs() {
+fn an_accepted_history_loads_replicates_and_keeps_its_verdicts() {
     let test =
         wallet() + "[[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = { wallet = 'hot-sol' }\n";
     let main = wallet_on("solana:mainnet", KEY, "");
@@ -158,20 +158,25 @@ fn an_accepted_history_loads_replicates_and_signs() {
 }
 
 #[test]
-fn lint_warns_of_the_test_wallet() {
-    let main = wallet_on("solana:mainnet", KEY, "");
-    let test = wallet_on("solana:devnet", TWIN, "");
-    let findings = |earlier: &str, wallets: &str| {
-        let history = KeyHistory::default().after(&parse(&policy(1, None, earlier)));
-        lint_networks(&parse(&policy(1, None, wallets)), &history, &public_key)
+fn only_a_test_wallet_whose_key_has_served_the_main_network_is_refused() {
+    let signs = |versions: &[&str], wallet: &str| {
+        let row = |(signed, at_ms)| (GovernanceRecord::Policy(signed), at(at_ms), None);
+        let book = RecordSet::restore(cluster(), history(versions).into_iter().map(row));
+        let intent = Intent { wallet: wallet.to_owned(), ..pay(place(1), SOL).intent().clone() };
+        check_test_wallet(book.in_force(&at(NOW)).unwrap(), &intent, &public_key).is_ok()
     };
 
-    for found in [findings("", &format!("{main}{test}")), findings(&main, &test)] {
-        assert_eq!(found.len(), 1);
-        assert!(found[0].message.starts_with("wallet solana-devnet on solana:devnet shares"));
+    let main = wallet_on("solana:mainnet", KEY, "path = 'm/0/0'");
+    for key in [KEY, TWIN, CHILD, UNRELATED] {
+        let test = wallet_on("solana:devnet", key, "path = 'm/7'\nchildren = 'm/1/*'");
+        let both = format!("{main}{test}");
+        for wallet in ["solana-devnet", "solana-devnet@m/1/3"] {
+            assert!(signs(&[&test], wallet));
+            assert_eq!(signs(&[&both], wallet), key == UNRELATED, "{both}");
+            assert_eq!(signs(&[&main, &test], wallet), key == UNRELATED, "{both}");
+        }
+        assert!(signs(&[&both], "solana-mainnet"));
     }
-    assert_eq!(findings("", &test), []);
-    assert_eq!(findings(&test, &main), []);
 }
 
 #[test]

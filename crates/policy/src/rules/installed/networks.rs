@@ -5,13 +5,16 @@
 //!
 //! Only a version's direct submission is checked. Earlier releases accepted such wallets, and
 //! parties know different keys, so refusing a stored, certified or attested version would fork the
-//! cluster's history.
+//! cluster's history. A test wallet that got into force that way signs nothing: each party refuses
+//! its requests with [`check_test_wallet`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Installed;
 use super::key_history::{KeyHistory, wallet_paths};
 use crate::base::id::WalletId;
+use crate::base::wallet_selector::wallet_id;
+use crate::chains::intent::Intent;
 use crate::chains::types::Chain;
 use crate::rules::document::{Document, Wallet};
 
@@ -32,6 +35,9 @@ pub struct NetworkConflict {
 impl NetworkConflict {
     /// The hint for a refused version.
     pub const HINT: &'static str = "give the wallet a new key from `quorate key create`";
+
+    /// The hint for a refused request.
+    pub const REQUEST_HINT: &'static str = "this test wallet could spend real funds, so it signs nothing; replace it with a wallet on a new key from `quorate key create`";
 }
 
 /// Returns the main network that accepts the signatures of a test network; `None` for any other
@@ -58,9 +64,26 @@ pub fn check_networks(
         wallets.retain(|wallet| !is_established(current, next, wallet));
     }
 
-    match network_conflicts(&history, next, &wallets, keys).into_iter().next() {
-        Some(conflict) => Err(Box::new(conflict)),
-        None => Ok(()),
+    check_wallets(&history.after(next), next, &wallets, keys)
+}
+
+/// Checks that the wallet of a request is not a test wallet whose key serves the main network, in
+/// this version or an earlier one. The result depends on the keys that the caller knows, so it is no
+/// part of the policy's verdict or of a receipt.
+///
+/// # Errors
+/// The conflict.
+pub fn check_test_wallet(
+    policy: &Installed,
+    intent: &Intent,
+    keys: PublicKeyLookup<'_>,
+) -> Result<(), Box<NetworkConflict>> {
+    let id = WalletId::parse(wallet_id(&intent.wallet)).ok();
+    match id.and_then(|id| policy.document.wallets().get(&id)) {
+        Some(wallet) if main_network_of(wallet.chain).is_some() => {
+            check_wallets(&policy.keys, &policy.document, &[wallet], keys)
+        }
+        _ => Ok(()),
     }
 }
 
@@ -81,13 +104,13 @@ fn is_established(current: &Installed, next: &Document, wallet: &Wallet) -> bool
         && adds_no_children
 }
 
-/// Compares some wallets of a document with all of its wallets, and with those of `history`.
-pub(crate) fn network_conflicts(
+/// Compares some wallets of a document with those of `history`, which includes the document.
+fn check_wallets(
     history: &KeyHistory,
     document: &Document,
     wallets: &[&Wallet],
     keys: PublicKeyLookup<'_>,
-) -> Vec<NetworkConflict> {
+) -> Result<(), Box<NetworkConflict>> {
     // Two chains are opposed if one is a test network of the other.
     let are_opposed = |chain, other| {
         main_network_of(chain) == Some(other) || main_network_of(other) == Some(chain)
@@ -96,7 +119,7 @@ pub(crate) fn network_conflicts(
     // Derivation is slow, so only the keys of opposed networks are derived.
     let chains = BTreeSet::from_iter(wallets.iter().map(|wallet| wallet.chain));
     let mut used: BTreeMap<Chain, BTreeSet<[u8; 32]>> = BTreeMap::new();
-    for (key_id, other, paths) in history.after(document).uses() {
+    for (key_id, other, paths) in history.uses() {
         if chains.iter().any(|chain| are_opposed(*chain, other)) {
             used.entry(other).or_default().extend(key_identifiers(key_id, paths, keys));
         }
@@ -110,7 +133,10 @@ pub(crate) fn network_conflicts(
         })?;
         Some(NetworkConflict { wallet: wallet.id.clone(), chain: wallet.chain, other: *other })
     };
-    wallets.iter().filter_map(conflict).collect()
+    match wallets.iter().find_map(conflict) {
+        Some(conflict) => Err(Box::new(conflict)),
+        None => Ok(()),
+    }
 }
 
 /// Returns a key's id and every public key along these paths, since an import can give any of them

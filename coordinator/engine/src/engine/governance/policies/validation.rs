@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use quorate_core::id::KeyId;
 use quorate_policy::{
     document::{Document, PolicyHash},
     governance::{Change, Installed, check_quota_holders, check_tightening, classify},
@@ -11,12 +10,8 @@ use quorate_policy::{
     optional_families::OptionalFamilies,
     records::{self, GovernanceRecord, Moment},
     time::format_utc,
-    transaction::WalletKeys as _,
 };
-use quorate_proto::{
-    convert::wallet_keys::PackageKeys,
-    v1::{self, Failure, FailureCode},
-};
+use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{info, no_policy, policy_row, refused, signed_document};
 use crate::{engine::governance::Governance, links::Link};
@@ -99,10 +94,7 @@ impl Governance {
         before: Option<&Installed>,
         after: &Document,
     ) -> Result<(), Failure> {
-        let keys = |key_id: &[u8; 32], path: &[u32]| {
-            let key = self.keys.get(&KeyId::from_bytes(*key_id))?;
-            PackageKeys(&key.package).public_key_at(path)
-        };
+        let keys = |key_id: &[u8; 32], path: &[u32]| self.keys.public_key_at(key_id, path);
         check_networks(before, after, &keys).map_err(|conflict| {
             Failure::new(FailureCode::Denied, conflict.to_string()).hint(NetworkConflict::HINT)
         })
