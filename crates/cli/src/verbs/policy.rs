@@ -54,7 +54,7 @@ pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Rep
     match command {
         PolicyCommand::Edit(args) => Box::pin(edit::run(context, &args)).await,
         PolicyCommand::ImportAbi(args) => Box::pin(change::import_abi::run(context, &args)).await,
-        PolicyCommand::Lint(args) => check::run(context, &args).await,
+        PolicyCommand::Lint(args) => check::run(context, &args),
         PolicyCommand::Explain(args) => explain::run(context, &args),
         PolicyCommand::Try(args) => trial::try_payment(context, &args),
         PolicyCommand::Test(args) => trial::test(context, &args),

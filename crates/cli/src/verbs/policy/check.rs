@@ -23,7 +23,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::{ceilings, document_errors, founders, networks, read};
+use super::{ceilings, document_errors, founders, read};
 use crate::{
     args::lint::PolicyLintArgs,
     context::Context,
@@ -31,7 +31,7 @@ use crate::{
     output::Reply,
 };
 
-pub(in crate::verbs) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
+pub(in crate::verbs) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
     let cluster = cluster_of(context, &document, &args.document)?;
 
@@ -49,8 +49,6 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyLintArgs) -> R
     found.extend(lint_overlaps(&document));
     found.extend(lint_budgets(&document));
     found.extend(ceilings::lint(&document, &args.prices)?);
-    let (shared_keys, are_keys_compared) = networks::lint(context, &document).await;
-    found.extend(shared_keys);
     found.sort_by_key(|one| std::cmp::Reverse(one.level));
 
     let hash = PolicyHash::of(&bytes);
@@ -67,11 +65,6 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyLintArgs) -> R
     if cluster.is_none() {
         human.push_str(
             "note     effective limits are not shown: pass the document's cluster file with --cluster FILE\n",
-        );
-    }
-    if !are_keys_compared {
-        human.push_str(
-            "note     the keys of test networks were not compared with all keys and versions: that needs the coordinator, and an approver's or operator's certificate\n",
         );
     }
 

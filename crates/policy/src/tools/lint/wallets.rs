@@ -3,27 +3,6 @@
 use super::{Advice, Level};
 use crate::base::path::path_text;
 use crate::rules::document::{Document, Wallet};
-use crate::rules::installed::key_history::KeyHistory;
-use crate::rules::installed::networks::{PublicKeyLookup, main_network_of, network_conflicts};
-
-/// Returns a warning for each wallet on a test network whose key serves the main network, in this
-/// document or in `history`.
-#[must_use]
-pub fn lint_networks(
-    document: &Document,
-    history: &KeyHistory,
-    keys: PublicKeyLookup<'_>,
-) -> Vec<Advice> {
-    let mut wallets = Vec::from_iter(document.wallets().values());
-    wallets.retain(|wallet| main_network_of(wallet.chain).is_some());
-
-    let details = [
-        "its rules can spend real funds at any address that both have",
-        "remove it, or give it a new key",
-    ];
-    let conflicts = network_conflicts(history, document, &wallets, keys).into_iter();
-    conflicts.map(|conflict| Advice::new(Level::Warning, conflict.to_string(), &details)).collect()
-}
 
 /// Returns a warning for each Bitcoin wallet without `max_change_index`.
 #[must_use]
