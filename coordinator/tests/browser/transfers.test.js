@@ -1,7 +1,6 @@
 // Transfers against anvil: the form, batch approvals, chain status, retries, and a server that lies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concat, fields, hex, unhex } from "../../web/src/console/assets/encoding.js";
 import { Cluster, until } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
@@ -234,14 +233,6 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
       await alice.sees("something other than this page shows");
     }
     assert.equal(alice.assertions, prompts);
-
-    // Earlier clients list hashes instead.
-    cluster.write("retry.hex", hex(await concat("\0quorate/retry/v1\0", fields(unhex(prepared.transfer)), Uint8Array.of(0, 1), fields("0xabc"))));
-    const { request_id: unverified } = await cluster.run(`request submit --wallet eth-hot --tx retry.hex --idempotency-key unverified ${backend}`);
-    await bob.open("Retry: 7 USDC");
-    for (const text of ["This retry is unverified", "earlier transaction 0xabc"]) await bob.sees(text);
-    await cluster.as("carol", `reject ${unverified} --yes`);
-    await bob.page.goto("/");
 
     await alice.press("Request a retry");
     await alice.page.getByLabel("Note for approvers").fill("The token works again 好");

@@ -12,8 +12,8 @@ use quorate_policy::{
     document::PolicyHash,
     intent::{Intent, SignedIntent},
     payload::{
-        Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent,
-        round_id,
+        Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation,
+        TransferIntent, round_id,
     },
     report::report_hash,
     solana::{
@@ -407,7 +407,8 @@ async fn rounds_end_by_non_signing_commitments_a_retry_or_observers() {
     let transfer = client.sign(&transfer, 0).await;
     assert_eq!(code(client.waive(&transfer).await), Some(FailureCode::Conflict));
 
-    let payload = RetryIntent::unverified(decode(&transfer), 1, Vec::new());
+    let key = RoundKey::parse(&client.closing(&transfer).await.conflict_key).expect("a key");
+    let payload = RetryIntent::new(decode(&transfer), 1, key);
     let retry = Intent {
         raw_tx: payload.encode(),
         idempotency_key: "retry".into(),
@@ -460,8 +461,9 @@ async fn a_refused_waiver_by_the_id_of_a_retry_announces_the_transfer_again() {
     let transfer = client.sign(&transfer, 0).await;
     client.report(&transfer, "unpaid").await;
 
+    let key = RoundKey::parse(&client.closing(&transfer).await.conflict_key).expect("a key");
     let retry = Intent {
-        raw_tx: RetryIntent::unverified(decode(&transfer), 0, Vec::new()).encode(),
+        raw_tx: RetryIntent::new(decode(&transfer), 0, key).encode(),
         idempotency_key: "retry".into(),
         ..decode(&transfer).intent().clone()
     };

@@ -57,6 +57,11 @@ fn sign(initiator: &str, key: &str, raw_tx: Vec<u8>) -> SignedIntent {
     SignedIntent::sign(intent, &SigningKey::from_bytes(&[3; 32])).expect("signs")
 }
 
+/// Returns a retry of round 0 that names the conflict key 1.
+fn first_retry(transfer: &SignedIntent) -> RetryIntent {
+    RetryIntent::new(transfer.clone(), 0, RoundKey::Transaction { id: [1; 32], raw: vec![1] })
+}
+
 fn id_of(signed: &SignedIntent) -> RequestId {
     RequestId::from_bytes(signed.digest())
 }
@@ -411,7 +416,7 @@ pub(super) async fn a_retry_opens_a_round_but_proves_nothing(backend: &dyn Backe
     let transfer = stores.transfer("a").await;
     let hash = stores.pay(&[&transfer], 1, 1).await;
     let retry = |name: &str| {
-        let payload = RetryIntent::unverified(transfer.clone(), 0, Vec::new());
+        let payload = first_retry(&transfer);
         sign("payout", name, payload.encode())
     };
     let round = async || stores.transfers.transfer(id_of(&transfer)).await.expect("read").round();
@@ -420,6 +425,9 @@ pub(super) async fn a_retry_opens_a_round_but_proves_nothing(backend: &dyn Backe
     let other = RetryIntent::new(transfer.clone(), 0, RoundKey::Coin { txid: [9; 32], vout: 0 });
     let other = sign("payout", "other", other.encode());
     assert_eq!(codes(&stores.submit(&other, ready()).await), ["conflict_key_fixed"]);
+    let unnamed = RetryIntent::unverified(transfer.clone(), 0, Vec::new());
+    let unnamed = sign("payout", "unnamed", unnamed.encode());
+    assert_eq!(codes(&stores.submit(&unnamed, ready()).await), ["conflict_key_fixed"]);
 
     stores.submit(&retry("withdrawn"), ready()).await;
     assert_eq!(round().await, 1);
@@ -568,7 +576,7 @@ pub(super) async fn observations_end_a_round_whose_retry_is_withdrawn(backend: &
     let transfer = stores.transfer("a").await;
     stores.pay(&[&transfer], 1, 1).await;
     assert!(stores.report(&transfer, 1, "unpaid", "").await);
-    let payload = RetryIntent::unverified(transfer.clone(), 0, Vec::new());
+    let payload = first_retry(&transfer);
     let retry = sign("payout", "retry", payload.encode());
     stores.submit(&retry, ready()).await;
     for observer in ["one", "two"] {

@@ -66,6 +66,7 @@ pub(crate) enum AdmissionRefusal {
     OtherConflictKey { round: u8 },
     TooManyAttempts,
     RetryOfOtherRound { round: u8, named: u8 },
+    RetryWithoutConflictKey,
     RetryOfOtherConflictKey { round: u8 },
     NotReportedUnpaid(TransferState),
     RetryWaiting(RequestId),
@@ -121,6 +122,11 @@ impl AdmissionRefusal {
             Self::RetryOfOtherRound { round, named } => {
                 (WRONG_ROUND, format!("transfer {id} is in round {round}, not {named}"), READ_AGAIN)
             }
+            Self::RetryWithoutConflictKey => (
+                CONFLICT_KEY_FIXED,
+                format!("the retry of transfer {id} names no conflict key for approvers to check"),
+                "upgrade the client, or run `quorate transfer retry`",
+            ),
             Self::RetryOfOtherConflictKey { round } => (
                 CONFLICT_KEY_FIXED,
                 format!(
@@ -224,7 +230,8 @@ fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Result<(), Adm
     if retry.round != round {
         return Err(AdmissionRefusal::RetryOfOtherRound { round, named: retry.round });
     }
-    if retry.conflict_digest().is_some_and(|named| transfer.has_other_conflict_key(round, &named)) {
+    let named = retry.conflict_digest().ok_or(AdmissionRefusal::RetryWithoutConflictKey)?;
+    if transfer.has_other_conflict_key(round, &named) {
         return Err(AdmissionRefusal::RetryOfOtherConflictKey { round });
     }
     if transfer.chain_outcome() != Some(ReportOutcome::Unpaid) {

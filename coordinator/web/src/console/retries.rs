@@ -59,7 +59,7 @@ impl KeyLookup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RetryOffer {
     Passkey,
-    /// No rule names the person, or only an unverified retry is possible.
+    /// No rule names the person.
     Command,
 }
 
@@ -73,8 +73,7 @@ impl RetryOffer {
         let relayer = relayer_of(visit.document(), &transfer.wallet)?;
         let is_possible = !relayer.retry_approvals.is_empty()
             && accepts_retry(transfer, closing, clock::now_ms());
-        let is_by_passkey =
-            !closing.conflict_key.is_empty() && visit.may_initiate(&transfer.wallet);
+        let is_by_passkey = visit.may_initiate(&transfer.wallet);
         is_possible.then_some(if is_by_passkey { Self::Passkey } else { Self::Command })
     }
 }
@@ -89,6 +88,7 @@ fn accepts_retry(transfer: &v1::TransferStatus, closing: &TransferClosing, now_m
     let is_marker_used = matches!(RoundKey::parse(&closing.conflict_key), Ok(RoundKey::Marker(_)))
         && transfer.report.as_ref().is_some_and(|report| report.problem == "conflict_key_used");
     is_reported_unpaid(closing)
+        && !closing.conflict_key.is_empty()
         && !is_marker_used
         && transfer.retry_id.is_empty()
         && transfer.round.saturating_add(1) < MAX_ROUNDS.into()
@@ -141,6 +141,8 @@ mod tests {
         for reason in ["", "attempt_payable", "key_taken"] {
             assert!(!accepts_retry(&transfer(), &closing(reason), 9), "{reason}");
         }
+        let unnamed = TransferClosing { conflict_key: String::new(), ..unpaid.clone() };
+        assert!(!accepts_retry(&transfer(), &unnamed, 9));
         let used = v1::ChainReport { problem: "conflict_key_used".into(), ..Default::default() };
         for other in [
             v1::TransferStatus { expires_ms: 9, ..transfer() },

@@ -229,29 +229,25 @@ fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
     }
 }
 
-const UNVERIFIED_RETRY: &str = "Warning: this retry is unverified, because it names no nonce or coin for the nodes to check; check every earlier transaction on the chain before you approve it";
-
-/// Shows the transfer's current state and transactions, and warns about an unverified retry.
+/// Shows the transfer's current state and transactions. Refuses a retry without a conflict key.
 async fn show_retried_transfer(
     context: &Context,
     client: &Client,
     retry: &RetryIntent,
 ) -> Result<(), Fail> {
+    if retry.conflict_key.is_none() {
+        let message = "this retry names no nonce or coin, so the nodes refuse it";
+        return Err(Fail::new(Exit::Denied, message)
+            .hint("reject it with `quorate reject`, and have it requested again"));
+    }
+
     let transfer = client.transfer(RequestId::from_bytes(retry.transfer.digest())).await?;
     let (state, detail) = (transfer.state, printable(&transfer.detail));
     context.output.must_see(&format!("The coordinator reports the transfer as {state}: {detail}"));
     let hashes = transfer.attempts.iter().map(|attempt| &attempt.transaction_hash);
-    for hash in hashes.filter(|hash| !hash.is_empty() && !retry.earlier_hashes.contains(hash)) {
+    for hash in hashes.filter(|hash| !hash.is_empty()) {
         let hash = printable(hash);
-        let line = if retry.conflict_key.is_some() {
-            format!("The coordinator lists signed transaction {hash}")
-        } else {
-            format!("Warning: the retry does not list signed transaction {hash}; check it too")
-        };
-        context.output.must_see(&line);
-    }
-    if retry.conflict_key.is_none() {
-        context.output.must_see(UNVERIFIED_RETRY);
+        context.output.must_see(&format!("The coordinator lists signed transaction {hash}"));
     }
     Ok(())
 }

@@ -12,18 +12,13 @@ pub(super) struct Payment {
     pub(super) key: u8,
     /// The transfer id; `None` for a raw request.
     pub(super) transfer: Option<TransferId>,
-    /// For each earlier round, whether approvers ended it although it may have paid.
-    pub(super) retried: Vec<bool>,
+    /// The transfer's round.
+    pub(super) round: usize,
 }
 
 impl Payment {
-    /// Returns whether approvers accepted this payment in addition to one of an earlier round.
-    fn is_retry_of(&self, other: &Self) -> bool {
-        self.transfer == other.transfer && self.retried.get(other.retried.len()) == Some(&true)
-    }
-
-    fn duplicates(&self, other: &Self) -> bool {
-        self.key == other.key && !self.is_retry_of(other) && !other.is_retry_of(self)
+    const fn duplicates(&self, other: &Self) -> bool {
+        self.key == other.key
     }
 }
 

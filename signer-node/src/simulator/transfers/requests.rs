@@ -59,14 +59,6 @@ fn conflict_key(coin: u64) -> [u8; 32] {
     ConflictKey::Outpoint { chain: CHAIN, txid: hex::encode(txid(coin)), vout: 0 }.digest()
 }
 
-/// Returns whether approvers ended a round without a conflict key to look up.
-fn is_unverified_retry(end: &RoundEnd) -> bool {
-    let RoundEnd::Retry(retry) = end else {
-        return false;
-    };
-    RetryIntent::decode(&retry.intent().raw_tx).unwrap().conflict_key.is_none()
-}
-
 /// A transfer, with the relayer's evidence that its earlier rounds have ended.
 #[derive(Clone)]
 pub(super) struct Transfer {
@@ -175,7 +167,7 @@ impl RequestBuilder<'_> {
         let payment = |(transfer, _): &(&Transfer, u64)| Payment {
             key: transfer.key,
             transfer: Some(TransferId::of(&transfer.signed)),
-            retried: transfer.ended.iter().map(is_unverified_retry).collect(),
+            round: transfer.ended.len(),
         };
         let claim = |(transfer, coin): &(&Transfer, u64)| Claim {
             transfer: transfer.signed.clone(),
@@ -196,7 +188,7 @@ impl RequestBuilder<'_> {
 
     /// Builds a raw request with the idempotency key of a transfer.
     pub(super) fn raw(&self, key: u8, coin: u64) -> Request {
-        let payment = Payment { key, transfer: None, retried: Vec::new() };
+        let payment = Payment { key, transfer: None, round: 0 };
         let (raw, transaction) = self.transaction(&[coin], vec![payment]);
         let lifetime = (self.now_ms, self.now_ms + self.lifetime_ms);
         let signed = sign(INITIATOR, format!("payout {key}"), raw, lifetime);

@@ -111,8 +111,28 @@ fn a_retry_ends_a_round_only_if_it_names_its_conflict_key() {
     transfer.ended = vec![transfer.retry(0, Some(2))];
     let refusal = sign(&mut cluster, (&transfer, 3), &[1, 2]).unwrap_err();
     assert_eq!(refusal.code(), FailureCode::Conflict);
+    transfer.ended = vec![transfer.retry(0, None)];
+    let refusal = sign(&mut cluster, (&transfer, 3), &[1, 2]).unwrap_err();
+    assert_eq!(refusal.code(), FailureCode::Denied);
     transfer.ended = vec![transfer.retry(0, Some(1))];
     sign(&mut cluster, (&transfer, 3), &[1, 2]).unwrap();
+}
+
+#[test]
+fn a_retry_without_a_conflict_key_continues_only_a_round_that_is_signed() {
+    let mut cluster = Cluster::new(Setting::of(2, 3));
+    let mut transfer = Transfer::new(1, NOW);
+    transfer.ended = vec![transfer.retry(0, Some(1))];
+    sign(&mut cluster, (&transfer, 2), &[0, 1]).unwrap();
+
+    transfer.ended = vec![transfer.retry(0, None)];
+    sign(&mut cluster, (&transfer, 2), &[0, 1]).unwrap();
+    let refusal = sign(&mut cluster, (&transfer, 3), &[0, 1]).unwrap_err();
+    assert_eq!(refusal.code(), FailureCode::Conflict);
+
+    transfer.ended.push(transfer.retry(1, Some(2)));
+    let refusal = sign(&mut cluster, (&transfer, 3), &[0, 1]).unwrap_err();
+    assert_eq!(refusal.code(), FailureCode::Denied);
 }
 
 #[test]

@@ -239,8 +239,7 @@ impl World {
         });
         self.cluster.sharing = current;
         let transaction = request.transaction.clone();
-        let rounds: Vec<_> =
-            transaction.payments.iter().map(|it| (it.key, it.retried.len())).collect();
+        let rounds: Vec<_> = transaction.payments.iter().map(|it| (it.key, it.round)).collect();
         let what = format!("coins {:?} for (payout, round) {rounds:?}", transaction.inputs);
         if let Err(refusal) = outcome {
             self.counters.refusals += 1;

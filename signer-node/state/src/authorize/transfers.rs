@@ -16,6 +16,7 @@ use quorate_policy::evaluate::Approved;
 use quorate_policy::evaluate::attempt::FirstSeen;
 use quorate_policy::evaluate::entry::obligations;
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::payload::{Claim, RetryIntent, RoundEnd};
 use quorate_policy::statement::SignedStatement;
 use quorate_policy::transfers::initiator::embedded_intents;
 use quorate_proto::clock::Now;
@@ -24,7 +25,7 @@ use quorate_proto::v1::FailureCode;
 
 use crate::State;
 use crate::effects::PeerTimes;
-use crate::id::key_id_of;
+use crate::id::{TransferId, key_id_of};
 use crate::keyring::known_key::KnownKey;
 use crate::refusal::NodeRefusal;
 use crate::requests::attempts::claims_of;
@@ -98,6 +99,7 @@ impl<S> State<S> {
             let transfer = claim.transfer.intent();
             self.check_member_since(transfer)?;
             self.check_not_leaving(transfer)?;
+            self.check_retries_name_keys(&claim)?;
             quorum.since = quorum.since.min(now.to_witnessed(earliest_use(transfer)));
         }
 
@@ -106,6 +108,26 @@ impl<S> State<S> {
             self.check_round_unsigned(now, round, obligations.is_strict)?;
         }
         Ok(quorum)
+    }
+
+    /// Refuses a claim that relies on a retry without a conflict key: its approvers may have been
+    /// shown only some of the transactions that could have paid.
+    fn check_retries_name_keys(&self, claim: &Claim) -> Result<(), NodeRefusal> {
+        let names_key = |end: &RoundEnd| match end {
+            RoundEnd::Retry(signed) => RetryIntent::decode(&signed.intent().raw_tx)
+                .is_ok_and(|retry| retry.conflict_key.is_some()),
+            RoundEnd::Observed(_) | RoundEnd::Waived(_) => true,
+        };
+        // An earlier build may have signed in this round. A further attempt has the same conflict
+        // key, so it adds no payment, and the relayer needs it to raise the fee.
+        let round = TransferId::of(&claim.transfer).round(claim.round());
+        if claim.ended.iter().all(names_key) || self.requests.may_be_signed(&self.limits, round) {
+            return Ok(());
+        }
+
+        let message = "the attempt relies on a retry that names no conflict key";
+        let hint = "cancel that retry, and request another with `quorate transfer retry`";
+        Err(NodeRefusal::new(FailureCode::Denied, message, hint))
     }
 
     /// Refuses a transfer from before this node joined the key's committee: the members of that

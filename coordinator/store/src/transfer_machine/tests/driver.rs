@@ -8,7 +8,9 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
     intent::{Intent, SignedIntent},
-    payload::{Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent},
+    payload::{
+        Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation, TransferIntent,
+    },
 };
 use quorate_proto::v1;
 
@@ -298,13 +300,8 @@ impl Driver {
     }
 
     fn approve_retry(&mut self) {
-        let retry = RetryIntent {
-            transfer: self.transfer.signed.clone(),
-            round: self.transfer.round(),
-            conflict_key: None,
-            authorization: Vec::new(),
-            earlier_hashes: Vec::new(),
-        };
+        let key = RoundKey::Transaction { id: [1; 32], raw: Vec::new() };
+        let retry = RetryIntent::new(self.transfer.signed.clone(), self.transfer.round(), key);
         if admission::check(Some(&self.transfer), NewLink::Retry(&retry)).is_ok() {
             let signed_retry = sign(retry.encode()).encode().into();
             self.transfer

@@ -5,8 +5,8 @@
 //! "\0quorate/retry/v1\0" | signed transfer | u8 round | u8 count | transaction hashes
 //! ```
 //!
-//! The second form is *unverified*: nodes cannot check that its list of hashes is complete. It is
-//! for a round without a decodable attempt.
+//! The second form is *unverified*: nodes cannot check that its list of hashes is complete, so
+//! they refuse it. It is decoded for the stores and receipts of earlier releases.
 //!
 //! An *attempt* is a relayer's transaction for an approved transfer. All attempts of one *round*
 //! share a *conflict key*, which the chain lets only one transaction use, so at most one of them
@@ -48,7 +48,7 @@ impl RetryIntent {
         Self { conflict_key: Some(conflict_key), ..Self::unverified(transfer, round, Vec::new()) }
     }
 
-    /// Creates a retry for a cluster that names no conflict key.
+    /// Creates a retry in the form of earlier releases, which nodes refuse.
     #[must_use]
     pub const fn unverified(
         transfer: SignedIntent,

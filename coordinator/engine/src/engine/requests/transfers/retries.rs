@@ -2,8 +2,7 @@
 //!
 //! A *round* is a transfer's *attempts* (transactions to sign) that share a *conflict key*, such as
 //! a nonce, so the chain confirms at most one. A *retry* asks approvers to allow another round. It
-//! names the key, so that they can check on the chain that it has not paid. An *unverified* retry
-//! names none.
+//! names the key, so that they can check on the chain that it has not paid.
 
 use quorate_coordinator_store::transfer_machine::TransferRecord;
 use quorate_policy::{intent::SignedIntent, payload::RoundKey};
@@ -12,8 +11,8 @@ use quorate_proto::{convert::wallet_keys::PackageKeys, v1::Failure};
 use crate::engine::requests::Requests;
 
 impl Requests {
-    /// Returns the conflict key of a transfer's current round. Returns `None`, so that clients send
-    /// an unverified retry, if the round has no attempt that the policy can decode.
+    /// Returns the conflict key of a transfer's current round. Returns `None` if the round has no
+    /// attempt that the policy can decode; such a round cannot be retried.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
