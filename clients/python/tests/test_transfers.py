@@ -102,8 +102,8 @@ def test_payloads_match_the_vectors() -> None:
         payment = TransferIntent(**{**fields, **numbers})
         assert (payment.encode(), TransferIntent.decode(payload)) == (payload, payment)
     retry = RETRY["retry"]
-    encoded = encode_retry(bytes.fromhex(retry["signed_transfer"]), retry["round"], retry["earlier_hashes"])
-    assert encoded.hex() == RETRY["payload"]
+    encoded = encode_retry(bytes.fromhex(retry["signed_transfer"]), retry["round"], retry["conflict_key"])
+    assert encoded.hex() == RETRY["keyed_payload"]
 
 
 def test_the_stated_amount_is_signed_and_an_earlier_transfer_is_returned(mock: Coordinator) -> None:
@@ -180,24 +180,25 @@ def test_a_state_that_allows_a_refund_must_be_consistent_and_the_amount_is_the_s
         mock.transfers.get(ID)
 
 
-def test_a_retry_lists_the_earlier_hashes_and_expires_with_its_transfer(
+def test_a_retry_needs_an_unknown_transfer_with_a_conflict_key(
     mock: Coordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorate_client._transfers.client.now_ms", lambda: VECTORS["now_ms"])
     with pytest.raises(FixError, match="only a transfer in the state unknown"):
         mock.transfers.retry(ID)
     mock.status = {"state": "unknown"}
-    expires_ms = mock.transfers.retry(ID).intent.expires_ms
-    assert (mock.submitted[0]["raw_tx"], mock.submitted[0]["expires_ms"]) == (RETRY["payload"], expires_ms)
+    with pytest.raises(FixError, match="names no nonce or coin"):
+        mock.transfers.retry(ID)
+    assert not mock.submitted
 
 
-def test_a_retry_names_the_conflict_key_if_the_coordinator_serves_one(
+def test_a_retry_names_the_conflict_key_and_expires_with_its_transfer(
     mock: Coordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorate_client._transfers.client.now_ms", lambda: VECTORS["now_ms"])
     mock.status, mock.closing = {"state": "unknown"}, {"conflict_key": RETRY["retry"]["conflict_key"]}
-    mock.transfers.retry(ID)
-    assert mock.submitted[0]["raw_tx"] == RETRY["keyed_payload"]
+    expires_ms = mock.transfers.retry(ID).intent.expires_ms
+    assert (mock.submitted[0]["raw_tx"], mock.submitted[0]["expires_ms"]) == (RETRY["keyed_payload"], expires_ms)
     mock.closing = {"conflict_key": "a b"}
     with pytest.raises(StopError):
         mock.transfers.retry(ID)

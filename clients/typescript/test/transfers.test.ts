@@ -73,8 +73,8 @@ test("payloads match the vectors", () => {
     assert.equal(bytesToHex(encodeTransfer(payment)), payload);
     assert.deepEqual(decodeTransfer(hexToBytes(payload)), payment);
   }
-  const encoded = encodeRetry(hexToBytes(retry.signed_transfer), retry.round, retry.earlier_hashes);
-  assert.equal(bytesToHex(encoded), cases.at(-1).payload);
+  const encoded = encodeRetry(hexToBytes(retry.signed_transfer), retry.round, retry.conflict_key);
+  assert.equal(bytesToHex(encoded), cases.at(-1).keyed_payload);
 });
 
 test("the stated amount is signed, and an earlier transfer with the same payment is returned", async () => {
@@ -141,20 +141,20 @@ test("a state that allows a refund must be consistent, and the amount shown is t
   assert.equal((await get({ amount_text: "1 USDC" })).amount_text, "25 USDC");
 });
 
-test("a retry lists the earlier hashes and expires with its transfer", async (t) => {
+test("a retry needs an unknown transfer with a conflict key", async (t) => {
   t.mock.method(Date, "now", () => vectors("transfers").now_ms);
   await assert.rejects((await mocked()).transfers.retry(ID), { code: "conflict" });
   const { transfers, submitted } = await mocked({}, { state: "unknown" });
-  const { intent } = await transfers.retry(ID);
-  assert.deepEqual([submitted[0]?.raw_tx, submitted[0]?.expires_ms], [cases.at(-1).payload, intent.expires_ms]);
+  await assert.rejects(transfers.retry(ID), { code: "conflict", message: /names no nonce or coin/ });
+  assert.deepEqual(submitted, []);
 });
 
-test("a retry names the conflict key if the coordinator serves one", async (t) => {
+test("a retry names the conflict key and expires with its transfer", async (t) => {
   t.mock.method(Date, "now", () => vectors("transfers").now_ms);
   const serving = (closing: object) => mocked({}, { state: "unknown" }, {}, closing);
   const { transfers, submitted } = await serving({ conflict_key: retry.conflict_key });
-  await transfers.retry(ID);
-  assert.equal(submitted[0]?.raw_tx, cases.at(-1).keyed_payload);
+  const { intent } = await transfers.retry(ID);
+  assert.deepEqual([submitted[0]?.raw_tx, submitted[0]?.expires_ms], [cases.at(-1).keyed_payload, intent.expires_ms]);
   await assert.rejects((await serving({ conflict_key: "a b" })).transfers.retry(ID), { code: "wrong_answer" });
 });
 

@@ -50,7 +50,7 @@ use quorate_policy::{
     initiator::InitiatorKey,
     intent::SignedIntent,
     pasted::parse_bare,
-    payload::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent},
+    payload::{RetryIntent, RoundKey, TransferIntent},
     statement::{Cancel, SignedStatement, Statement},
     wallet_selector::WalletSelector,
 };
@@ -380,8 +380,8 @@ impl Client {
     /// If an earlier transaction did pay, the new round pays again, so check the chain first.
     ///
     /// # Errors
-    /// [`Fix::Conflict`] for a transfer in another state or after its expiry, [`Fix::Denied`] if
-    /// the policy allows no retry.
+    /// [`Fix::Conflict`] for a transfer in another state, after its expiry or without a conflict
+    /// key, [`Fix::Denied`] if the policy allows no retry.
     pub async fn retry_transfer(
         &self,
         id: RequestId,
@@ -433,18 +433,15 @@ fn retry_of(
         let why = "it has expired; check its transactions on the chain before you pay another way";
         return Err(refuse(why).into());
     }
+    if conflict_key.is_empty() {
+        let why = "the coordinator names no nonce or coin for approvers to check; it may be paid, so check the chain before you pay another way";
+        return Err(refuse(why).into());
+    }
 
     let transfer = SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?;
     let round = u8::try_from(status.round).unwrap_or(u8::MAX);
-    if !conflict_key.is_empty() {
-        let key = RoundKey::parse(conflict_key).map_err(Error::wrong_answer)?;
-        return Ok(RetryIntent::new(transfer, round, key));
-    }
-
-    // A round without a decodable attempt has no conflict key.
-    let hashes = status.attempts.iter().rev().map(|attempt| &attempt.transaction_hash);
-    let hashes = hashes.filter(|hash| !hash.is_empty()).take(MAX_EARLIER_HASHES.into());
-    Ok(RetryIntent::unverified(transfer, round, hashes.cloned().collect()))
+    let key = RoundKey::parse(conflict_key).map_err(Error::wrong_answer)?;
+    Ok(RetryIntent::new(transfer, round, key))
 }
 
 #[cfg(test)]

@@ -24,11 +24,10 @@ import type { components, paths } from "../schema.js";
 import type { Call } from "../statement.js";
 import { checkNodePins, isClosed, type NodePins, type Quorum } from "./closing.js";
 import { checkOrder, isSameAddress, readConversion, recipientOf, type TransferOrder } from "./order.js";
-import { decodeTransfer, encodeKeyedRetry, encodeRetry, encodeTransfer } from "./payload.js";
+import { decodeTransfer, encodeRetry, encodeTransfer } from "./payload.js";
 import { hasReached, PROGRESS, readTransfer, type TransferAnswer, type TransferStatus, unverified } from "./status.js";
 
 const DAY_MS = 86_400_000;
-const MAX_EARLIER_HASHES = 64;
 
 export interface TransferWaiting {
   /** The state to wait for; later ones count too. The wait also ends at `void`, `failed` and `unknown`. */
@@ -173,19 +172,14 @@ export class Transfers {
       throw new FixError("conflict", message, { request: id });
     }
     const conflictKey = (await this.#closing(id)).conflict_key;
+    if (!conflictKey) {
+      const message = `transfer ${id} cannot be retried: the coordinator names no nonce or coin; ${NOT_PROOF}`;
+      throw new FixError("conflict", message, { request: id });
+    }
     const rawTx = decoding(() => {
       ensure(Number.isInteger(round) && round >= 0 && round < 256, "its round is invalid");
-      if (conflictKey) {
-        ensure(matches(conflictKey, /^[0-9A-Za-z:]{1,2048}$/), "its conflict key is invalid");
-        return encodeKeyedRetry(hexToBytes(status.signed_intent), round, conflictKey);
-      }
-      // A round without a decodable attempt has no conflict key, so the retry lists its hashes.
-      const hashes = [...new Set(status.attempts.flatMap((attempt) => attempt.transaction_hash ?? []))];
-      ensure(
-        hashes.every((hash) => matches(hash, /^[0-9A-Za-z]{1,96}$/)),
-        "a transaction hash is invalid",
-      );
-      return encodeRetry(hexToBytes(status.signed_intent), round, hashes.slice(-MAX_EARLIER_HASHES));
+      ensure(matches(conflictKey, /^[0-9A-Za-z:]{1,2048}$/), "its conflict key is invalid");
+      return encodeRetry(hexToBytes(status.signed_intent), round, conflictKey);
     }, wrongAnswer);
     const nowMs = Date.now();
     // Every later attempt needs the retry, so it expires with the transfer.

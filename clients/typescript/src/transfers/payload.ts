@@ -50,12 +50,7 @@ export function decodeTransfer(raw: Uint8Array): TransferIntent {
   return { ...payment, feeCap: cap.length === 0 ? undefined : bytesToNumberBE(cap) };
 }
 
-export function encodeRetry(signedTransfer: Uint8Array, round: number, earlierHashes: string[]): Uint8Array {
-  const counts = Uint8Array.of(round, earlierHashes.length);
-  return concatBytes(RETRY, fields(signedTransfer), counts, fields(...earlierHashes));
-}
-
-/** Encodes a retry that names its round's conflict key in place of hashes. It has no passkey authorization. */
-export function encodeKeyedRetry(signedTransfer: Uint8Array, round: number, conflictKey: string): Uint8Array {
-  return concatBytes(encodeRetry(signedTransfer, round, []), fields(conflictKey, EMPTY));
+/** Encodes a retry that names its round's conflict key. It has no passkey authorization. */
+export function encodeRetry(signedTransfer: Uint8Array, round: number, conflictKey: string): Uint8Array {
+  return concatBytes(RETRY, fields(signedTransfer), Uint8Array.of(round, 0), fields(conflictKey, EMPTY));
 }

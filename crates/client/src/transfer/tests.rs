@@ -195,20 +195,22 @@ fn a_transfer_is_never_a_signed_transaction() {
 fn only_an_unexpired_transfer_of_unknown_state_is_retried() {
     let signed = transfer(5, "k");
     let unknown = status(&signed, "unknown", "relayer");
-    assert_eq!(retry_of(&unknown, "", 2_000).unwrap().transfer, signed);
-    assert!(retry_of(&unknown, "", unknown.expires_ms).is_err());
+    let key = format!("nonce:{}:7", Address::Ethereum(RECIPIENT));
+    assert_eq!(retry_of(&unknown, &key, 2_000).unwrap().transfer, signed);
+    assert!(retry_of(&unknown, &key, unknown.expires_ms).is_err());
     for state in ["waiting", "approved", "signed", "sent", "included", "final", "void"] {
-        assert!(retry_of(&status(&signed, state, "relayer"), "", 2_000).is_err(), "{state}");
+        assert!(retry_of(&status(&signed, state, "relayer"), &key, 2_000).is_err(), "{state}");
     }
 }
 
 #[test]
-fn a_retry_names_the_conflict_key_if_the_coordinator_serves_one() {
+fn a_retry_needs_the_conflict_key() {
     let unknown = status(&transfer(5, "k"), "unknown", "relayer");
     let key = format!("nonce:{}:7", Address::Ethereum(RECIPIENT));
     let payload = retry_of(&unknown, &key, 2_000).unwrap().encode();
     assert!(payload.ends_with(&[key.as_bytes(), &[0; 4]].concat()));
     assert!(matches!(retry_of(&unknown, "nonce:7", 2_000), Err(Error::Stop(_))));
+    assert!(matches!(retry_of(&unknown, "", 2_000), Err(Error::Fix(Fix::Conflict { .. }))));
 }
 
 /// Returns an unconnected client whose cluster file lists the nodes of the closing vectors.

@@ -31,13 +31,12 @@ from .._key import Identity
 from .._statement import Call
 from .closing import NodePins, check_node_pins, is_closed
 from .order import TransferOrder, check_order, is_same_address, read_conversion, recipient_of
-from .payload import TransferIntent, encode_keyed_retry, encode_retry
+from .payload import TransferIntent, encode_retry
 from .status import PROGRESS, TransferStatus, has_reached, read_transfer, unverified
 
 if TYPE_CHECKING:
     from .._client import Client
 
-MAX_EARLIER_HASHES = 64
 # The fields of an intent that identify a transfer, together with its payment.
 IDENTITY = ("cluster_id", "wallet", "chain", "initiator", "idempotency_key")
 
@@ -166,6 +165,9 @@ class Transfers:
             message = f"transfer {transfer} is {status.state}; only a transfer in the state unknown can be retried"
             raise FixError("conflict", message, request=transfer)
         closing = await self._closing(transfer)
+        if not closing.conflict_key:
+            message = f"transfer {transfer} cannot be retried: the coordinator names no nonce or coin; {NOT_PROOF}"
+            raise FixError("conflict", message, request=transfer)
         payload = _retry_payload(status, closing.conflict_key)
         intent, now = status.intent, now_ms()
         if intent.expires_ms <= now:
@@ -274,16 +276,10 @@ def _path(transfer: str) -> str:
     return f"/v1/transfers/{request_id(transfer)}"
 
 
-def _retry_payload(status: TransferStatus, conflict_key: str | None) -> bytes:
+def _retry_payload(status: TransferStatus, conflict_key: str) -> bytes:
     with decoding(wrong_answer):
-        signed = bytes.fromhex(status.signed_intent)
-        if conflict_key:
-            ensure(matches(conflict_key, r"[0-9A-Za-z:]{1,2048}"), "its conflict key is invalid")
-            return encode_keyed_retry(signed, status.round, conflict_key)
-        # A round without a decodable attempt has no conflict key, so the retry lists its hashes.
-        hashes = [*dict.fromkeys(it.transaction_hash for it in status.attempts if it.transaction_hash)]
-        ensure(all(matches(it, r"[0-9A-Za-z]{1,96}") for it in hashes), "a transaction hash is invalid")
-        return encode_retry(signed, status.round, hashes[-MAX_EARLIER_HASHES:])
+        ensure(matches(conflict_key, r"[0-9A-Za-z:]{1,2048}"), "its conflict key is invalid")
+        return encode_retry(bytes.fromhex(status.signed_intent), status.round, conflict_key)
 
 
 def _deadline(waiting: TransferWaiting) -> float:

@@ -1,6 +1,5 @@
 """The payloads of transfers and retries, which an intent holds in place of a raw transaction."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
@@ -46,10 +45,6 @@ class TransferIntent:
         return cls(asset, amount, stated_amount, recipient, memo, int.from_bytes(cap) if cap else None)
 
 
-def encode_retry(signed_transfer: bytes, round_: int, earlier_hashes: Sequence[str]) -> bytes:
-    return RETRY + fields(signed_transfer) + bytes([round_, len(earlier_hashes)]) + fields(*earlier_hashes)
-
-
-def encode_keyed_retry(signed_transfer: bytes, round_: int, conflict_key: str) -> bytes:
-    """Encodes a retry that names its round's conflict key in place of hashes. It has no passkey authorization."""
-    return encode_retry(signed_transfer, round_, []) + fields(conflict_key, b"")
+def encode_retry(signed_transfer: bytes, round_: int, conflict_key: str) -> bytes:
+    """Encodes a retry that names its round's conflict key. It has no passkey authorization."""
+    return RETRY + fields(signed_transfer) + bytes([round_, 0]) + fields(conflict_key, b"")
