@@ -161,6 +161,7 @@ make_tree() {
     rm "$1/lib/systemd/system/quorate-wallet-server@.service"
   fi
   install -D -m 644 "$source/deploy/systemd/sysusers.conf" "$1/lib/sysusers.d/quorate.conf"
+  install -D -m 644 "$source/deploy/systemd/udev.rules" "$1/lib/udev/rules.d/60-quorate.rules"
   install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
   install -D -m 755 -t "$share/quorate/kms" "$source"/deploy/kms/*.sh
   cp "${configs[@]/#/$source/}" "$share/quorate/examples"

@@ -108,7 +108,8 @@ pub struct Snapshots {
     pub confirmations: u16,
     /// Timeout for their responses, in milliseconds.
     pub patience_ms: u64,
-    /// The device with the hypervisor's generation counter.
+    /// The device with the hypervisor's generation counter, which must then work. With `None`, the
+    /// node uses `/dev/vmclock0` if it can.
     pub vmclock: Option<PathBuf>,
     /// The kernel log device, which reports a new VM generation ID.
     pub kernel_log: Option<PathBuf>,

@@ -79,7 +79,6 @@ same "$(stat -c '%U:%G %a' /etc/quorate/node-1{,/node.toml,/tls.key} /var/lib/qu
 # A file simulates the hypervisor's device: its magic number, and the flag that it has a counter.
 { printf VCLK && head -c 21 /dev/zero && printf '\1' && head -c 86 /dev/zero; } >/dev/vmclock0
 printf '[snapshots]\nvmclock = "/dev/vmclock0"\n' >>/etc/quorate/node-2/node.toml
-drop_in quorate-node@2 vmclock </usr/share/quorate/drop-ins/vmclock.conf
 port=9464
 for folder in coordinator-1 node-{1,2,3}; do
   printf '[metrics]\nlisten = "127.0.0.1:%s"\n' $((port++)) >>"/etc/quorate/$folder/${folder%-*}.toml"

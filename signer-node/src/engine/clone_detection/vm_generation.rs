@@ -14,6 +14,9 @@ use rustix::fs::{Mode, OFlags};
 use crate::clock::ClockFault;
 use crate::config::Snapshots;
 
+/// The device that is used if it has a counter and the configuration names no other.
+const DEFAULT_VMCLOCK: &str = "/dev/vmclock0";
+
 /// Offsets of `flags` and `vm_generation_counter` in `struct vmclock_abi`, and its size.
 const FLAGS_AT: usize = 24;
 
@@ -33,7 +36,7 @@ const RECORD_BYTES: usize = 8_192;
 /// Maximum number of records read in one check.
 const MAX_RECORDS: usize = 4_096;
 
-/// The snapshot signals that the operator configured.
+/// The snapshot signals that this machine offers or the operator configured.
 pub(super) struct VmGeneration {
     vmclock: Option<File>,
     counter: u64,
@@ -42,7 +45,16 @@ pub(super) struct VmGeneration {
 
 impl VmGeneration {
     pub(super) fn open(settings: &Snapshots) -> Result<Self, ClockFault> {
-        let vmclock = settings.vmclock.as_ref().map(File::open).transpose();
+        Self::open_with_default(settings, Path::new(DEFAULT_VMCLOCK))
+    }
+
+    /// A configured device must work. The default one is skipped if it does not, because most
+    /// machines have none, and some have one without the counter.
+    fn open_with_default(settings: &Snapshots, default: &Path) -> Result<Self, ClockFault> {
+        let vmclock = match &settings.vmclock {
+            Some(path) => File::open(path).map(Some),
+            None => Ok(open_if_usable(default)),
+        };
         let log = settings.kernel_log.as_deref().map(open_log).transpose();
         let mut generation = Self {
             vmclock: vmclock.map_err(|error| ClockFault::Vmclock(error.kind()))?,
@@ -67,6 +79,20 @@ impl VmGeneration {
         let forked = forked.map_err(|error| ClockFault::KernelLog(error.kind()))?;
         Ok(core::mem::replace(&mut self.counter, counter) != counter || forked)
     }
+}
+
+/// Opens a `vmclock` device if it is readable and has the generation counter.
+fn open_if_usable(path: &Path) -> Option<File> {
+    let opened = File::open(path).and_then(|device| read_counter(&device).map(|_| device));
+    let path = path.display();
+    match &opened {
+        Ok(_) => tracing::info!(%path, "using the hypervisor's counter to detect VM snapshots"),
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(error) => {
+            tracing::info!(%path, %error, "cannot use this device to detect VM snapshots")
+        }
+    }
+    opened.ok()
 }
 
 /// Reads the generation counter. The driver retries a read that overlaps an update.
@@ -119,6 +145,30 @@ mod tests {
         fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
             Err(self.0.into())
         }
+    }
+
+    fn write_vmclock(path: &Path, flags: u64, counter: u64) {
+        let mut page = [0; VMCLOCK_BYTES];
+        page[..4].copy_from_slice(b"VCLK");
+        page[FLAGS_AT..][..8].copy_from_slice(&flags.to_le_bytes());
+        page[COUNTER_AT..].copy_from_slice(&counter.to_le_bytes());
+        std::fs::write(path, page).unwrap();
+    }
+
+    #[test]
+    fn the_default_device_is_used_whenever_it_has_a_counter() {
+        let folder = tempfile::tempdir().unwrap();
+        let device = folder.path().join("vmclock0");
+        let open = || VmGeneration::open_with_default(&Snapshots::default(), &device).unwrap();
+        assert!(open().vmclock.is_none());
+        write_vmclock(&device, 0, 7);
+        assert!(open().vmclock.is_none());
+
+        write_vmclock(&device, HAS_COUNTER, 7);
+        let mut generation = open();
+        assert!(!generation.has_changed().unwrap());
+        write_vmclock(&device, HAS_COUNTER, 8);
+        assert!(generation.has_changed().unwrap());
     }
 
     #[test]
