@@ -263,7 +263,9 @@ impl Components {
                 self.on_tunnel(link, &frame);
                 return Ok(None);
             }
-            Call::EcdsaExplain(call) => Answer::EcdsaExplanation(self.ecdsa.ecdsa_explain(&call)?),
+            Call::EcdsaExplain(call) => {
+                Answer::EcdsaExplanation(Box::pin(self.ecdsa.ecdsa_explain(&call)).await?)
+            }
             Call::Evidence(call) => {
                 self.evidence.receive(&call);
                 return Ok(None);

@@ -2,6 +2,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod ecdsa;
+mod explanations;
 pub(crate) mod frost;
 pub(crate) mod preprocessing;
 pub(crate) mod request;

@@ -8,7 +8,7 @@
 //! | names | idempotency keys; the history of transfers | as the policy sets; after a year by default |
 //! | entries | ids of spent pool entries; copies of transfers and attempts | after 31 days: entries live only in memory, and the id of the run that created one is in the replay log; no transfer lives as long |
 //! | totals | scopes without spending | after 367 days: no window is longer |
-//! | replay | none: a run must never repeat; its rows are only looked up | |
+//! | replay | none: a run must never repeat, and a key's count of explanations never resets; its rows are only looked up | |
 //!
 //! Ages use witnessed time, which cannot be set: a clock set ahead must not make a node forget its
 //! spending.

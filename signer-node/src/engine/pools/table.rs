@@ -23,8 +23,7 @@ use tokio::sync::Notify;
 use self::entries::Pool;
 use self::runs::Run;
 pub(crate) use self::runs::{Delivery, RunInput};
-use self::signatures::AnsweredSignature;
-pub(crate) use self::signatures::OpenedSignature;
+pub(crate) use self::signatures::{AnsweredSignature, OpenedSignature};
 use super::wire::{Greeting, RunMessage};
 use crate::engine::identity::NodeIdentity;
 

@@ -15,6 +15,7 @@ use quorate_core::Error;
 use quorate_core::ecdsa::Responded;
 use quorate_core::id::{NodeId, PairId, SessionId};
 use quorate_node_state::authorize::SigningEvidence;
+use quorate_node_state::id::key_id_of;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::convert::array;
@@ -25,6 +26,7 @@ use quorate_proto::v1::{
 use rand_core::UnwrapErr;
 use tonic::codegen::Bytes;
 
+use super::explanations::ExplanationCounts;
 use super::request::{
     AuthorizedRequest, DurableShares, PendingShares, PresentedRequest, SpentNonce, Verdict,
 };
@@ -34,7 +36,7 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::pairs::Pairs;
 use crate::engine::pools::Pools;
 use crate::engine::pools::signers::signer_set;
-use crate::engine::pools::table::OpenedSignature;
+use crate::engine::pools::table::{AnsweredSignature, OpenedSignature};
 use crate::engine::shared::SharedState;
 use crate::engine::time::HostTime;
 use crate::release::{ApprovedTask, SpentEntry, ecdsa_request, opening_digest, spend};
@@ -79,6 +81,7 @@ pub(crate) struct EcdsaSigner {
     pools: Arc<Pools>,
     pairs: Arc<Pairs>,
     state: Arc<SharedState>,
+    explanations: ExplanationCounts,
 }
 
 impl EcdsaSigner {
@@ -97,6 +100,7 @@ impl EcdsaSigner {
             pools: Arc::clone(pools),
             pairs: Arc::clone(pairs),
             state: Arc::clone(state),
+            explanations: ExplanationCounts::default(),
         })
     }
 
@@ -259,7 +263,9 @@ impl EcdsaSigner {
             return Err(pair_changed());
         }
         let HeldResponse { entry_id, envelope, responded, verdict, pairs, since_ms } = held;
-        self.pools.lock().keep_answered(entry_id, responded, pairs.clone(), since_ms);
+        let key_id = key_id_of(verdict.approved.intent());
+        let answered = AnsweredSignature { responded, key_id, pairs: pairs.clone(), since_ms };
+        self.pools.lock().keep_answered(entry_id, answered);
         drop(guard);
         let entry = entry_id.as_bytes().to_vec().into();
         let answer = Answer::EcdsaRound2(EcdsaRound2 { entry, envelope: envelope.into() }).into();
@@ -272,9 +278,9 @@ impl EcdsaSigner {
     }
 
     /// Explains, once, this node's response in a signature that failed to verify. Explanations are
-    /// rate-limited because they reveal more than a signature (specification, 7.3). Each requires
+    /// bounded because they reveal more than a signature (specification, 7.3). Each requires
     /// the responses of all signers, which prove that the signature fails with this node's own.
-    pub(crate) fn ecdsa_explain(
+    pub(crate) async fn ecdsa_explain(
         &self,
         call: &EcdsaExplain,
     ) -> Result<EcdsaExplanation, NodeRefusal> {
@@ -283,7 +289,7 @@ impl EcdsaSigner {
         let responses = to_vecs(&call.round2);
 
         let boot_ms = self.state.lock().read_clocks()?.boot_ms;
-        let (responded, pairs) = {
+        let AnsweredSignature { responded, key_id, pairs, .. } = {
             let mut pools = self.pools.lock();
             let held = pools.take_answered(&entry_id).ok_or_else(|| {
                 NodeRefusal::stale("this node has no response to explain for that entry")
@@ -301,11 +307,13 @@ impl EcdsaSigner {
             responded.explain(&local.roster, &local.identity, &openings, &responses, rng);
         let envelope = explained.map_err(|error| self.no_explanation(&error))?;
 
+        tracing::warn!(entry = %entry_id, "alert: a signature did not verify");
+        self.explanations.add(&self.state, &key_id).await?;
+
         let guard = self.pairs.read();
         if !guard.are_live(&pairs) {
             return Err(pair_changed());
         }
-        tracing::warn!(entry = %entry_id, "alert: a signature did not verify; this node has explained its part");
         let reason = format!("the signature of entry {entry_id} did not verify");
         self.audit.note_evidence("explained", None, &reason);
         let answer = EcdsaExplanation { entry: call.entry.clone(), envelope: envelope.into() };

@@ -26,7 +26,7 @@ pub enum Table {
     /// Installed policy documents with their signatures.
     Policies,
     /// Initial session IDs of every key generation, reshare and preprocessing run that this node
-    /// has joined.
+    /// has joined, and the number of invalid signatures that it has explained for each key.
     Replay,
     /// Sharings of keys: prepared, certified, retired.
     Sharings,

@@ -5,9 +5,13 @@ use quorate_core::envelope::{Envelope, Header, Kind, Recipient as To};
 use quorate_core::evidence::{self, Evidence};
 use quorate_core::{Error, Fault};
 use quorate_proto::v1::FailureCode;
+use signer_node::config::Unlock;
+use signer_node::seal::{Owner, Secret};
+use signer_node::store::{Change, Store, Table};
 
 use super::hostile::spoil;
 use super::*;
+use crate::engine::reshare::Wish;
 
 impl Cluster {
     async fn explain_entry(
@@ -44,6 +48,33 @@ impl Cluster {
             second.push(self.finish_entry(*node, entry, &first).await.unwrap());
         }
         [first, second]
+    }
+
+    /// Has the second node spoil a signature, and asks the first one to explain its part.
+    async fn explain_spoiled(&self, policy: &str, nonce: u8) -> Result<Vec<u8>, Failure> {
+        let entries = self.filled(&[0, 1], 1).await;
+        let signed = self.withdrawal(nonce, FINNEY);
+        let [first, mut second] = self.rounds(&[0, 1], &signed, policy, &entries[0]).await;
+        second[1] = spoil_response(self, 1, &second[1]);
+        self.explain_entry(0, &entries[0], [&first, &second]).await
+    }
+
+    /// Restarts a node with another count of explanations for `eth`, and returns the earlier one.
+    async fn replace_explanation_count(&mut self, node: usize, count: u32) -> Option<u32> {
+        self.stop(node).await;
+        let secret = Secret::read(&Unlock::KeyFile(self.home(node).join("store.key"))).unwrap();
+        let owner = Owner::new("c-01", *self.id(node).as_bytes());
+        let open = || Store::open(&self.config(node).store, &secret, owner.clone()).ok();
+        let (store, contents, _) = wait_for(open).await.unwrap();
+
+        let key = [b"explanations/", &self.keys["eth"].key_id().as_bytes()[..]].concat();
+        let earlier = store.lookup(Table::Replay, &key).unwrap();
+        let row = Change::Put { table: Table::Replay, key, body: count.to_be_bytes().to_vec() };
+        store.commit(vec![row], contents.mark.unwrap()).durable().await.unwrap();
+        store.close().await;
+
+        self.restart(node).await;
+        earlier.map(|body| u32::from_be_bytes(body.try_into().unwrap()))
     }
 
     fn evidence_files(&self, node: usize) -> Vec<Vec<u8>> {
@@ -94,6 +125,21 @@ async fn a35_an_honest_signer_explains_an_invalid_signature_once() {
     let verdict = blame(&cluster.roster, &request, &name, &first, &second, &[explanation]).unwrap();
     assert_eq!(verdict.guilty, []);
     assert_eq!(verdict.unexplained, [cluster.id(1)].into());
+}
+
+#[tokio::test]
+async fn a_key_gets_1024_explanations_across_restarts_and_refreshes() {
+    let (mut cluster, policy) = ready().await;
+    cluster.explain_spoiled(&policy, 0).await.unwrap();
+    assert_eq!(cluster.replace_explanation_count(0, 1_023).await, Some(1));
+    cluster.explain_spoiled(&policy, 1).await.unwrap();
+
+    cluster.restart(0).await;
+    cluster.reshare("eth", &Wish::refresh(&[0, 1, 2])).await;
+    let refused = cluster.explain_spoiled(&policy, 2).await.unwrap_err();
+
+    assert!(refused.message.contains("explains no more"), "{refused:?}");
+    cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2).await;
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_core::ecdsa::{Opened, Responded};
-use quorate_core::id::{NodeId, PairId, SessionId};
+use quorate_core::id::{KeyId, NodeId, PairId, SessionId};
 use quorate_policy::evaluate::Approved;
 
 use super::PoolTable;
@@ -22,8 +22,8 @@ const ANSWERED_MS: u64 = 60_000;
 /// Maximum number of answered signatures kept for explanation.
 const MAX_ANSWERED: usize = 1_024;
 
-/// Maximum number of explanations within [`EXPLAIN_MS`]. Each one weakens the key slightly
-/// (specification, 7.3 and 10.3).
+/// Maximum number of explanations within [`EXPLAIN_MS`]. It gives operators time to react before a
+/// cheater has used up those of a key's lifetime (specification, 7.3).
 const MAX_EXPLAINED: usize = 16;
 
 /// The window in which explanations are counted, in milliseconds.
@@ -43,10 +43,12 @@ pub(crate) struct OpenedSignature {
 }
 
 /// A signature that this node has answered, and can still explain.
-pub(super) struct AnsweredSignature {
-    responded: Responded,
-    pub(super) pairs: BTreeMap<NodeId, PairId>,
-    since_ms: u64,
+pub(crate) struct AnsweredSignature {
+    pub(crate) responded: Responded,
+    pub(crate) key_id: KeyId,
+    /// The setups that it depends on.
+    pub(crate) pairs: BTreeMap<NodeId, PairId>,
+    pub(crate) since_ms: u64,
 }
 
 impl PoolTable {
@@ -64,26 +66,14 @@ impl PoolTable {
     }
 
     /// Keeps the data needed to explain a response if the signature fails to verify.
-    pub(crate) fn keep_answered(
-        &mut self,
-        name: SessionId,
-        responded: Responded,
-        pairs: BTreeMap<NodeId, PairId>,
-        since_ms: u64,
-    ) {
+    pub(crate) fn keep_answered(&mut self, name: SessionId, answered: AnsweredSignature) {
         evict_oldest(&mut self.answered, MAX_ANSWERED, |held| held.since_ms);
-        let answered = AnsweredSignature { responded, pairs, since_ms };
         self.answered.insert(name, answered);
     }
 
-    /// Removes and returns the data needed to explain a response, with the setups that it depends
-    /// on. It is never put back.
-    pub(crate) fn take_answered(
-        &mut self,
-        name: &SessionId,
-    ) -> Option<(Responded, BTreeMap<NodeId, PairId>)> {
-        let answered = self.answered.remove(name)?;
-        Some((answered.responded, answered.pairs))
+    /// Removes and returns the data needed to explain a response. It is never put back.
+    pub(crate) fn take_answered(&mut self, name: &SessionId) -> Option<AnsweredSignature> {
+        self.answered.remove(name)
     }
 
     /// Returns whether another explanation is allowed now, and counts it if so.
@@ -120,7 +110,6 @@ fn evict_oldest<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: imp
 mod tests {
     use super::*;
 
-    /// The security level in section 10.3 of the specification depends on this rate.
     #[test]
     fn a_node_explains_at_most_sixteen_responses_an_hour() {
         let hour_ms = 3_600_000;
