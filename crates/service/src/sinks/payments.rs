@@ -34,7 +34,7 @@ const fn event_type(
 
 const SUBMIT: &str = "submit";
 
-static EVENT_TYPES: [EventType; 25] = [
+static EVENT_TYPES: [EventType; 28] = [
     event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
     event_type(
         "transfer.needs_approval",
@@ -59,6 +59,14 @@ static EVENT_TYPES: [EventType; 25] = [
     event_type("deposit.reverted", "deposit-reverted", "Deposit removed by a reorg", false),
     event_type("deposit.found", "deposit-found", "Deposit found by its balance", false),
     event_type("deposit.held", "deposit-held", "Deposit cannot be spent; do not credit it", true),
+    event_type("internal.seen", "internal-seen", "Internal transfer seen; not final yet", false),
+    event_type("internal.confirmed", "internal-confirmed", "Internal transfer confirmed", false),
+    event_type(
+        "internal.reverted",
+        "internal-reverted",
+        "Internal transfer removed by a reorg",
+        false,
+    ),
     event_type(
         "balance.unexplained",
         "balance-unexplained",
