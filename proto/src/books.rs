@@ -16,5 +16,5 @@ pub use self::{
         BooksPage, ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES,
         PageError, PageHash,
     },
-    row::{Row, RowKind},
+    row::{OWN_PAYMENT_MARK, Row, RowKind},
 };

@@ -17,6 +17,9 @@ pub const MAX_BATCH_BYTES: usize = 2 << 20;
 /// The format version. It changes only if an older reader would misread a page, so new fields and
 /// kinds of row keep it.
 const VERSION: u32 = 1;
+/// The version of a page that credits an own payment. A backend with a reader of version 1 credits
+/// those by hand, so that reader must refuse the page.
+const OWN_PAYMENT_VERSION: u32 = 2;
 
 /// The tagged hash of a page's bytes, which identifies the page and all earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -128,6 +131,9 @@ pub struct BooksPage {
     pub previous: Option<PageHash>,
     /// The watcher's time. It rises with every page.
     pub issued_ms: u64,
+    /// Whether own payments have been deposits since the book's first page.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_all_own_payments: bool,
     /// The progress of each chain that has a final block in the books.
     pub chains: Vec<ChainProgress>,
     /// The keys that are new, or have changed since the page before it.
@@ -164,6 +170,7 @@ impl BooksPage {
             number: 0,
             previous: None,
             issued_ms,
+            has_all_own_payments: false,
             chains: Vec::new(),
             keys: Vec::new(),
             rows: Vec::new(),
@@ -177,6 +184,7 @@ impl BooksPage {
         Self {
             number: self.number.saturating_add(1),
             previous: Some(hash),
+            has_all_own_payments: self.has_all_own_payments,
             chains: self.chains.clone(),
             ..Self::first(
                 self.cluster_id.clone(),
@@ -185,6 +193,20 @@ impl BooksPage {
                 issued_ms,
             )
         }
+    }
+
+    /// Adds a row, and raises the page's version if the row needs that.
+    pub fn push_row(&mut self, row: Row) {
+        if credits_own_payment(&row) {
+            self.version = OWN_PAYMENT_VERSION;
+        }
+        self.rows.push(row);
+    }
+
+    /// Returns whether it has a deposit from a watched address.
+    #[must_use]
+    pub fn credits_own_payment(&self) -> bool {
+        self.rows.iter().any(credits_own_payment)
     }
 
     /// Reads a page, without checking its signature.
@@ -202,12 +224,12 @@ impl BooksPage {
         }
 
         let error = match serde_json::from_slice::<Self>(bytes) {
-            Ok(page) if page.version == VERSION => return Ok(page),
+            Ok(page) if is_known(page.version) => return Ok(page),
             Ok(page) => return Err(PageError::Version(page.version)),
             Err(error) => error,
         };
         Err(match serde_json::from_slice(bytes) {
-            Ok(Versioned { version }) if version != VERSION => PageError::Version(version),
+            Ok(Versioned { version }) if !is_known(version) => PageError::Version(version),
             _ => PageError::Malformed(error.column()),
         })
     }
@@ -217,4 +239,12 @@ impl BooksPage {
     pub fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).unwrap_or_default()
     }
+}
+
+const fn is_known(version: u32) -> bool {
+    matches!(version, VERSION | OWN_PAYMENT_VERSION)
+}
+
+fn credits_own_payment(row: &Row) -> bool {
+    row.is_creditable() && row.is_own_payment()
 }

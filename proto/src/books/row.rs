@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::SignedAmount;
 
+/// The mark of both rows of an *own payment*: one from a watched address to a deposit address.
+pub const OWN_PAYMENT_MARK: &str = "internal";
+
 /// The cause of a row.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -15,11 +18,11 @@ use super::SignedAmount;
 pub enum RowKind {
     /// The balance from before the address was in the books.
     Opening,
-    /// Spendable funds from an address that is not watched.
+    /// Spendable funds from an address that is not watched, or from an own payment.
     Deposit,
     /// Funds that cannot be spent, or not yet.
     Held,
-    /// Funds sent to an address that is not watched.
+    /// Funds sent to an address that is not watched, or in an own payment.
     Withdrawal,
     /// Either side of a transfer from a deposit address to a main address.
     Sweep,
@@ -140,6 +143,13 @@ impl Row {
     #[must_use]
     pub fn is_creditable(&self) -> bool {
         self.kind == RowKind::Deposit && self.amount.is_positive() && self.reverses.is_none()
+    }
+
+    /// Returns whether it is a side of a payment from a watched address to a deposit address.
+    #[must_use]
+    pub fn is_own_payment(&self) -> bool {
+        matches!(self.kind, RowKind::Deposit | RowKind::Withdrawal)
+            && self.has_mark(OWN_PAYMENT_MARK)
     }
 
     /// Returns the wallet's id.

@@ -79,6 +79,8 @@ pub(crate) enum MovementKind {
     Delegation,
     /// A transaction from the address has no signature that can be compared with a request.
     Opaque,
+    /// A trace shows that code at the address sent its coins. No block lists such a movement.
+    Traced,
 }
 
 /// A deposit or an outflow. It names no block, so that it stays the same in a reorg.

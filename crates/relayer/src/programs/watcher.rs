@@ -36,13 +36,13 @@ use std::{convert::Infallible, path::Path, sync::Arc, time::Duration};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_audit::{LogKey, Trust};
 use quorate_client::Error;
-use quorate_policy::{cluster::ClusterFile, initiator::InitiatorKey};
+use quorate_policy::{chain::Family, cluster::ClusterFile, initiator::InitiatorKey};
 use quorate_service::record::{self, Recorder};
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{directory::Directories, metrics::WatcherMetrics, settings::WatchSettings};
 use crate::{
-    chains::rpc::RpcError,
+    chains::{configured::Chains, rpc::RpcError},
     programs::{
         cluster::{Cluster, RETRY_PAUSE},
         initiator::Initiator,
@@ -172,6 +172,27 @@ fn open_log(
     Recorder::open(&start, Box::new(now_ms)).map_err(|it| invalid(&it))
 }
 
+/// Requires a choice for a journal from before the books, because neither default is safe. On
+/// Bitcoin, the scans for old coins have shown the addresses already.
+async fn check_rotation(
+    settings: &WatchSettings,
+    chains: &Chains,
+    database: &Database,
+) -> Result<(), RunError> {
+    let is_chosen = settings.books.rotation.is_some() || settings.books.calls_per_day == 0;
+    let is_only_bitcoin = chains.endpoints().all(|(chain, _)| chain.family() == Family::Bitcoin);
+    if is_chosen || is_only_bitcoin || database.transact(store::passes::rotates_by_default).await? {
+        return Ok(());
+    }
+
+    Err(RunError::Config(
+        "the journal is from before the books, so books.rotation has no default; set \
+        `rotation = true` under [books] to find all deposits from contracts, which shows every \
+        address to the endpoints, or `rotation = false` to keep the addresses private and miss some"
+            .to_owned(),
+    ))
+}
+
 /// Runs a watcher until `stop` completes. `key` is its guardian key.
 ///
 /// # Errors
@@ -204,6 +225,7 @@ async fn run_watcher(
     let recorder = open_log(&config, &settings, &file)?;
     let (chains, metrics) =
         (Arc::new(service::chains(&config)?), Arc::new(WatcherMetrics::default()));
+    check_rotation(&settings, &chains, &database).await?;
     let followers = follower::for_endpoints(&chains, &database, &metrics).await?;
 
     let work = async {

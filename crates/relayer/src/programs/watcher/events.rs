@@ -11,7 +11,7 @@ use quorate_proto::books::Row;
 use super::{
     StepError, Task, Wait, Watcher,
     store::{
-        entries::{Announcement, UNSIGNED},
+        entries::Announcement,
         outbox::{self, QueuedEvent},
         outflows::Outflow,
         screening::Screening,
@@ -105,6 +105,7 @@ pub(super) fn of_row(
     let entry = match announcement {
         Announcement::Confirmed => deposit("deposit-confirmed"),
         Announcement::Found => deposit("deposit-found"),
+        Announcement::Internal => deposit("internal-confirmed"),
         Announcement::Held if directory.chain.family() == Family::Bitcoin => {
             deposit("deposit-held")
                 .with("reason", "a coinbase output cannot be spent before it is mature")
@@ -121,11 +122,7 @@ pub(super) fn of_row(
             )
             .with("next_step", "do not credit it; look up the address's history up to this block"),
         Announcement::Unverified => {
-            let reason = if row.has_mark(UNSIGNED) {
-                "a trace shows that code at the address sent the coins, which no request authorises"
-            } else {
-                "only reconciliation found it, so it was not compared with the requests"
-            };
+            let reason = "only reconciliation found it, so it was not compared with the requests";
             alert("outflow-unverified", now_ms)
                 .with("movement", hex::encode(movement))
                 .with("transaction_hash", row.transaction_hash.as_deref())
@@ -163,6 +160,9 @@ pub(super) fn cause(outflow: &Outflow) -> String {
         }
         MovementKind::Delegation => {
             format!("the key of {address} delegated it to a contract in transaction {transaction}")
+        }
+        MovementKind::Traced => {
+            format!("code at {address} sent its coins in transaction {transaction}")
         }
         _ => format!("the key of {address} signed transaction {transaction} outside the cluster"),
     }

@@ -45,7 +45,7 @@ pub struct WatchSettings {
 pub(crate) struct BookSettings {
     /// The rotation's calls to each endpoint. Zero switches all reconciliation off.
     pub(crate) calls_per_day: u32,
-    /// `None` for the journal's default.
+    /// `None` means on, but a journal from before the books needs a value.
     pub(crate) rotation: Option<bool>,
     /// The interval of scans of Bitcoin's coins.
     pub(crate) scan_interval: Duration,

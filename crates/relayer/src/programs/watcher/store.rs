@@ -16,6 +16,7 @@
 //! | `postings`, `votes`, `agreement` | books the balance changes that a quorum reports |
 //! | `ledger`, `skip`, `breaches` | the agreed branch; gaps in it; replaced final blocks |
 //! | `entries`, `row_ids`, `holdings` | the rows; their ids; the balances that they add up to |
+//! | `verdicts` | the findings about a transaction, which tell payments from gas |
 //! | `finality`, `pages`, `recovery` | completes rows, seals them, and takes them back |
 //! | `checks`, `passes`, `coverage`, `retries` | the state of reconciliation |
 //! | `outbox`, `stalls`, `approvals` | queued events; reported stalls; searches for allowances |
@@ -53,6 +54,7 @@ mod sql;
 pub(super) mod stalls;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 mod votes;
 
 pub(crate) use self::movement_state::MovementState;

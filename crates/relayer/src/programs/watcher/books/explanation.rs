@@ -84,7 +84,11 @@ impl<'a> HoldingInBlock<'a> {
         for (position, transfer) in own_transfers.enumerate() {
             if self.is_deposit(transfer) {
                 deposits.push(transfer);
-            } else if let Some(entry) = self.inner_transfer(transfer, position) {
+            } else if let Some(mut entry) = self.inner_transfer(transfer, position) {
+                // Its verdict may make it a deposit, which then needs the block's hash.
+                if self.may_be_own_payment(transfer)? {
+                    entry.row.block_hash = Some(self.reread.block.hash.clone());
+                }
                 found.push(entry);
             }
         }
@@ -116,6 +120,17 @@ impl<'a> HoldingInBlock<'a> {
         is_gain && !self.directory.has(transfer.from) && !is_chosen
     }
 
+    /// Returns whether another watched address may have paid this deposit address through a
+    /// contract, with coins that the books do not have yet.
+    fn may_be_own_payment(self, transfer: &InnerTransfer) -> Stored<bool> {
+        let address = self.holding.address;
+        Ok(transfer.to == address
+            && transfer.origin != address
+            && self.directory.is_deposit_address(address)
+            && !self.directory.has(transfer.from)
+            && !self.may_be_booked(transfer.amount.into())?)
+    }
+
     /// Returns the entry for an inner transfer that is no deposit.
     fn inner_transfer(self, transfer: &InnerTransfer, position: usize) -> Option<Entry> {
         let address = self.holding.address;
@@ -124,7 +139,7 @@ impl<'a> HoldingInBlock<'a> {
         let moved = SignedAmount::from(transfer.amount);
         let amount = if is_incoming { moved } else { moved.negated() };
 
-        // A gain that is no deposit is the wallet's own money.
+        // A gain that is no deposit is the wallet's own money, unless its verdict says otherwise.
         let stays_inside = amount.is_positive() || self.directory.has(counterparty);
         let kind = if stays_inside { RowKind::Internal } else { RowKind::Withdrawal };
 

@@ -7,7 +7,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_policy::chain::Family;
 use tokio::time::Instant;
 
 use super::{
@@ -29,7 +28,7 @@ use crate::{
                 followers,
                 holdings::Holding,
                 ledger::{self, LedgerExtent},
-                passes, retries,
+                retries,
             },
         },
     },
@@ -81,18 +80,13 @@ impl Reconciler {
 
         let Some(directory) = watcher.directories.get(chain) else { return Ok(Wait::ForChange) };
         let own_directory = Arc::clone(&directory);
-        let read_state = move |tx: &Tx<'_>| {
-            Ok((current_extent(tx, &own_directory)?, passes::rotates_by_default(tx)?))
-        };
-        let (extent, rotates_by_default) = watcher.database.transact(read_state).await?;
+        let extent =
+            watcher.database.transact(move |tx| current_extent(tx, &own_directory)).await?;
         let Some(extent) = extent else { return Ok(Wait::ForChange) };
 
         let has_more_due = self.check_due(watcher, &directory, extent).await?;
 
-        // The rotation shows every address to the endpoints, so a journal from before it existed
-        // must opt in. On Bitcoin, the scans for old coins have shown them already.
-        let is_on_by_default = rotates_by_default || chain.family() == Family::Bitcoin;
-        let next_rotation = if settings.rotation.unwrap_or(is_on_by_default) {
+        let next_rotation = if settings.rotation.unwrap_or(true) {
             self.rotation.step(&mut self.batches, watcher, &directory, extent).await?
         } else {
             watcher.metrics.note_rotation_off(chain);

@@ -58,7 +58,9 @@ fn empty_page(tx: &Tx<'_>, cluster_id: String, watcher_id: String) -> Stored<Boo
 
     let mut book = [0; 16];
     getrandom::fill(&mut book).map_err(storage)?;
-    Ok(BooksPage::first(cluster_id, watcher_id, hex::encode(book), now_ms()))
+    let mut page = BooksPage::first(cluster_id, watcher_id, hex::encode(book), now_ms());
+    page.has_all_own_payments = true;
+    Ok(page)
 }
 
 impl Task for Sealer {

@@ -1,6 +1,6 @@
 -- The tables of the books. Like `additions.sql`, this runs at every start.
 
--- A rotation shows every address to the providers, so a journal of an earlier release must opt in.
+-- A rotation shows every address to the providers, so a journal of an earlier release must choose.
 CREATE TABLE IF NOT EXISTS rotation_default AS SELECT NOT EXISTS (SELECT 1 FROM follower) AS is_on;
 
 -- A block that an endpoint reports, until the ledger has a final block at that height.

@@ -3,7 +3,9 @@
 //!
 //! A deposit is *pending* until a quorum has it in one block, then *seen*, and *confirmed* once
 //! that block is final for a quorum. A reorg makes it pending again. A deposit that cannot be spent
-//! is *held*, and is not confirmed here.
+//! is *held*, and is not confirmed here. The events of one from a watched address are `internal`.
+
+use quorate_policy::chain::Address;
 
 use super::{
     MovementState, Stored, Tx, decode_movement, execute, followers::FollowerContext, named, outbox,
@@ -94,17 +96,27 @@ impl StoredDeposit {
         &self,
         tx: &Tx<'_>,
         context: FollowerContext<'_>,
-        event: &str,
+        step: &str,
         confirmations: u64,
     ) -> Stored<()> {
         let FollowerContext { directory, now_ms, .. } = context;
+        let screening = screening::screen(tx, directory, &self.movement.counterparties)?;
+
+        // Only the request tells a payment to a customer from gas, so the row raises that event.
+        let recipient = Address::parse(&self.movement.address);
+        if screening.is_internal && recipient.is_ok_and(|to| directory.is_deposit_address(to)) {
+            return Ok(());
+        }
+
+        let subject = if screening.is_internal { "internal" } else { "deposit" };
+        let event = format!("{subject}-{step}");
         let facts = DepositFacts {
             height: unsigned(self.height),
             block: &self.block,
             confirmations,
-            screening: screening::screen(tx, directory, &self.movement.counterparties)?,
+            screening,
         };
-        outbox::queue(tx, &events::deposit(event, directory, &self.movement, facts, now_ms))
+        outbox::queue(tx, &events::deposit(&event, directory, &self.movement, facts, now_ms))
     }
 }
 
@@ -116,7 +128,7 @@ pub(super) fn settle(tx: &Tx<'_>, context: FollowerContext<'_>, id: &Digest) -> 
     let quorum = context.directory.quorum;
 
     if deposit.is_reverted(&supports, quorum) {
-        deposit.announce(tx, context, "deposit-reverted", 0)?;
+        deposit.announce(tx, context, "reverted", 0)?;
         deposit.state = MovementState::Pending;
     }
 
@@ -128,11 +140,11 @@ pub(super) fn settle(tx: &Tx<'_>, context: FollowerContext<'_>, id: &Digest) -> 
         deposit.block = support.block;
 
         if deposit.state == MovementState::Pending {
-            deposit.announce(tx, context, "deposit-seen", support.confirmations)?;
+            deposit.announce(tx, context, "seen", support.confirmations)?;
             deposit.state = MovementState::Seen;
         }
         if deposit.state == MovementState::Seen && support.final_endpoints >= quorum {
-            deposit.announce(tx, context, "deposit-confirmed", support.confirmations)?;
+            deposit.announce(tx, context, "confirmed", support.confirmations)?;
             deposit.state = MovementState::Confirmed;
         }
     }

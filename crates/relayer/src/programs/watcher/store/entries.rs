@@ -34,6 +34,8 @@ pub(crate) enum Announcement {
     Confirmed,
     /// A deposit of which only the block is known.
     Found,
+    /// Funds from a watched address that credit nobody.
+    Internal,
     /// Funds that cannot be spent.
     Held,
     /// A difference without a cause.

@@ -1,27 +1,23 @@
 //! Completes the rows whose blocks are final, and queues their events.
 //!
 //! A row is *provisional* until its *anchor*, the block on which it depends, is final. By then the
-//! watcher has compared that block's outflows with the signed requests. Its *verdict* on a
-//! transaction gives the rows their request id, or a mark such as `unsigned`.
+//! watcher has compared that block's outflows with the signed requests, and has a *verdict* on each
+//! transaction.
 //!
 //! Deposits and outflows are stored as *movements*. A *sighting* is one endpoint's report of a
 //! movement at a height. A row's *announcement* is the event that it raises once it is final.
 
-use std::collections::HashMap;
-
-use quorate_policy::{
-    chain::{Asset, Chain, Family},
-    wallet_selector::WalletSelector,
-};
+use quorate_policy::chain::Chain;
 use quorate_proto::books::{Row, RowKind};
 
 use super::{
-    MovementState, Stored, Tx, decode_movement,
+    Stored, Tx,
     entries::{self, Announcement, UNSIGNED},
-    execute, exists, ledger, named, outbox, outflows, query_all, query_value, retries, row_ids,
+    execute, exists, ledger, named, outbox, outflows, query_all, retries, row_ids,
+    verdicts::VerdictCache,
 };
 use crate::{
-    chains::{directory::Directory, driver::Digest, movement::MovementKind},
+    chains::directory::Directory,
     programs::{journal::storage, watcher::events},
 };
 
@@ -34,104 +30,6 @@ pub(super) fn has_undecided_outflow(tx: &Tx<'_>, chain: Chain, height: u64) -> S
         AND id IN (SELECT movement FROM sighting \
             WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height = :height)";
     exists(tx, select, named![chain, height])
-}
-
-/// The watcher's findings about the outflows of one transaction.
-#[derive(Default)]
-struct TransactionVerdict {
-    /// The request for which the nodes signed it.
-    request: Option<Digest>,
-    /// The wallet selector of that request, which names its sender and any own recipient.
-    selector: Option<String>,
-    /// The mark of its losses, if an outflow is not verified.
-    mark: Option<&'static str>,
-}
-
-impl TransactionVerdict {
-    fn apply_to(&self, chain: Chain, row: &mut Row) {
-        row.request_id = self.request.map(hex::encode);
-
-        // A loss that a trace has shown is marked as unsigned already.
-        if let Some(mark) = self.mark
-            && row.amount.is_negative()
-            && !row.has_mark(mark)
-        {
-            row.marks.push(mark.to_owned());
-        }
-
-        // Only the request shows that a transfer of the coin is gas for a deposit address.
-        if row.kind == RowKind::Internal
-            && chain.family() != Family::Bitcoin
-            && Asset::parse(&row.asset) == Ok(Asset::Native)
-            && self.is_from_main_to_deposit_address()
-        {
-            row.kind = RowKind::TopUp;
-        }
-    }
-
-    fn is_from_main_to_deposit_address(&self) -> bool {
-        let Some(selector) = &self.selector else { return false };
-        let Ok(selector) = WalletSelector::parse(selector) else { return false };
-        selector.child.is_none() && selector.to_child.is_some()
-    }
-}
-
-/// Returns the verdicts in a block, by transaction.
-fn verdicts_in(
-    tx: &Tx<'_>,
-    chain: Chain,
-    height: u64,
-) -> Stored<HashMap<String, TransactionVerdict>> {
-    let select = "SELECT body, state, request FROM movement WHERE has_quorum \
-        AND id IN (SELECT movement FROM sighting \
-            WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height = :height)";
-    let movements: Vec<(String, String, Option<Digest>)> =
-        query_all(tx, select, named![chain, height])?;
-
-    let mut verdicts = HashMap::<String, TransactionVerdict>::new();
-    for (body, state, request) in movements {
-        let movement = decode_movement(&body)?;
-        if movement.kind == MovementKind::Deposit {
-            continue;
-        }
-
-        let verdict = verdicts.entry(movement.transaction).or_default();
-        match MovementState::parse(&state) {
-            Some(MovementState::Signed) => {
-                let select = "SELECT sender FROM request \
-                    WHERE fingerprint IN (:exact, :partial) AND id = :request";
-                let values = named![exact = movement.exact, partial = movement.partial, request];
-                verdict.request = request;
-                verdict.selector = query_value(tx, select, values)?;
-            }
-            Some(MovementState::Expected) => {}
-            Some(MovementState::Unsigned | MovementState::Answered) => {
-                verdict.mark = Some(UNSIGNED);
-            }
-            // An unsigned outflow in the same transaction matters more.
-            _ => verdict.mark = verdict.mark.or(Some("unverified")),
-        }
-    }
-    Ok(verdicts)
-}
-
-/// The verdicts of the block that was last asked about. Rows are finished block by block.
-#[derive(Default)]
-struct VerdictCache {
-    height: Option<u64>,
-    verdicts: HashMap<String, TransactionVerdict>,
-}
-
-impl VerdictCache {
-    /// Returns the verdict on a row's transaction, if that has an outflow.
-    fn get(&mut self, tx: &Tx<'_>, chain: Chain, row: &Row) -> Stored<Option<&TransactionVerdict>> {
-        let Some(transaction) = &row.transaction_hash else { return Ok(None) };
-        if self.height != Some(row.block) {
-            self.verdicts = verdicts_in(tx, chain, row.block)?;
-            self.height = Some(row.block);
-        }
-        Ok(self.verdicts.get(transaction))
-    }
 }
 
 /// Finishes the provisional rows that depend on final blocks only.
@@ -155,12 +53,26 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
         // alert.
         let is_missed_withdrawal =
             announcement == Some(Announcement::Unverified) && !row.has_mark(UNSIGNED);
+        let mut is_checked = false;
         if let Some(verdict) = verdicts.get(tx, chain, &row)? {
-            verdict.apply_to(chain, &mut row);
-            // The transaction was checked after all, and has raised any alert itself.
-            if is_missed_withdrawal {
-                announcement = None;
+            // A final row never changes, so it waits until it is known whether it credits anybody.
+            if verdict.is_open_for(directory, &row) {
+                continue;
             }
+            is_checked = verdict.has_outflow();
+
+            let is_internal_at_child = row.kind == RowKind::Internal && row.child().is_some();
+            verdict.apply_to(directory, &mut row);
+            if is_internal_at_child && row.is_creditable() {
+                announcement = Some(Announcement::Confirmed);
+            } else if is_internal_at_child && verdict.has_deposit_for(&row) {
+                announcement = Some(Announcement::Internal);
+            }
+        }
+
+        if is_missed_withdrawal && is_checked {
+            // The transaction was checked after all, and has raised any alert itself.
+            announcement = None;
         } else if is_missed_withdrawal && row.transaction_hash.is_some() {
             row.marks.push("unverified".to_owned());
         }
@@ -203,8 +115,11 @@ fn announce(
             execute(tx, update, named![movement])?;
         }
         Announcement::Unexplained => retries::schedule(tx, number, now_ms)?,
+        Announcement::Unverified if row.has_mark(UNSIGNED) => {
+            return outflows::add_traced_loss(tx, directory, row, now_ms);
+        }
         Announcement::Unverified => outflows::note_unverified_withdrawal(tx, chain, now_ms)?,
-        Announcement::Confirmed | Announcement::Found => {}
+        Announcement::Confirmed | Announcement::Found | Announcement::Internal => {}
     }
 
     let hash = ledger::hash_at(tx, chain, row.block)?;

@@ -10,13 +10,18 @@
 use std::collections::BTreeMap;
 
 use quorate_policy::chain::Chain;
+use quorate_proto::books::Row;
 
 use super::{
     MovementState, NO_VALUES, NamedValues, Stored, Tx, claims, decode_movement, execute, named,
     outbox, prepare, query_all, query_values, screening, unsigned,
 };
 use crate::{
-    chains::{directory::Directory, driver::Digest, movement::Movement},
+    chains::{
+        directory::Directory,
+        driver::Digest,
+        movement::{Movement, MovementKind},
+    },
     programs::{
         journal::storage,
         watcher::events::{self, OutflowEvent},
@@ -134,9 +139,11 @@ pub(crate) fn overdue(tx: &Tx<'_>, before_ms: u64) -> Stored<Vec<Outflow>> {
 /// Returns a batch of a chain's unsigned outflows that a quorum reports and that have no incident
 /// yet.
 pub(crate) fn unanswered(tx: &Tx<'_>, chain: Chain, quorum: usize) -> Stored<Vec<Outflow>> {
+    // A traced loss has no sightings, because it is stored only once a quorum agrees on it.
     let select = format!(
         "SELECT id FROM movement WHERE state = 'unsigned' AND chain = :chain \
-        AND (SELECT count(*) FROM sighting WHERE sighting.movement = movement.id) >= :quorum \
+        AND (body ->> 'kind' = 'traced' \
+            OR (SELECT count(*) FROM sighting WHERE sighting.movement = movement.id) >= :quorum) \
         LIMIT {BATCH}"
     );
     load_all(tx, &select, named![chain, quorum])
@@ -237,6 +244,40 @@ fn announce(
         WHERE movement = :id";
     let endpoints = query_values(tx, select, named![id = outflow.id])?;
     outbox::queue(tx, &events::outflow(event, directory, outflow, endpoints, now_ms))
+}
+
+/// Stores the final row of coins that code at a watched address sent as an unsigned outflow, and
+/// queues its alert.
+pub(super) fn add_traced_loss(
+    tx: &Tx<'_>,
+    directory: &Directory,
+    row: &Row,
+    now_ms: u64,
+) -> Stored<()> {
+    let movement = Movement {
+        kind: MovementKind::Traced,
+        address: row.address.clone(),
+        transaction: row.transaction_hash.clone().unwrap_or_default(),
+        position: 0,
+        asset: row.asset.clone(),
+        amount: row.amount.magnitude().to_string(),
+        counterparties: Vec::from_iter(row.counterparty.clone()),
+        callers: Vec::new(),
+        exact: None,
+        partial: None,
+    };
+    let id = movement.id(directory.chain);
+    let body = serde_json::to_string(&movement).map_err(storage)?;
+
+    let insert = "INSERT OR IGNORE INTO movement \
+        (id, chain, body, state, seen_ms, due_ms, height, block, has_quorum, is_final) \
+        VALUES (:id, :chain, :body, 'new', :now_ms, :now_ms, :height, '', TRUE, TRUE)";
+    execute(tx, insert, named![id, chain = directory.chain, body, now_ms, height = row.block])?;
+
+    match Outflow::load(tx, &id)? {
+        Some(outflow) => record(tx, directory, &outflow, Finding::Unsigned, now_ms),
+        None => Ok(()),
+    }
 }
 
 /// Records the alert about a withdrawal that only reconciliation has found, for [`counts`].

@@ -140,7 +140,7 @@ fn add_final_rows(tx: &Tx<'_>, page: &mut BooksPage) -> Stored<()> {
         if bytes > MAX_ROW_BYTES {
             break;
         }
-        page.rows.push(entries::decode_row(&body)?);
+        page.push_row(entries::decode_row(&body)?);
         mark_paged(tx, number)?;
     }
     Ok(())

@@ -213,13 +213,17 @@ impl Posting {
             RowKind::Held if self.is_movement => Some(Announcement::Held),
             RowKind::Deposit if is_missed || !self.is_movement => Some(Announcement::Confirmed),
             RowKind::Withdrawal if is_missed => Some(Announcement::Unverified),
+            // It may be a payment to a customer, which is credited only if it was checked.
+            RowKind::Internal if is_missed && self.amount.is_negative() => {
+                Some(Announcement::Unverified)
+            }
             _ => None,
         }
     }
 }
 
-/// Returns the kind of a transfer between two watched addresses. A top-up of gas counts as internal
-/// until its block is final, because only its request identifies it.
+/// Returns the kind of a transfer between two watched addresses. One to a deposit address counts as
+/// internal until its block is final, because only its request tells a payment from gas.
 fn kind_between(directory: &Directory, from: &str, to: &str) -> RowKind {
     // The account of a deposit address is like `hot/7`, and that of a main address like `hot`.
     let is_from_deposit_address =

@@ -82,7 +82,8 @@ fn a_traced_loss_raises_an_alert_whoever_sent_the_transaction() {
         let queued = outbox::queued(&tx).unwrap();
         let fields = ["event", "wallet", "amount", "transaction_hash"];
         let events = queued.iter().map(|event| fields.map(|name| event.entry.text(name).unwrap()));
-        assert_eq!(Vec::from_iter(events), [["outflow-unverified", "hot/7", "5", "theft"]]);
-        assert_eq!(outflows::counts(&tx, 0).unwrap()[&CHAIN.to_string()].unverified, 1);
+        assert_eq!(Vec::from_iter(events), [["outflow-unsigned", "hot/7", "5", "theft"]]);
+        assert_eq!(outflows::counts(&tx, 0).unwrap()[&CHAIN.to_string()].unsigned, 1);
+        assert_eq!(outflows::unanswered(&tx, CHAIN, 1).unwrap().len(), 1, "no incident follows");
     }
 }

@@ -1,5 +1,7 @@
 //! The ledger under endpoints that lie, lag and reorganise, and through the loss of a journal.
 
+mod own_payments;
+
 use bitcoin::constants::COINBASE_MATURITY;
 use quorate_proto::books::{BooksPage, PageHash, Row, RowKind, SignedAmount};
 use rusqlite::Connection;
