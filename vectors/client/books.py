@@ -82,6 +82,7 @@ CREDITABLE = [
     row(1, "deposit", 2**256 - 1, transaction_hash="0x" + "33" * 32, counterparty="0x" + "44" * 20),
     row(2, "deposit", 5, marks=["unscreened"], reverses=None, block_hash=None),
     row(3, "deposit", 7, later_field="caf\u00e9 \U0001f4b0"),
+    row(13, "deposit", 5, marks=["internal"]),
 ]
 FROM_CONTRACTS = [row(number, "deposit", 3, block_hash=f"0x{number:064x}") for number in (11, 12)]
 NOT_CREDITABLE = [
@@ -97,13 +98,17 @@ NOT_CREDITABLE = [
 A = [page("0", None, row(0, "opening", 9))]
 for contents in ([CREDITABLE[0]], [CREDITABLE[1]], NOT_CREDITABLE, *[[]] * 767):
     A.append(page(str(len(A)), A[-1], *contents))
-B = page("2, forked", A[1], *CREDITABLE[1:], issued_ms=START_MS + 50_000)
+B = page("2, forked", A[1], *CREDITABLE[1:3], issued_ms=START_MS + 50_000)
 FORK = page("513, forked", A[512], CREDITABLE[2])
 # A branch with a floor at page 2.
 C = [*A[:2], page("2, floor", A[1], FROM_CONTRACTS[0])]
 while len(C) < 514:
     C.append(page(f"{len(C)}, after a floor", C[-1]))
 NEXT_FLOOR = page("4, floor", C[3], FROM_CONTRACTS[1])
+# A branch with a payment to an own deposit address, whose withdrawal alone stops no reader.
+OWN_WITHDRAWAL = page("1, own withdrawal", A[0], CREDITABLE[0], row(14, "withdrawal", -5, marks=["internal"]))
+OWN_PAYMENT = page("2, own payment", OWN_WITHDRAWAL, CREDITABLE[3], version=2)
+OWN = [OWN_WITHDRAWAL, OWN_PAYMENT, page("3, after an own payment", OWN_PAYMENT, CREDITABLE[1])]
 ROTATED = page("2, next key", A[1], key=NEXT_WATCHER)
 NEW_BOOK = page("0, other book", None, CREDITABLE[2], book=OTHER_BOOK)
 AT_0, AT_2, AT_770 = cursor(A[0]), cursor(A[2], A[0]), cursor(A[770], A[768], A[512])
@@ -201,6 +206,10 @@ CASES = [
         "missing_page",
     ),
     case("another branch after the floor", cursor(C[2]), [call(C[2], [A[3]])], [], "skipped_page"),
+    # Payments to own deposit addresses
+    case("an own payment", AT_0, [call(A[0], OWN), call(OWN[0], OWN[1:])], [batch(OWN[:1], A[0])], "own_payment"),
+    case("an accepted own payment", AT_0, [call(A[0], OWN)], [batch(OWN, A[0])], accept_own_payments=True),
+    refused("an own payment out of sequence", OWN[1:], "skipped_page"),
     # A coordinator that lies
     case("has_more without pages", AT_2, [call(A[2], [], True)], [], "stale_books", **LATE),
     case("always unknown", AT_2, [*LOST_2, call(None, None)], [], "stale_books", **LATE),
@@ -238,9 +247,9 @@ CASES = [
     refused("a key that is not pinned", [FORGED], "bad_signature"),
     refused("a forged page before a signed one", [FORGED, A[2]], "bad_signature"),
     refused("a forged page after a signed one", [A[1], ROTATED], "bad_signature"),
-    refused("a forged version", [page("1, forged version", A[0], version=2, key=UNPINNED)], "bad_signature"),
+    refused("a forged version", [page("1, forged version", A[0], version=3, key=UNPINNED)], "bad_signature"),
     refused("another cluster", [page("1, other cluster", A[0], cluster_id="c-02")], "other_cluster"),
-    refused("a newer version", [page("1, version 2", A[0], version=2)], "unknown_format"),
+    refused("a newer version", [page("1, version 3", A[0], version=3)], "unknown_format"),
     refused("a signed text that is no page", [NOT_JSON], "unknown_format"),
     refused(
         "an amount that is no integer", [page("1, 0x10", A[0], {**CREDITABLE[1], "amount": "0x10"})], "unknown_format"

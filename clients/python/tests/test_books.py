@@ -18,7 +18,7 @@ ERRORS: dict[str | None, object] = {
     "no_watcher_key": (FixError, "watcher_keys"),
     "bad_cursor": (FixError, "cursor"),
     **{code: (StopError, code) for code in ("bad_signature", "other_cluster", "skipped_page")},
-    **{code: (FixError, code) for code in ("unknown_format", "other_book")},
+    **{code: (FixError, code) for code in ("unknown_format", "other_book", "own_payment")},
     **{code: (RetryError, code) for code in ("stale_books", "future_page", "missing_page")},
 }
 
@@ -43,6 +43,8 @@ def test_the_reader_passes_the_vectors(servers: Servers, monkeypatch: pytest.Mon
 
     monkeypatch.setattr("quorate_client._books.reader.now_ms", lambda: case["now_ms"])
     options = {"max_age": case["max_age_ms"] / 1000} if case["max_age_ms"] else {}
+    if "accept_own_payments" in case:
+        options["accept_own_payments"] = case["accept_own_payments"]
     batches, refusal = [], None
     with SyncClient(servers.start(answer), **WHO) as client:
         try:
@@ -67,7 +69,9 @@ async def test_a_malformed_answer_is_refused(servers: Servers, pages: object) ->
 
 
 @pytest.mark.anyio
-@pytest.mark.parametrize("wrong", [{"watcher_keys": KEY}, {"cursor": (None,)}, {"max_age": math.nan}])
+@pytest.mark.parametrize(
+    "wrong", [{"watcher_keys": KEY}, {"cursor": (None,)}, {"max_age": math.nan}, {"accept_own_payments": "no"}]
+)
 async def test_a_malformed_option_is_refused(servers: Servers, wrong: dict[str, Any]) -> None:
     options: dict[str, Any] = {"watcher_keys": [KEY], **wrong}
     async with Client(servers.start(lambda _: None), **WHO) as client:

@@ -10,6 +10,7 @@ interface Case {
   watcher_keys: string[];
   now_ms: number;
   max_age_ms: number | null;
+  accept_own_payments?: boolean;
   cursor: string | null;
   calls: { after: string | null; pages: string[] | null; has_more: boolean }[];
   batches: unknown[];
@@ -24,6 +25,7 @@ const ERRORS = {
   skipped_page: { name: "StopError", code: "skipped_page" },
   unknown_format: { name: "FixError", code: "unknown_format" },
   other_book: { name: "FixError", code: "other_book" },
+  own_payment: { name: "FixError", code: "own_payment" },
   stale_books: { name: "RetryError", code: "stale_books" },
   future_page: { name: "RetryError", code: "future_page" },
   missing_page: { name: "RetryError", code: "missing_page" },
@@ -56,7 +58,8 @@ for (const { name, watcher_keys: watcherKeys, cursor, calls, error, ...vector } 
       if (!call?.pages) return Response.json({ action: "fix", code: "unknown" }, { status: 404 });
       return Response.json({ pages: call.pages.map((page) => vectors.pages[page]), has_more: call.has_more });
     };
-    const pass = read(answer, { watcherKeys, cursor, maxAgeMs: vector.max_age_ms ?? undefined }, batches);
+    const options = { maxAgeMs: vector.max_age_ms ?? undefined, acceptOwnPayments: vector.accept_own_payments };
+    const pass = read(answer, { watcherKeys, cursor, ...options }, batches);
     await (error ? assert.rejects(pass, ERRORS[error]) : pass);
     assert.deepEqual(
       asked,
@@ -83,6 +86,7 @@ test("books: malformed answers and options are refused", async () => {
     ["watcher_keys", { watcherKeys: watcherKeys[0] }],
     ["cursor", { watcherKeys, cursor: 7 }],
     ["max_age", { watcherKeys, maxAgeMs: Number.NaN }],
+    ["accept_own_payments", { watcherKeys, acceptOwnPayments: "no" }],
   ] as const) {
     await assert.rejects(
       read(() => assert.fail(), options as unknown as BooksOptions),

@@ -8,7 +8,7 @@
 //!
 //! # fn commit<'a>(_deposits: impl Iterator<Item = &'a Row>, _cursor: &str) {}
 //! # async fn credit(client: &Client, key: [u8; 32], cursor: Option<&str>) -> Result<(), BooksError> {
-//! let mut reader = client.read_books(&[key], cursor)?;
+//! let mut reader = client.read_books(&[key], cursor)?.accept_own_payments();
 //! while let Some(batch) = reader.next_batch().await? {
 //!     // One database transaction: insert each deposit unless its id exists, and store the cursor.
 //!     commit(batch.rows.iter().filter(|row| row.is_creditable()), &batch.cursor);
@@ -90,6 +90,14 @@ impl BooksReader {
     #[must_use]
     pub const fn max_age(mut self, max_age: Duration) -> Self {
         self.max_age = max_age;
+        self
+    }
+
+    /// States that the backend does not credit payments to its own deposit addresses by hand.
+    /// Otherwise the reader stops before the first one, with [`BooksError::OwnPayment`].
+    #[must_use]
+    pub const fn accept_own_payments(mut self) -> Self {
+        self.verifier.accepts_own_payments = true;
         self
     }
 

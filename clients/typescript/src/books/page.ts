@@ -3,7 +3,8 @@
 import { matches, utf8 } from "../codec.js";
 import { decoding, ensure, FixError } from "../errors.js";
 
-const VERSION = 1;
+/** A page has version 2 if it credits a payment from a watched address. */
+const VERSIONS = [1, 2];
 
 /** A final change of one address's balance of one asset. It is never edited; a correction is a further row. */
 export interface Row {
@@ -29,7 +30,7 @@ export interface Row {
   request_id?: string;
   /** The sender of a gain, or the recipient of a loss. */
   counterparty?: string;
-  /** Warnings, such as `block_list`, `lookalike` or `unscreened`. */
+  /** Warnings, such as `block_list`, `lookalike` or `unscreened`; `internal` on a payment from your own wallet. */
   marks: string[];
   /** The id of the row that this one cancels. */
   reverses?: string;
@@ -69,7 +70,7 @@ export function decodePage(bytes: Uint8Array): Page {
   return decoding(
     () => {
       const { version, cluster_id, book, number, previous, issued_ms, chains, rows } = JSON.parse(utf8(bytes));
-      ensure(version === VERSION, "its version is unknown");
+      ensure(VERSIONS.includes(version), "its version is unknown");
       ensure(
         matches(book, /^[0-9a-f]{32}$/) && [number, issued_ms].every(Number.isSafeInteger) && Array.isArray(chains),
         "a field is malformed",
@@ -78,6 +79,11 @@ export function decodePage(bytes: Uint8Array): Page {
     },
     () => new FixError("unknown_format", "a signed page of the books has an unknown format; upgrade this client"),
   );
+}
+
+/** Returns whether a page has a deposit from a watched address. */
+export function creditsOwnPayment({ rows }: Page): boolean {
+  return rows.some((row) => row.creditable && row.marks.includes("internal"));
 }
 
 function readRow(row: EncodedRow): Row {

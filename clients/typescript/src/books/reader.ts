@@ -8,13 +8,15 @@ import { get, type Http } from "../http.js";
 import type { components } from "../schema.js";
 import { checkEd25519 } from "../signatures.js";
 import { advance, type BooksCursor, formatCursor, type PagePosition, parseCursor } from "./cursor.js";
-import { type ChainProgress, decodePage, type Page, type Row } from "./page.js";
+import { type ChainProgress, creditsOwnPayment, decodePage, type Page, type Row } from "./page.js";
 
 /** A watcher issues a page at least every minute. */
 const DEFAULT_MAX_AGE_MS = 300_000;
 const CHECK_KEYS = "check the watcher keys, then investigate the coordinator";
 const WAIT_FOR_PAGE =
   "wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor";
+const STOP_CREDITING =
+  'stop crediting such payments by hand, as docs/guides/books.md describes under "Upgrade a backend", then pass acceptOwnPayments: true';
 
 type Answer = components["schemas"]["SignedPages"];
 
@@ -25,6 +27,11 @@ export interface BooksOptions {
   cursor?: string | null;
   /** How far the newest page's time may be from this host's; five minutes by default. */
   maxAgeMs?: number;
+  /**
+   * States that you do not credit payments to your own deposit addresses by hand. Otherwise reading stops before the
+   * first one, with the code `own_payment`.
+   */
+  acceptOwnPayments?: boolean;
   /** Aborts the reading, with the signal's reason. */
   signal?: AbortSignal;
 }
@@ -50,8 +57,9 @@ export interface RowBatch {
  */
 export async function* readBooks(http: Http, clusterId: string, options: BooksOptions): AsyncGenerator<RowBatch> {
   const keys = readKeys(options?.watcherKeys);
-  const { cursor: stored = null, maxAgeMs = DEFAULT_MAX_AGE_MS, signal } = options;
+  const { cursor: stored = null, maxAgeMs = DEFAULT_MAX_AGE_MS, acceptOwnPayments = false, signal } = options;
   if (typeof maxAgeMs !== "number" || !(maxAgeMs >= 0)) throw malformed("max_age", "must be zero or more milliseconds");
+  if (typeof acceptOwnPayments !== "boolean") throw malformed("accept_own_payments", "must be true or false");
   let cursor = stored === null ? undefined : parseCursor(stored);
   let positions = cursor?.positions ?? [];
   let [rewound, wasRewound] = [false, false];
@@ -71,7 +79,14 @@ export async function* readBooks(http: Http, clusterId: string, options: BooksOp
       [positions, rewound] = [positions.slice(1), true];
       continue;
     }
-    const pages = authenticate(answer.pages, keys);
+    const received = authenticate(answer.pages, keys);
+    const refused = acceptOwnPayments ? undefined : received.find(creditsOwnPayment);
+    const pages = refused ? received.slice(0, received.indexOf(refused)) : received;
+    if (refused && pages.length === 0) {
+      checkSuccession(refused, positions[0], clusterId, cursor?.book ?? refused.book);
+      const found = `page ${refused.number} of the books credits a payment from your own wallet to a deposit address`;
+      throw new FixError("own_payment", `${found}; ${STOP_CREDITING}`);
+    }
     const newest = pages.at(-1);
     if (!newest) break;
     const book = cursor?.book ?? newest.book;
@@ -82,7 +97,7 @@ export async function* readBooks(http: Http, clusterId: string, options: BooksOp
     cursor = { book, issuedMs: newest.issued_ms, positions };
     yield { rows: pages.flatMap(({ rows }) => rows), chains: newest.chains, cursor: formatCursor(cursor), rewound };
     [rewound, wasRewound] = [false, wasRewound || rewound];
-    if (!answer.has_more) break;
+    if (!answer.has_more && !refused) break;
   }
   checkAge(cursor, maxAgeMs);
 }

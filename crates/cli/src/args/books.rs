@@ -24,7 +24,7 @@ pub(crate) enum BooksCommand {
     Statement(Box<BooksStatementArgs>),
     /// Print verified rows as JSON lines, in the order of the books
     #[command(
-        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c…\nEach line has a `cursor`. Store it once you have processed the line, and continue with --after.\nTo credit deposits, use --json and store its rows and cursor together. A row can come again, so credit once per `id`."
+        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c… --accept-own-payments\nEach line has a `cursor`. Store it once you have processed the line, and continue with --after.\nTo credit deposits, use --json and store its rows and cursor together. A row can come again, so credit once per `id`."
     )]
     Rows(BooksRowsArgs),
 }
@@ -33,7 +33,7 @@ pub(crate) enum BooksCommand {
 #[derive(Debug, Args)]
 pub(crate) struct WatcherKeyArgs {
     /// The watcher's public key: 64 hexadecimal digits, its .pub file or its policy fragment;
-    /// repeatable [default: the guardians of the policy that the coordinator returns]
+    /// repeatable [default: the guardians of the policy that a threshold of nodes confirm]
     #[arg(long = "watcher-key", value_name = "HEX|FILE", env = "QUORATE_WATCHER_KEY")]
     pub(crate) watcher_keys: Vec<String>,
 }
@@ -129,6 +129,10 @@ pub(crate) struct BooksRowsArgs {
             .map(|name| RowKind::from_name(&name))
     )]
     pub(crate) kinds: Vec<RowKind>,
+    /// State that you do not credit payments to your own deposit addresses by hand; otherwise
+    /// reading stops before the first one
+    #[arg(long)]
+    pub(crate) accept_own_payments: bool,
     #[command(flatten)]
     pub(crate) keys: WatcherKeyArgs,
 }

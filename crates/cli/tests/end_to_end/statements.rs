@@ -386,6 +386,55 @@ fn pages_and_rows_continue_at_a_cursor(books: &BookedCluster) {
     assert_eq!(Vec::from_iter(counts), [2, 0]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_stop_at_an_own_payment_until_it_is_accepted() {
+    for is_new_book in [false, true] {
+        let mut books = BookedCluster::start().await;
+        let deposit = books.row("hot/7", RowKind::Deposit, "02-01T00:00:00", "3");
+        books.append(vec![deposit], now_ms()).await;
+
+        let mut payment = books.row("hot/7", RowKind::Deposit, "02-02T00:00:00", "4");
+        payment.marks.push("internal".to_owned());
+        books.newest = books.newest.next(PageHash::of(&books.newest.encode()), now_ms());
+        books.newest.has_all_own_payments = is_new_book;
+        books.newest.push_row(payment);
+        books.send_newest().await;
+
+        let key = hex::encode(watcher_key().verifying_key());
+        for (flags, code, lines) in [
+            ("--accept-own-payments", 0, 2),
+            ("--after=", 3, 1),
+            ("", if is_new_book { 0 } else { 3 }, if is_new_book { 2 } else { 1 }),
+        ] {
+            let output = books.run(format!("books rows --watcher-key {key} {flags}").trim_end());
+            let printed = String::from_utf8_lossy(&output.stdout).lines().count();
+            assert_eq!((output.status.code(), printed), (Some(code), lines), "{output:?}");
+            let told = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(told.contains("--accept-own-payments"), code != 0, "{told}");
+        }
+        assert_eq!(
+            books.run(&format!("--json books rows --watcher-key {key}")).status.code(),
+            Some(3)
+        );
+        assert_eq!(books.json(&format!("{FEBRUARY} --watcher-key {key}"))["closing_balance"], "7");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_watchers_key_is_not_taken_from_an_unconfirmed_policy() {
+    let mut books = BookedCluster::start().await;
+    books.append(Vec::new(), now_ms()).await;
+    for node in [2, 3] {
+        books.world.cluster.crash_node(node).expect("the process was running");
+    }
+
+    let output = books.run("books status");
+    let told = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(6) && told.contains("--watcher-key"), "{output:?}");
+    let key = hex::encode(watcher_key().verifying_key());
+    assert_eq!(books.json(&format!("books status --watcher-key {key}"))["pages"], 2);
+}
+
 fn bad_input_is_refused(books: &BookedCluster) {
     let other_key = hex::encode(SigningKey::from_bytes(&[1; 32]).verifying_key());
     for (line, code, text) in [

@@ -73,6 +73,18 @@ pub enum BooksError {
         /// The page's number.
         number: u64,
     },
+    /// The next page credits a payment from a watched address, which the backend may also credit by
+    /// hand. All earlier pages were delivered.
+    #[error(
+        "page {number} of the books credits a payment from your own wallet to a deposit address; stop crediting such payments by hand, as docs/guides/books.md describes under \"Upgrade a backend\", then call `accept_own_payments` on the reader"
+    )]
+    #[non_exhaustive]
+    OwnPayment {
+        /// The page's number.
+        number: u64,
+        /// Whether such payments have been deposits since the book's first page.
+        has_all_own_payments: bool,
+    },
     /// The call to the coordinator failed.
     #[error(transparent)]
     Call(#[from] Error),
@@ -93,7 +105,9 @@ impl From<BooksError> for Error {
             BooksError::NoWatcherKey | BooksError::BadCursor | BooksError::UnknownFormat => {
                 Fix::Malformed { message }.into()
             }
-            BooksError::OtherBook { .. } => Fix::Conflict { message }.into(),
+            BooksError::OtherBook { .. } | BooksError::OwnPayment { .. } => {
+                Fix::Conflict { message }.into()
+            }
             BooksError::Stale { .. }
             | BooksError::FuturePage { .. }
             | BooksError::MissingPage { .. } => Retry::Unavailable { message }.into(),

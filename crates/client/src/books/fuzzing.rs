@@ -34,7 +34,9 @@ impl PageVerifier {
         watcher_keys: &[[u8; 32]],
         cursor: Option<&str>,
     ) -> Result<Self, BooksError> {
-        verifier::PageVerifier::new(cluster_id, watcher_keys, cursor).map(Self)
+        let mut verifier = verifier::PageVerifier::new(cluster_id, watcher_keys, cursor)?;
+        verifier.accepts_own_payments = true;
+        Ok(Self(verifier))
     }
 
     #[must_use]

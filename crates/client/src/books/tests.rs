@@ -30,6 +30,7 @@ fn read(
 ) -> Result<(), BooksError> {
     let keys = Vec::from_iter(list(&case["watcher_keys"]).map(|it| bytes(it).try_into().unwrap()));
     let mut verifier = PageVerifier::new(CLUSTER, &keys, case["cursor"].as_str())?;
+    verifier.accepts_own_payments = case["accept_own_payments"] == true;
     let page = |name: &Value| {
         let page = &pages[name.as_str().unwrap()];
         let text = page["page"].as_str().unwrap().to_owned();
@@ -71,6 +72,7 @@ fn the_reader_passes_the_vectors() {
             BooksError::Stale { .. } => "stale_books",
             BooksError::FuturePage { .. } => "future_page",
             BooksError::MissingPage { .. } => "missing_page",
+            BooksError::OwnPayment { .. } => "own_payment",
             BooksError::Call(error) => panic!("{error}"),
         });
         let name = &case["name"];

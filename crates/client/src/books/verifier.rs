@@ -20,6 +20,7 @@ use super::{
 pub(super) struct PageVerifier {
     cluster_id: String,
     watcher_keys: Vec<[u8; 32]>,
+    pub(super) accepts_own_payments: bool,
     /// It changes only when a batch is delivered.
     cursor: Option<BooksCursor>,
     /// The number of the cursor's positions that the coordinator does not know.
@@ -41,6 +42,7 @@ impl PageVerifier {
         Ok(Self {
             cluster_id: cluster_id.to_owned(),
             watcher_keys: watcher_keys.to_vec(),
+            accepts_own_payments: false,
             cursor: cursor.transpose()?,
             unknown_positions: 0,
             was_rewound: false,
@@ -71,16 +73,27 @@ impl PageVerifier {
         let mut positions = self.positions().to_vec();
         let mut book = self.cursor.as_ref().map(|cursor| cursor.book.clone());
         let (mut rows, mut newest) = (Vec::new(), None);
+        let mut has_more = answer.has_more;
         for (hash, mut page) in self.authenticate(&answer.pages)? {
             let book = book.get_or_insert_with(|| page.book.clone());
             self.check_succession(&page, positions.first(), book)?;
+            if page.credits_own_payment() && !self.accepts_own_payments {
+                if newest.is_none() {
+                    let BooksPage { number, has_all_own_payments, .. } = page;
+                    return Err(BooksError::OwnPayment { number, has_all_own_payments });
+                }
+                // The pages before it are delivered first.
+                has_more = true;
+                break;
+            }
+
             let is_floor = page.rows.iter().any(|it| it.is_creditable() && it.block_hash.is_some());
             advance(&mut positions, PagePosition { number: page.number, hash, is_floor });
             rows.append(&mut page.rows);
             newest = Some(page);
         }
 
-        self.has_ended = newest.is_none() || !answer.has_more;
+        self.has_ended = newest.is_none() || !has_more;
         Ok(newest.map(|BooksPage { book, issued_ms, chains, .. }| {
             let is_rewound = std::mem::take(&mut self.unknown_positions) > 0;
             self.was_rewound |= is_rewound;

@@ -24,7 +24,8 @@ class Row(BaseModel):
         amount: The change, in base units; negative for a loss.
         request_id: The request for which the nodes signed the transaction.
         counterparty: The sender of a gain, or the recipient of a loss.
-        marks: Warnings, such as `block_list`, `lookalike` or `unscreened`.
+        marks: Warnings, such as `block_list`, `lookalike` or `unscreened`; `internal` on a payment from a watched
+            address to a deposit address.
         reverses: The id of the row that this one cancels.
         block_hash: The block's hash, for coins from contracts.
     """
@@ -71,7 +72,7 @@ class ChainProgress(BaseModel):
 
 
 class Page(BaseModel):
-    version: Literal[1]
+    version: Literal[1, 2]
     cluster_id: str
     book: Annotated[str, Field(pattern="^[0-9a-f]{32}$")]
     number: int
@@ -79,6 +80,11 @@ class Page(BaseModel):
     issued_ms: int
     chains: list[ChainProgress]
     rows: list[Row]
+
+    @property
+    def credits_own_payment(self) -> bool:
+        """Whether it has a deposit from a watched address."""
+        return any(row.creditable and "internal" in row.marks for row in self.rows)
 
 
 def decode_page(text: str) -> Page:

@@ -3,6 +3,7 @@
 import math
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 
 from .. import schema
 from .._codec import matches, now_ms, tagged_hash
@@ -18,6 +19,10 @@ CHECK_KEYS = "check the watcher keys, then investigate the coordinator"
 CHECK_SERVICES = "check the watcher and the coordinator, then read again"
 WAIT_FOR_PAGE = (
     "wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor"
+)
+STOP_CREDITING = (
+    'stop crediting such payments by hand, as docs/guides/books.md describes under "Upgrade a backend", '
+    "then pass accept_own_payments=True"
 )
 
 
@@ -40,7 +45,13 @@ class RowBatch:
 
 
 async def read_books(
-    http: Http, cluster_id: str, watcher_keys: Sequence[str], stored: str | None, max_age: float
+    http: Http,
+    cluster_id: str,
+    watcher_keys: Sequence[str],
+    stored: str | None,
+    *,
+    max_age: float,
+    accept_own_payments: bool,
 ) -> AsyncIterator[RowBatch]:
     """Makes one pass over the books.
 
@@ -50,6 +61,8 @@ async def read_books(
     keys = _read_keys(watcher_keys)
     if not isinstance(max_age, int | float) or not max_age >= 0:
         raise malformed("max_age", "must be zero or more seconds")
+    if not isinstance(accept_own_payments, bool):
+        raise malformed("accept_own_payments", "must be True or False")
     cursor = None if stored is None else BooksCursor.parse(stored)
     positions = cursor.positions if cursor else []
     rewound = was_rewound = False
@@ -69,8 +82,18 @@ async def read_books(
             continue
         if not (pages := _authenticate(answer.pages, keys)):
             break
+        book = cursor.book if cursor else pages[-1][1].book
+        has_more = answer.has_more
+        if not accept_own_payments:
+            earlier = list(takewhile(lambda it: not it[1].credits_own_payment, pages))
+            if not earlier:
+                _, first = pages[0]
+                _check_succession(first, positions[0] if positions else None, cluster_id, book)
+                found = f"page {first.number} of the books credits a payment from your own wallet to a deposit address"
+                raise FixError("own_payment", f"{found}; {STOP_CREDITING}")
+            has_more = has_more or len(earlier) < len(pages)
+            pages = earlier
         _, newest = pages[-1]
-        book = cursor.book if cursor else newest.book
         for digest, page in pages:
             _check_succession(page, positions[0] if positions else None, cluster_id, book)
             is_floor = any(row.creditable and row.block_hash is not None for row in page.rows)
@@ -78,7 +101,7 @@ async def read_books(
         cursor = BooksCursor(book, newest.issued_ms, positions)
         yield RowBatch([row for _, page in pages for row in page.rows], newest.chains, str(cursor), rewound)
         rewound, was_rewound = False, was_rewound or rewound
-        if not answer.has_more:
+        if not has_more:
             break
     _check_age(cursor, max_age)
 

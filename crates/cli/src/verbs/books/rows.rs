@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write as _};
 
 use quorate_audit::export::printable;
-use quorate_client::books::Row;
+use quorate_client::books::{BooksError, Row};
 use quorate_coordinator::statement::ScopeError;
 use quorate_policy::wallet_selector::WalletSelector;
 use serde_json::{Value, json};
@@ -29,9 +29,25 @@ pub(super) async fn run(context: &Context, args: &BooksRowsArgs) -> Result<Reply
     // An empty cursor is the first page, so that a script can start with an empty variable.
     let mut cursor = args.after.clone().unwrap_or_default();
     let mut reader = source.reader(Some(cursor.as_str()).filter(|it| !it.is_empty()))?;
+    if args.accept_own_payments {
+        reader = reader.accept_own_payments();
+    }
+    // A script that credits customers has a cursor or reads JSON.
+    let is_listing = args.after.is_none() && !context.output.is_json();
 
-    let (mut collected, mut has_more) = (Vec::new(), false);
-    while !has_more && let Some(mut batch) = reader.next_batch().await.map_err(failure)? {
+    let mut collected = Vec::new();
+    let mut has_more = false;
+    while !has_more {
+        let mut batch = match reader.next_batch().await {
+            Ok(Some(batch)) => batch,
+            Ok(None) => break,
+            // No payment of this book ever needed a credit by hand.
+            Err(BooksError::OwnPayment { has_all_own_payments: true, .. }) if is_listing => {
+                reader = reader.accept_own_payments();
+                continue;
+            }
+            Err(error) => return Err(failure(error)),
+        };
         if batch.is_rewound {
             context.output.note("note: the chain of pages has forked; earlier rows come again");
         }

@@ -6,7 +6,11 @@ use quorate_client::{
     Client, Error,
     books::{BooksError, BooksReader, ChainProgress, Row},
 };
-use quorate_policy::{document::Document, time::format_utc};
+use quorate_policy::{
+    document::{Document, PolicyHash},
+    time::format_utc,
+};
+use quorate_proto::verdict::Assessment;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -16,7 +20,7 @@ use crate::{
     enrollment::PolicyFragment,
     fail::{Exit, Fail},
     output::Progress,
-    verbs::transfer::active_policy,
+    verbs::transfer::active_policy_and_hash,
 };
 
 /// The number of times that a reading from the first page starts, if the chain keeps forking.
@@ -47,16 +51,15 @@ impl BooksSource {
         let keys = args.watcher_keys.iter().map(|text| read_key(text));
         let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
         let client = context.connect("client").await?;
-        let (policy, is_pinned) = (active_policy(&client).await?, !keys.is_empty());
+        let (policy, hash) = active_policy_and_hash(&client).await?;
+        let is_pinned = !keys.is_empty();
         if !is_pinned {
+            confirm_policy(&client, &hash).await?;
             keys.extend(policy.guardians().filter_map(|it| policy.guardian_key(it.id.as_str())));
             if keys.is_empty() {
                 let fail = Fail::invalid("the policy has no active guardian that could sign books");
                 return Err(fail.hint("set up a watcher, or pass its key with --watcher-key"));
             }
-            context.output.note(
-                "note: trusting the guardians of the policy that the coordinator returns; a compromised coordinator could forge both. Pin the key with --watcher-key",
-            );
         }
         Ok(Self { client, policy, keys, is_pinned })
     }
@@ -74,7 +77,9 @@ impl BooksSource {
     ) -> Result<(T, BookEnd), Fail> {
         let _spinner = Progress::spinner(context.output, "verifying the books");
         for _ in 0..MAX_STARTS {
-            let (mut reader, mut sums) = (self.reader(None)?, empty.clone());
+            // Sums credit nobody.
+            let mut reader = self.reader(None)?.accept_own_payments();
+            let mut sums = empty.clone();
             let mut end =
                 BookEnd { cursor: String::new(), chains: Vec::new(), stale_since_ms: None };
             loop {
@@ -100,11 +105,36 @@ impl BooksSource {
     }
 }
 
+/// Fails unless a threshold of nodes, and so an honest one, have this policy in force. The
+/// coordinator could otherwise name its own key as a guardian, and forge the books.
+async fn confirm_policy(client: &Client, hash: &PolicyHash) -> Result<(), Fail> {
+    let mut challenge = [0; 32];
+    getrandom::fill(&mut challenge)
+        .map_err(|error| Fail::failed(format_args!("no random numbers: {error}")))?;
+    let evidence = client.fitness_evidence(&challenge).await?;
+    let signed = Assessment::new(client.cluster(), None, &challenge, &evidence).policy_hashes;
+
+    let confirming = signed.iter().filter(|signed| signed[..] == hash.as_bytes()[..]).count();
+    let threshold = usize::from(client.cluster().threshold);
+    if confirming >= threshold {
+        return Ok(());
+    }
+    let message = format!(
+        "only {confirming} of the {threshold} required nodes confirm the policy that names the watcher's key"
+    );
+    Err(Fail::new(Exit::Unavailable, message)
+        .hint("pass that key with --watcher-key, or repeat the command once the nodes answer"))
+}
+
 /// Converts an error of the reader. Its message has the next step; the client's hints are about
 /// payments.
 pub(super) fn failure(error: BooksError) -> Fail {
     match error {
         BooksError::Call(error) => error.into(),
+        BooksError::OwnPayment { number, .. } => Fail::invalid(format_args!(
+            "page {number} of the books credits a payment from your own wallet to a deposit address"
+        ))
+        .hint("stop crediting such payments by hand, as docs/guides/books.md describes under \"Upgrade a backend\", then pass --accept-own-payments"),
         error => Fail::new(Fail::from(Error::from(error.clone())).exit, error),
     }
 }

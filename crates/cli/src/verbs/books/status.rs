@@ -80,7 +80,7 @@ pub(super) async fn run(context: &Context, args: &WatcherKeyArgs) -> Result<Repl
         lines.push(format!("\n{}", aligned(&table, 2..heading.len())));
     }
     if totals.values().any(|total| !total.unexplained.is_empty()) {
-        lines.push("\nWARNING: some balances changed without a known cause; list them with `quorate books rows --kind unexplained`".into());
+        lines.push("\nWARNING: some balances changed without a known cause; list them with `quorate books rows --kind unexplained --accept-own-payments`".into());
     }
     let is_stale = end.stale_since_ms.is_some();
     if is_stale {

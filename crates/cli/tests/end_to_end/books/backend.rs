@@ -7,7 +7,7 @@ use std::{
 
 use quorate_client::books::RowKind;
 use quorate_testkit::http::{HttpStub, response};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::expected::{ExpectedBooks, VerifiedRows, amount};
 use crate::end_to_end::{
@@ -53,10 +53,8 @@ impl Backend {
     pub(super) fn take_webhooks(&mut self, webhooks: &WebhookReceiver) {
         for data in [webhooks.of("deposit.confirmed"), webhooks.of("deposit.found")].concat() {
             let text = |field: &str| data[field].as_str().expect("text").to_owned();
-            if !data["marks"].as_array().is_some_and(|it| it.contains(&json!("internal"))) {
-                let amount = text("amount").parse().expect("an amount");
-                self.credit(&text("movement_id"), &(text("address"), text("asset"), amount));
-            }
+            let amount = text("amount").parse().expect("an amount");
+            self.credit(&text("movement_id"), &(text("address"), text("asset"), amount));
         }
     }
 

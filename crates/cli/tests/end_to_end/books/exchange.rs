@@ -108,8 +108,8 @@ impl Exchange {
             (RowKind::Sweep, (WITHOUT_GAS, Some("deposits")), plain.as_str()),
             (RowKind::Sweep, ("deposits/1", Some("deposits")), COIN),
             (RowKind::Withdrawal, ("hot", None), &taxed),
-            (RowKind::Internal, ("hot", Some("deposits/2")), &plain),
-            (RowKind::Internal, ("deposits", Some("deposits/3")), COIN),
+            (RowKind::Deposit, ("hot", Some("deposits/2")), &plain),
+            (RowKind::Deposit, ("deposits", Some("deposits/3")), COIN),
         ] {
             generator.send(deployment, kind, wallets, asset).await;
         }
@@ -299,7 +299,8 @@ impl Exchange {
             assert_eq!(addresses[&row.wallet], row.address);
             // Neither of these rows stands for one transaction.
             if row.block_hash.is_none() && !row.has_mark("from_balance") {
-                let is_signed = own.contains(&row.kind) && !row.has_mark("unsigned");
+                let is_own = own.contains(&row.kind) || row.is_own_payment();
+                let is_signed = is_own && !row.has_mark("unsigned");
                 assert_eq!(row.request_id.is_some(), is_signed, "{row:?}");
             }
             if row.kind == RowKind::Deposit && row.transaction_hash.is_none() {

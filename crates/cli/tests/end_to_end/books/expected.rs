@@ -51,7 +51,8 @@ pub(crate) struct VerifiedRows {
 impl VerifiedRows {
     /// Reads as far as the coordinator answers. Any page that fails verification fails the test.
     pub(super) async fn read(source: &BookSource, cursor: Option<&str>) -> Self {
-        let mut reader = source.client.read_books(&[source.key], cursor).expect("a cursor");
+        let reader = source.client.read_books(&[source.key], cursor).expect("a cursor");
+        let mut reader = reader.accept_own_payments();
         let mut read = Self { cursor: cursor.map(str::to_owned), ..Self::default() };
         loop {
             let batch = match reader.next_batch().await {
@@ -147,14 +148,19 @@ impl ExpectedRow {
         Self { kind, address, asset, amount, block: None, transaction: None, marks: Vec::new() }
     }
 
-    /// Returns both sides of a transfer between watched addresses.
+    /// Returns both sides of a transfer between watched addresses. `kind` is the recipient's.
     pub(crate) fn pair(
         kind: RowKind,
         [from, to]: [&str; 2],
         asset: &str,
         amount: i128,
     ) -> [Self; 2] {
-        [Self::new(kind, from, asset, -amount), Self::new(kind, to, asset, amount)]
+        let gain = Self::new(kind, to, asset, amount);
+        if kind == RowKind::Deposit {
+            let loss = Self::new(RowKind::Withdrawal, from, asset, -amount);
+            return [loss.marked("internal"), gain.marked("internal")];
+        }
+        [Self::new(kind, from, asset, -amount), gain]
     }
 
     pub(super) fn marked(self, mark: &str) -> Self {

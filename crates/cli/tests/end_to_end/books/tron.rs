@@ -75,7 +75,7 @@ async fn add_up_and_report_a_balance_that_changes_without_a_transaction() {
     for (kind, wallet, sides, asset) in [
         (RowKind::Sweep, "deposits/0", [first, main], COIN),
         (RowKind::Sweep, "deposits/1", [second, main], &asset),
-        (RowKind::Internal, "hot", [hot, first], &asset),
+        (RowKind::Deposit, "hot", [hot, first], &asset),
         (RowKind::Withdrawal, "hot", [hot, &customer], COIN),
     ] {
         let amount = format!("{} base units of {asset}", 20 * TRX);

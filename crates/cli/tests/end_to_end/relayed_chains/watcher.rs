@@ -196,7 +196,7 @@ async fn a_leaked_solana_key_freezes() {
     backend.reaches(&payment, TransferState::Final).await;
     let tokens = backend.send(&transfer("sol", "2 PYUSD", &address, "tokens")).await;
     let hash = backend.reaches(&tokens, TransferState::Final).await.transaction_hash;
-    let deposit = watched.event("deposit-confirmed", &hash.into()).await;
+    let deposit = watched.event("internal-confirmed", &hash.into()).await;
     assert_eq!(
         json!([deposit["amount_text"], deposit["sender"], deposit["marks"]]),
         json!(["1.98 PYUSD", own, ["internal"]])
@@ -226,11 +226,13 @@ async fn a_leaked_tron_key_freezes() {
     for token in ["", tron::TOKEN] {
         node.post("test/balance", &json!({"token": token, "address": own, "add": 100 * tron::TRX}));
     }
-    for (amount, wallet) in [("9 TRX", "tron/7"), ("25 USDT", "old")] {
+    for (amount, wallet, event) in
+        [("9 TRX", "tron/7", "deposit-confirmed"), ("25 USDT", "old", "internal-confirmed")]
+    {
         let address = backend.address(wallet).await;
         let payment = backend.send(&transfer("tron", amount, &address, &address)).await;
         let hash = backend.reaches(&payment, TransferState::Final).await.transaction_hash;
-        let deposit = watched.event("deposit-confirmed", &hash.into()).await;
+        let deposit = watched.event(event, &hash.into()).await;
         assert_eq!(json!([deposit["amount_text"], deposit["sender"]]), json!([amount, own]));
     }
     let head = node.post("wallet/getblock", &json!({}));

@@ -52,15 +52,15 @@ impl Generator {
         }
     }
 
-    /// Names the payee in the transaction's input, as a batch of top-ups does.
+    /// Names the payee in the transaction's input, as a batch of withdrawals does.
     async fn pay_own_address_through_contract(&mut self, deployment: &Deployment) {
         let (to, wei) = (self.addresses["deposits/7"].clone(), self.amount());
         let data = contracts::forward(&to, false, false);
         let (hash, block) = self.call_from_hot(deployment, FORWARDER, wei, &data).await;
 
-        let row = ExpectedRow::new(RowKind::Internal, &to, COIN, wei);
+        let row = ExpectedRow::new(RowKind::Deposit, &to, COIN, wei);
         if self.has_traces {
-            self.expected.add_mined(&hash, block, [row]);
+            self.expected.add_mined(&hash, block, [row.marked("internal")]);
         } else {
             self.expected.add(ExpectedRow { kind: RowKind::Unexplained, ..row });
         }

@@ -70,6 +70,19 @@ pub(super) fn start(
     cluster.services.insert(role, Service(child.expect("the service starts")));
 }
 
+/// Asserts that the watcher refuses a journal from before the books, and starts it without rotation.
+fn choose_rotation(cluster: &mut ArchivedCluster, chain: &Anvil) {
+    let log = cluster.root.join("../watcher.log");
+    let is_refused = || fs::read_to_string(&log).expect("a log").contains("books.rotation");
+    cluster.until("cluster status", |_| is_refused());
+    cluster.services.remove("watcher");
+
+    let config = cluster.root.join("../watcher.toml");
+    let text = fs::read_to_string(&config).expect("a configuration");
+    fs::write(config, text + "[books]\nrotation = false\n").expect("written");
+    start(cluster, "watcher", chain.url(), chain);
+}
+
 /// Returns the name and the transaction of each event about a deposit or an outflow.
 fn events(archive: &Path) -> Vec<Value> {
     let text = fs::read_to_string(archive.join("events.jsonl")).expect("a file");
@@ -193,8 +206,10 @@ async fn continue_journals(journals: &ArchivedJournals, mut expected: ExpectedBo
 
     start(&mut cluster, "relayer", journals.url, &chain);
     start(&mut cluster, "watcher", journals.url, &chain);
+    if journals.release.archive == RELEASE_A45EB382.archive {
+        choose_rotation(&mut cluster, &chain);
+    }
 
-    // An upgraded watcher reads only the balances of addresses that transactions touch.
     let payer = &chain.call("eth_accounts", json!([])).await.expect("anvil")[0];
     let payment = json!({"from": payer, "to": journals.customer, "value": "0x7"});
     let deposit = chain.call("eth_sendTransaction", json!([payment])).await.expect("anvil");

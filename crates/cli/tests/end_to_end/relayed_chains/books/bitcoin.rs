@@ -122,7 +122,7 @@ async fn add_up_and_hold_a_coinbase_output_until_it_matures() {
 
     let stranger = payee(1);
     for (kind, wallet, sides) in [
-        (RowKind::Internal, "taproot", [main, customer]),
+        (RowKind::Deposit, "taproot", [main, customer]),
         (RowKind::Withdrawal, "taproot", [main, &stranger]),
     ] {
         let sent = backend.send(&transfer(wallet, "0.5 BTC", sides[1], kind.as_str())).await;

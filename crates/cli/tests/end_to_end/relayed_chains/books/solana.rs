@@ -137,6 +137,7 @@ async fn add_up_with_rent_and_hold_tokens_outside_the_associated_account() {
     for (kind, wallet, sides, asset, amount, rent) in [
         (RowKind::Sweep, "sol/7", [child.as_str(), &main], usdc.as_str(), 5 * USDC, 0),
         (RowKind::Withdrawal, "sol", [&main, &stranger], COIN, SOL, 0),
+        (RowKind::Deposit, "sol", [&main, &child], COIN, SOL / 2, 0),
         (RowKind::Withdrawal, "sol", [&main, &stranger], &usdc, 25 * USDC, TOKEN_ACCOUNT_RENT),
     ] {
         let text = format!("{amount} base units of {asset}");
