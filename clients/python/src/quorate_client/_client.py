@@ -192,7 +192,12 @@ class Client:
         return await self._http.call(schema.BudgetList, get("/v1/budgets", request=query))
 
     def read_books(
-        self, watcher_keys: Sequence[str], cursor: str | None = None, *, max_age: float = DEFAULT_MAX_AGE
+        self,
+        watcher_keys: Sequence[str],
+        cursor: str | None = None,
+        *,
+        max_age: float = DEFAULT_MAX_AGE,
+        accept_own_payments: bool = False,
     ) -> AsyncIterator[RowBatch]:
         """Yields verified rows of the watcher's books after a cursor, until it has caught up.
 
@@ -203,8 +208,13 @@ class Client:
                 from the service.
             cursor: The cursor of the last batch that you stored. Without one, reading starts at the first row.
             max_age: How far the newest page's time may be from this host's, in seconds.
+            accept_own_payments: States that you do not credit payments to your own deposit addresses by hand.
+                Otherwise reading stops before the first one, with the code `own_payment`.
         """
-        return read_books(self._http, self._who.cluster_id, watcher_keys, cursor, max_age)
+        cluster_id = self._who.cluster_id
+        return read_books(
+            self._http, cluster_id, watcher_keys, cursor, max_age=max_age, accept_own_payments=accept_own_payments
+        )
 
     async def cancel(self, request: str) -> Status:
         """Cancels a request. Only its initiator may do so, and only before a node may have signed."""
