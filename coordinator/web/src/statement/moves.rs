@@ -29,7 +29,7 @@ pub fn without_inner_moves(
 }
 
 fn is_move(row: &Row) -> bool {
-    matches!(row.kind, RowKind::Sweep | RowKind::TopUp | RowKind::Internal)
+    matches!(row.kind, RowKind::Sweep | RowKind::TopUp | RowKind::Internal) || row.is_own_payment()
 }
 
 /// Leaves the net amount of one transaction's moves on as few of them as cover it, and zero on the

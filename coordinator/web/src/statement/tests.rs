@@ -119,6 +119,18 @@ fn only_the_net_amount_of_a_transactions_moves_stays() {
 }
 
 #[test]
+fn a_payment_to_the_wallets_own_deposit_address_is_a_move() {
+    let lines = [(RowKind::Withdrawal, "-5"), (RowKind::Deposit, "5")].map(|(kind, change)| {
+        let mut line = one_fee("").1;
+        line.row.kind = kind;
+        line.row.amount = amount(change);
+        line.row.marks = vec!["internal".to_owned()];
+        line
+    });
+    assert!(without_inner_moves(amount("100"), lines.into()).is_empty());
+}
+
+#[test]
 fn koinly_gets_amounts_without_a_sign_and_a_fee_as_a_cost() {
     let (mut statement, mut line) = one_fee("ETH");
     let valuation = |value: &str, currency: &str| {
