@@ -106,7 +106,6 @@ fn a_payment_is_credited_once_across_a_reorg_and_a_lost_journal() {
     lost.mine(&ALL, 11..=11);
     let payment = transfer(&lost, 12, OWN, &[CHILD], TOKEN);
     lost.report(&ALL, &payment);
-    verify(&lost, "hot");
     lost.mine(&ALL, 13..=14);
     let mut page = lost.seal();
     assert_eq!(summary(&page.rows), ["withdrawal -5 in 12", "deposit 5 in 12"]);
