@@ -1,6 +1,7 @@
 //! A policy version that governance has accepted. Only such a version can approve a request.
 
 pub mod key_history;
+pub mod names;
 pub mod networks;
 pub mod senders;
 
@@ -8,6 +9,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 
 use self::key_history::KeyHistory;
+use self::names::RemovedNames;
 use self::senders::SenderHistory;
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::rules::document::Document;
@@ -52,6 +54,8 @@ pub struct Installed {
     pub(crate) senders: SenderHistory,
     /// The chains and paths at which each key has been used.
     pub(crate) keys: KeyHistory,
+    /// The parties of earlier versions that this one lacks.
+    pub(crate) removed_names: RemovedNames,
 }
 
 impl Installed {
@@ -75,6 +79,7 @@ impl Installed {
         let senders = before.map(|before| before.senders.clone()).unwrap_or_default();
         let senders = senders.after(&document, effective_ms.max(accepted_ms));
         let keys = before.map(|before| before.keys.clone()).unwrap_or_default().after(&document);
+        let removed_names = before.map(|before| RemovedNames::after(before, &document));
 
         Self {
             document,
@@ -87,6 +92,7 @@ impl Installed {
             list_ids,
             senders,
             keys,
+            removed_names: removed_names.unwrap_or_default(),
         }
     }
 

@@ -16,6 +16,7 @@ use crate::governance::error::GovernanceError;
 use crate::rules::document::Document;
 use crate::rules::document::address_list::{ListId, ListTerms};
 use crate::rules::installed::key_history::KeyHistory;
+use crate::rules::installed::names::RemovedNames;
 use crate::rules::installed::senders::SenderHistory;
 use crate::rules::installed::{Change, Installed};
 
@@ -84,6 +85,7 @@ struct CompactVersion {
     senders: SenderHistory,
     /// The chains and paths at which each key has been used.
     keys: KeyHistory,
+    removed_names: RemovedNames,
     transfer_terms: TransferTerms,
 }
 
@@ -220,6 +222,7 @@ impl VersionChain {
             list_ids: link.list_ids.clone(),
             senders: link.senders.clone(),
             keys: link.keys.clone(),
+            removed_names: link.removed_names.clone(),
         }))
     }
 
@@ -271,6 +274,7 @@ impl VersionChain {
             list_terms: newest.document.list_terms(),
             senders: newest.senders.clone(),
             keys: newest.keys.clone(),
+            removed_names: newest.removed_names.clone(),
             transfer_terms: TransferTerms {
                 applied_ms: in_force_ms.max(decided.wall_ms),
                 has_strict_rule: newest.document.rules().iter().any(|rule| rule.is_strict),
