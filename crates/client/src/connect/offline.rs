@@ -34,6 +34,9 @@ pub struct ClusterState {
     pub(crate) restrictions: Vec<v1::RestrictionInfo>,
     #[prost(message, repeated, tag = "6")]
     requests: Vec<SavedRequest>,
+    /// The nodes' signed reports on their backups, if whoever saved the state added them.
+    #[prost(message, optional, tag = "20")]
+    pub fitness: Option<v1::FitnessEvidence>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
