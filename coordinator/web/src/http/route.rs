@@ -238,15 +238,22 @@ impl Route {
                 let body = input::body(request, self.body.map_or(0, |_| BODY_BYTES)).await?;
                 who.check_body(&body)?;
 
-                let (call, account) = (Call { calls, site, arguments }, who.caller.account);
+                let account = who.caller.account;
+                let call = Call { calls: calls.clone(), site, arguments };
                 match handler {
                     Handler::Json(handler) => {
-                        unread.hold(account, handler(call, body).await?.into())?
+                        let answer = handler(call, body).await?;
+                        // A call that only reads may have waited for a change.
+                        if self.body.is_none() {
+                            calls.check_access()?;
+                        }
+                        unread.hold(account, answer.into())?
                     }
                     Handler::Csv(handler, running) => {
                         let turn = running.take(account)?;
                         let (site, unread) = (Arc::clone(&call.site), Arc::clone(unread));
-                        return Ok(download(handler(call).await?, site, unread, account, turn));
+                        let file = handler(call).await?;
+                        return Ok(download(file, calls, site, unread, account, turn));
                     }
                 }
             }
@@ -259,6 +266,7 @@ impl Route {
 /// Streams a file. An error aborts the connection, so that a part is never taken for the whole.
 fn download(
     file: CsvFile,
+    calls: Calls,
     site: Arc<Site>,
     unread: Arc<Unread>,
     account: Account,
@@ -269,7 +277,10 @@ fn download(
         if site.stopping.is_cancelled() {
             return Err(io::Error::other("the coordinator is stopping"));
         }
-        let held = part.and_then(|bytes| Ok(unread.hold(account, bytes.into())?));
+        let held = part.and_then(|bytes| {
+            calls.check_access()?;
+            Ok(unread.hold(account, bytes.into())?)
+        });
         held.map_err(|problem| io::Error::other(problem.detail()))
     });
     export::file(&file.name, export::CSV, Body::from_stream(parts))
