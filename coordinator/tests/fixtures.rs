@@ -1,6 +1,8 @@
 //! The policy, requests and faults that the tests with scripted and with real nodes share.
 #![expect(clippy::expect_used, clippy::arithmetic_side_effects, reason = "tests")]
 
+use quorate_cluster_testkit::certificates::CertificateFolder;
+use quorate_proto::channel::{config::Files, identity::Role};
 use std::path::Path;
 
 use quorate_cluster_testkit::cluster::{CLUSTER, now_ms};
@@ -94,5 +96,13 @@ pub(crate) fn delete_store(folder: &Path) {
     for suffix in ["", "-wal", "-shm"] {
         let path = folder.join(format!("coordinator.db{suffix}"));
         assert!(!path.exists() || std::fs::remove_file(&path).is_ok());
+    }
+}
+
+/// Returns the certificate of a role. A client's is issued to the usual initiator.
+pub(crate) fn certificate_of(certificates: &CertificateFolder, role: Role) -> Files {
+    match role {
+        Role::Client => certificates.of_holder("svc:payout"),
+        _ => certificates.of_role(role),
     }
 }

@@ -209,6 +209,8 @@ try_payment() {
 mkdir asked
 touch paid lost
 "$old" cluster init --dir custody --nodes 3 --threshold 2 --listen "127.0.0.1:$((20000 + RANDOM % 20000))" >/dev/null
+# The changelog's upgrade step: the backend needs a certificate under its own name.
+"$new" cert rotate client --dir custody >/dev/null
 for service in "${services[@]}"; do start "$old" "$service"; done
 patiently 60 connected 3
 "$old" key create sol >/dev/null

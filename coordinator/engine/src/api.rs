@@ -24,6 +24,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::Extensions;
 
+use self::access::CertificateNames;
 pub(crate) use self::signatures::SignatureAccess;
 pub use self::{
     calls::{ApproverCalls, Calls, OperatorCalls},
@@ -37,6 +38,7 @@ use crate::{
     tasks::Tasks,
 };
 
+mod access;
 pub mod addresses;
 pub mod allowances;
 mod audit;
@@ -104,6 +106,7 @@ pub struct Api {
     connections: Monitor,
     calls: Arc<CallLimit>,
     watchers: Arc<Semaphore>,
+    certificate_names: Arc<CertificateNames>,
     tasks: Tasks,
     stopping: CancellationToken,
 }
@@ -122,6 +125,7 @@ impl Api {
             connections,
             calls: Arc::new(CallLimit::new(limits.requests_per_second, limits.burst)),
             watchers: Arc::new(Semaphore::new(limits.watchers)),
+            certificate_names: Arc::default(),
             tasks,
             stopping,
         }
@@ -166,23 +170,17 @@ impl Api {
             return Err(other_role());
         }
         self.calls.check(&caller.account)?;
+        self.check_not_removed(caller)?;
+        if let (RoleKind::Client, Account::Certificate(_), Some(name)) =
+            (caller.role, caller.account, &caller.name)
+        {
+            self.certificate_names.note_call(name);
+        }
         Ok(Calls {
             api: self.clone(),
-            role: caller.role,
-            signatures: self.signature_access(caller),
+            caller: caller.clone(),
+            signatures: SignatureAccess::of(caller),
         })
-    }
-
-    fn signature_access(&self, caller: &Caller) -> SignatureAccess {
-        let name = caller.name.clone();
-        match (caller.role, caller.account) {
-            (RoleKind::Operator, _) => SignatureAccess::All,
-            (_, Account::Certificate(_)) => {
-                let policy = self.engine.governance.policy().ok();
-                SignatureAccess::of_certificate(name, policy.as_ref().map(|one| one.document()))
-            }
-            _ => name.map_or(SignatureAccess::Denied, SignatureAccess::Initiator),
-        }
     }
 
     /// Identifies the caller of a gRPC call.

@@ -77,7 +77,9 @@ impl Payouts {
     /// Returns the first page of the relayer's open transfers.
     async fn poll(&self) -> Result<Vec<v1::TransferStatus>, FailureCode> {
         let query = v1::PollTransfersQuery { relayer: "relayer".into(), ..Default::default() };
-        let work = TransfersClient::new(self.channel().await).poll_transfers(query).await;
+        let work = TransfersClient::new(self.world.channel_of("relayer").await)
+            .poll_transfers(query)
+            .await;
         work.map(|work| work.into_inner().transfers).map_err(|error| Failure::from(&error).code())
     }
 

@@ -199,7 +199,16 @@ impl World {
     }
 
     pub(crate) async fn channel(&self, role: Role) -> Channel {
-        let (files, address) = (self.certificates.of_role(role), &self.file.coordinator.addr);
+        self.connect(crate::fixtures::certificate_of(&self.certificates, role)).await
+    }
+
+    /// Connects with a client certificate that is issued to `holder`.
+    pub(crate) async fn channel_of(&self, holder: &str) -> Channel {
+        self.connect(self.certificates.of_holder(holder)).await
+    }
+
+    async fn connect(&self, files: quorate_proto::channel::config::Files) -> Channel {
+        let address = &self.file.coordinator.addr;
         dial::connect(coordinator_target(files, &self.file, address)).await.expect("connects")
     }
 

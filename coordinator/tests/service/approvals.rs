@@ -1,6 +1,7 @@
 //! Requests that wait for approvals: announcement, votes, cancellation and freezes.
 
 use quorate_policy::approval::Decision;
+use quorate_proto::v1::quorate_client::QuorateClient;
 use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 use quorate_testkit::{
     edit::EditText as _,
@@ -21,7 +22,7 @@ async fn a_removed_initiators_request_asks_for_no_approvals_until_it_is_enrolled
     let (cluster, running) = start("");
     let first = cluster.install_policy(&running).await;
     let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
-    let mut client = cluster.client(&running).await;
+    let mut client = QuorateClient::new(cluster.channel_of("alice", &running).await);
     let request = submission(cluster.intent(1, 5_000_000));
     let announced = client.submit(request.clone()).await.expect("answers").into_inner();
     let expires_ms = announced.needs.expect("it waits").expires_ms;

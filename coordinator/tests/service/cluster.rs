@@ -288,8 +288,9 @@ impl Cluster {
         Running { address, runtime, stop, ended }
     }
 
+    /// Connects with a certificate of this role. A client's is that of the usual initiator.
     pub(crate) async fn channel(&self, role: Role, running: &Running) -> Channel {
-        self.connect(self.certificates.of_role(role), running).await
+        self.connect(crate::fixtures::certificate_of(&self.certificates, role), running).await
     }
 
     /// Connects with a client certificate that is issued to `holder`.

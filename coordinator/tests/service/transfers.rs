@@ -99,16 +99,27 @@ fn decode(status: &v1::TransferStatus) -> SignedIntent {
     SignedIntent::decode(&status.signed_intent).expect("decodes")
 }
 
-/// A backend, an approver and a relayer on one connection.
+/// A backend and an approver on one connection, and a relayer on another.
 pub(super) struct Client<'a> {
     cluster: &'a Cluster,
     channel: Channel,
+    relayer_channel: Channel,
     policy: PolicyHash,
 }
 
 impl<'a> Client<'a> {
     pub(super) async fn new(cluster: &'a Cluster, running: &Running, policy: PolicyHash) -> Self {
-        Self { cluster, channel: cluster.channel(Role::Client, running).await, policy }
+        let channel = cluster.channel(Role::Client, running).await;
+        Self {
+            cluster,
+            channel,
+            relayer_channel: cluster.channel_of("relayer", running).await,
+            policy,
+        }
+    }
+
+    fn relayer(&self) -> TransfersClient<Channel> {
+        TransfersClient::new(self.relayer_channel.clone())
     }
 
     fn transfers(&self) -> TransfersClient<Channel> {
@@ -292,11 +303,11 @@ async fn a_transfer_is_approved_signed_and_followed_to_its_final_block() {
     .await;
     client.approve(&second.transfer_id).await;
     let work =
-        client.transfers().poll_transfers(poll("a", 0, 0)).await.expect("answers").into_inner();
+        client.relayer().poll_transfers(poll("a", 0, 0)).await.expect("answers").into_inner();
     assert_eq!(work.transfers.iter().map(|it| it.may_attempt).collect::<Vec<_>>(), [false, true]);
-    let other = client.transfers().poll_transfers(poll("b", 0, 0)).await.expect("answers");
+    let other = client.relayer().poll_transfers(poll("b", 0, 0)).await.expect("answers");
     assert!(other.into_inner().standby);
-    let mut relayer = client.transfers();
+    let mut relayer = client.relayer();
     let waiting = relayer.poll_transfers(poll("a", work.as_of_ms, 20_000));
     let (work, ()) = tokio::join!(waiting, client.approve(&first.transfer_id));
     assert_eq!(work.expect("answers").into_inner().transfers[0].transfer_id, first.transfer_id);
@@ -567,17 +578,17 @@ async fn coordinators_on_one_database_share_transfers_and_the_lease() {
     let (backend, relayer) =
         (Client::new(&cluster, &one, policy).await, Client::new(&cluster, &two, policy).await);
 
-    let work = relayer.transfers().poll_transfers(poll("a", 0, 0)).await.expect("answers");
+    let work = relayer.relayer().poll_transfers(poll("a", 0, 0)).await.expect("answers");
     assert!(
         backend
-            .transfers()
+            .relayer()
             .poll_transfers(poll("b", 0, 0))
             .await
             .expect("answers")
             .into_inner()
             .standby
     );
-    let mut polling = relayer.transfers();
+    let mut polling = relayer.relayer();
     let waiting = polling.poll_transfers(poll("a", work.into_inner().as_of_ms, 20_000));
     let (work, transfer) = tokio::join!(waiting, backend.send(backend.intent(1, 1_000)));
     let transfer = transfer.expect("accepted");

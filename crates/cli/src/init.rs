@@ -3,6 +3,7 @@
 //! Its operator alone controls the cluster. Real clusters are founded with `quorate setup`, which
 //! writes its files with the functions here. Each service's directory is self-contained.
 
+mod backups;
 pub(crate) mod coordinators;
 pub(crate) mod host;
 mod profiles;
@@ -91,6 +92,10 @@ pub(crate) fn trial(args: &ClusterInitArgs, output: Output) -> Result<Reply, Fai
     let _progress = Progress::spinner(output, "creating certificates and sealed stores");
     let made = make(args, PublicFiles::Own)?;
     profiles::write(&made)?;
+    backups::create_recovery_key(&made.layout)?;
+    for node in &made.cluster.nodes {
+        backups::configure(&made.layout, node.index)?;
+    }
 
     let console = args.console_port.map(|port| format!("http://localhost:{port}"));
     let reply = made.reply().field("console", console.as_deref().into());
@@ -171,10 +176,12 @@ fn make(args: &ClusterInitArgs, public: PublicFiles) -> Result<Made, Fail> {
         )?;
         pins.push(*issued.leaf.pin.as_bytes());
     }
-    for (name, role) in [("operator", Role::Operator), ("client", Role::Client)] {
+    let operator = issue(&authority, Role::Operator, &[], validity)?;
+    let client = authority.issue_client(sample::INITIATOR, validity).map_err(Fail::failed)?;
+    for (name, issued) in [("operator", operator), ("client", client)] {
         let dir = layout.identity(name);
         new_dir(&dir)?;
-        write_issued(&dir, &issue(&authority, role, &[], validity)?)?;
+        write_issued(&dir, &issued)?;
     }
 
     let mut sample_people = Vec::new();
@@ -282,7 +289,7 @@ fn issue(
     authority.issue(role, names, validity).map_err(Fail::failed)
 }
 
-fn write_issued(dir: &Path, issued: &Issued) -> Result<(), Fail> {
+pub(crate) fn write_issued(dir: &Path, issued: &Issued) -> Result<(), Fail> {
     write(&dir.join("tls.pem"), &issued.cert_pem)?;
     write_secret(&dir.join("tls.key"), issued.key_pem.as_bytes())
 }
@@ -331,7 +338,11 @@ pub(crate) fn enroll(
     let own = PublicFiles::Own;
     match known {
         Some(entry) => write_node(layout, issuer, index, own).map(|()| entry),
-        None => make_node(layout, cluster_id, issuer, index, (kind, own)),
+        None => {
+            let entry = make_node(layout, cluster_id, issuer, index, (kind, own))?;
+            backups::configure(layout, index)?;
+            Ok(entry)
+        }
     }
 }
 

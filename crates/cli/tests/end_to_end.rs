@@ -77,6 +77,7 @@ mod recipient_warnings;
 mod record;
 mod relayed_chains;
 mod relayer;
+mod removed_names;
 mod replacements;
 mod requests;
 mod restored_coordinator;

@@ -43,6 +43,12 @@ impl CertificateFolder {
         self.write(&format!("holder-{holder}"), &issued)
     }
 
+    /// Returns the files of a holder's client certificate, which is issued at first use.
+    pub fn of_holder(&self, holder: &str) -> Files {
+        let files = self.files(&format!("holder-{holder}"));
+        if files.cert.exists() { files } else { self.issue_client(holder) }
+    }
+
     /// Returns the files of a role's certificate, which is issued at first use.
     pub fn of_role(&self, role: Role) -> Files {
         let name = role.to_string().replace('/', "-");

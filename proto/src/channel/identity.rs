@@ -313,7 +313,8 @@ impl Leaf {
 
 /// Returns the common name of a certificate's subject; empty if it has none.
 #[cfg(all(feature = "server", not(quorate_node_only)))]
-pub(super) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+#[must_use]
+pub fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let parsed = parse(certificate).ok()?;
     let name = parsed.subject().iter_common_name().next();
     Some(name.map_or(Ok(""), |name| name.as_str()).ok()?.to_owned())

@@ -268,9 +268,8 @@ impl Authority {
         self.certify(&Signer::generate()?, role, None, server_names, validity)
     }
 
-    /// Issues a client's certificate with a fresh key. The holder's name is its subject. If the
-    /// policy has that name, the certificate receives signatures only for requests of that
-    /// initiator.
+    /// Issues a client's certificate with a fresh key. The holder's name is its subject. The
+    /// certificate receives signatures only for requests of the initiator of that name.
     ///
     /// # Errors
     /// [`PkiError::Validity`] or [`PkiError::Signing`].

@@ -2025,6 +2025,9 @@ pub struct ClusterInfo {
     /// the coordinator's own
     #[prost(message, optional, tag = "24")]
     pub clock: ::core::option::Option<ClockState>,
+    /// the names in recently used client certificates that the policy lacks
+    #[prost(string, repeated, tag = "25")]
+    pub unlisted_certificates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A set of signers whose signatures failed to verify. It is not used again until an operator
 /// decides.

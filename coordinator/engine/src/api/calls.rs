@@ -21,7 +21,7 @@ use quorate_proto::{
 };
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
-use super::{Api, SignatureAccess};
+use super::{Api, Caller, SignatureAccess};
 use crate::engine::Submitter;
 use crate::error::SubmitError;
 
@@ -31,14 +31,20 @@ type NodeNumbers = Vec<u32>;
 #[derive(Clone, Debug)]
 pub struct Calls {
     pub(super) api: Api,
-    pub(super) role: RoleKind,
+    pub(super) caller: Caller,
     pub(super) signatures: SignatureAccess,
 }
 
 impl Calls {
+    /// Fails if the policy has removed the caller since its admission. A call that waits or streams
+    /// must check this before each answer.
+    pub fn check_access(&self) -> Result<(), Failure> {
+        self.api.check_not_removed(&self.caller)
+    }
+
     /// Returns the operator-only calls, if the caller is an operator.
     pub fn operator(&self) -> Result<OperatorCalls, Failure> {
-        if self.role != RoleKind::Operator {
+        if self.caller.role != RoleKind::Operator {
             let failure = Failure::new(FailureCode::NotAuthorised, "only operators may call this");
             return Err(failure.hint(
                 "use an operator's certificate, or the token of a name in `http.operators`",
@@ -60,6 +66,7 @@ impl Calls {
     }
 
     async fn present_all(&self, statuses: &mut [v1::RequestStatus]) -> Result<(), Failure> {
+        self.check_access()?;
         self.api.engine.queries.warn_of_other_versions(statuses).await?;
         for status in statuses {
             self.signatures.redact(status);

@@ -114,6 +114,7 @@ impl Api {
             suspended: self.engine.governance.suspended_in_policy(),
             records: self.engine.governance.records_digest(),
             clock: self.clock_state(),
+            unlisted_certificates: self.unlisted_certificates(),
         }
     }
 

@@ -58,7 +58,8 @@ impl Operator for Api {
         &self,
         request: Request<v1::OrderQuery>,
     ) -> Result<Response<OrderStream>, Status> {
-        let calls = self.approver(request.extensions())?;
+        let caller = self.caller(request.extensions())?;
+        let calls = self.admit_approver(&caller)?;
         let followed = calls.follow_order(&request.into_inner().request_id)?;
         let place = calls.watcher()?;
         let stopping = self.stopping.clone().cancelled_owned();
@@ -73,8 +74,14 @@ impl Operator for Api {
                 let status = followed.borrow_and_update().clone();
                 let told = changes(known.as_ref(), &status);
                 let next = (!is_final(&status)).then_some((followed, Some(status), place));
-                Some((Ok(told), next))
+                Some((told, next))
             });
+
+        let api = self.clone();
+        let stream = stream.map(move |status| {
+            api.check_not_removed(&caller)?;
+            Ok(status)
+        });
         Ok(Response::new(Box::pin(stream.take_until(stopping))))
     }
 

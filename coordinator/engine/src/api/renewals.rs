@@ -114,6 +114,7 @@ impl Api {
     fn admit_holder<'a>(&self, extensions: &'a Extensions) -> Result<&'a Peer, Failure> {
         let peer = extensions.get::<Peer>().ok_or_else(other_role)?;
         self.calls.check(&Account::Certificate(peer.pin))?;
+        self.check_not_removed(&self.caller(extensions)?)?;
         Ok(peer)
     }
 

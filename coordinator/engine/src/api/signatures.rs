@@ -4,16 +4,10 @@
 //! of a request, the initiators of the transfers that it pays, and operators receive it.
 
 use quorate_coordinator_store::store::search::Payment;
-use quorate_policy::{
-    chain::implementation,
-    document::{
-        Document,
-        relayer::{observer_key, relayers},
-    },
-    intent::SignedIntent,
-    payload::Attempt,
-};
-use quorate_proto::v1;
+use quorate_policy::{chain::implementation, intent::SignedIntent, payload::Attempt};
+use quorate_proto::{channel::identity::RoleKind, v1};
+
+use super::Caller;
 
 /// Reason code on a released request whose signatures the caller does not receive.
 const WITHHELD: &str = "signatures_withheld";
@@ -30,20 +24,12 @@ pub(crate) enum SignatureAccess {
 }
 
 impl SignatureAccess {
-    /// Returns the access of a client certificate. A certificate that is not issued to a name in
-    /// the policy cannot be matched to an initiator, and serves as the backend of all of them.
-    pub(super) fn of_certificate(holder: Option<String>, document: Option<&Document>) -> Self {
-        let (Some(name), Some(document)) = (holder, document) else {
-            return Self::Denied;
-        };
-        let is_gate = document.gate().is_some_and(|gate| gate.id().as_str() == name);
-        let is_relayer = relayers(document).any(|relayer| relayer.id.as_str() == name);
-        let is_service = is_gate || is_relayer || observer_key(document, &name).is_some();
-        if is_service || document.voter(&name).is_some() || document.guardian(&name).is_some() {
-            Self::Initiator(name)
-        } else {
-            Self::All
+    /// Returns the access of an admitted caller.
+    pub(super) fn of(caller: &Caller) -> Self {
+        if caller.role == RoleKind::Operator {
+            return Self::All;
         }
+        caller.name.clone().map_or(Self::Denied, Self::Initiator)
     }
 
     /// Returns whether the caller receives the signatures of an initiator, which may be unknown.
@@ -84,7 +70,7 @@ impl SignatureAccess {
             message:
                 "the request is signed; only its initiator and operators receive the signatures"
                     .to_owned(),
-            remedy: "use the initiator's or an operator's credentials".to_owned(),
+            remedy: "use a certificate that is issued to the initiator's name, from `quorate cert issue --client NAME`".to_owned(),
         });
     }
 

@@ -289,6 +289,7 @@ impl Calls {
     }
 
     async fn transfer_status(&self, id: RequestId) -> Result<ShownTransfer, Failure> {
+        self.check_access()?;
         let transfer = self.api.engine.queries.transfer(id).await?;
         Ok(self.show_to_client(&transfer))
     }

@@ -2,10 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_node_cli::clock::now_ms;
+use quorate_proto::channel::pki::{Authority, Issued, Validity};
+
 use super::{LocalCluster, Process};
-use crate::{fail::Fail, people};
+use crate::{bounded, fail::Fail, init, people};
 
 const CONFIG: &str = "relayer.toml";
+const CERTIFICATE_DAYS: u32 = 7;
 
 /// A relayer or observer with a directory of its own in the cluster's. Dropping it kills it.
 #[derive(Debug)]
@@ -21,7 +25,7 @@ pub struct LocalRelayer {
 }
 
 impl LocalRelayer {
-    /// Creates a relayer's directory and key.
+    /// Creates a relayer's directory, key and certificate.
     ///
     /// # Errors
     /// The directory exists or cannot be written.
@@ -30,6 +34,7 @@ impl LocalRelayer {
         std::fs::create_dir(&dir).map_err(|error| Fail::write(&dir, &error))?;
         let key = people::generate_key()?;
         people::write_key(&dir.join("relayer.key"), &key)?;
+        init::write_issued(&dir, &issue_certificate(cluster, id)?)?;
         Ok(Self {
             executable: executable.to_owned(),
             command: ["relayer", "run"],
@@ -89,7 +94,7 @@ impl LocalRelayer {
         let text = format!(
             "id = \"{}\"\nkey = \"relayer.key\"\ncluster = \"../cluster.toml\"\n\n\
              [tls]\nca = \"../ca/ca.pem\"\ncrl = \"../ca/crl.pem\"\n\
-             cert = \"../client/tls.pem\"\nkey = \"../client/tls.key\"\n\n{tables}",
+             cert = \"tls.pem\"\nkey = \"tls.key\"\n\n{tables}",
             self.id
         );
         std::fs::write(self.config(), text).map_err(|error| Fail::write(&self.config(), &error))
@@ -134,4 +139,13 @@ impl LocalRelayer {
     pub(crate) fn release(self) {
         self.process.into_iter().for_each(Process::release);
     }
+}
+
+/// Issues a certificate to a service's name, without which a relayer gets no work.
+fn issue_certificate(cluster: &LocalCluster, id: &str) -> Result<Issued, Fail> {
+    let read = |name| bounded::read_text(&cluster.layout().ca().join(name), bounded::TLS_FILE);
+    let cluster_id = &cluster.made().cluster.cluster_id;
+    let authority = Authority::from_pem(cluster_id, &read("ca.pem")?, &read("ca.key")?);
+    let validity = Validity::days(now_ms()? / 1_000, CERTIFICATE_DAYS);
+    authority.and_then(|authority| authority.issue_client(id, validity)).map_err(Fail::failed)
 }

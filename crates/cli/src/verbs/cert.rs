@@ -23,6 +23,7 @@ use crate::{
     device_key,
     fail::{Exit, Fail},
     output::Reply,
+    sample,
 };
 
 const DAY: u64 = 86_400;
@@ -254,7 +255,8 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
                 let kept = device_key::certify(&authority, &names, validity, &key)?;
                 kept.map_or_else(|| authority.renew(*role, &names, validity, &key), Ok)
             }
-            _ => authority.issue(*role, &[], validity),
+            Role::Client => authority.issue_client(sample::INITIATOR, validity),
+            Role::Node(_) | Role::Operator => authority.issue(*role, &[], validity),
         };
         let issued = issued.map_err(Fail::failed)?;
         if !args.dry_run {

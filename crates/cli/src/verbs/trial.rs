@@ -105,7 +105,7 @@ async fn wait_for_nodes(
     nodes: &[u16],
     services: &mut [Process],
 ) -> Result<(), Fail> {
-    let options = Options::beside(&layout.cluster(), "client");
+    let options = Options::beside(&layout.cluster(), "operator");
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let info = async { Client::connect(&options).await?.cluster_info().await }.await;

@@ -49,8 +49,6 @@ impl Watched {
     /// Creates a watcher whose certificate is a guardian's, which receives no signatures.
     pub(crate) async fn create(cluster: &LocalCluster) -> Self {
         let process = LocalRelayer::watcher(Path::new(QUORATE), cluster, GUARDIAN).expect("files");
-        let issue = ["cert", "issue", "--client", GUARDIAN, "--json"];
-        ok(&quorate(cluster.layout().root(), &issue));
         let client = cluster.client("client").await.expect("a client");
         Self { process, client, metrics: free_address().expect("a port") }
     }
@@ -68,12 +66,6 @@ impl Watched {
             self.metrics
         );
         self.process.configure(&text).expect("written");
-        let text = fs::read_to_string(self.process.config()).expect("the configuration");
-        fs::write(
-            self.process.config(),
-            text.replace("../client/", &format!("../clients/{GUARDIAN}/client/")),
-        )
-        .expect("written");
         self.process.start().expect("a process");
         self.until("a block is read", async || self.metric("block_height").await > 0.0).await;
     }

@@ -75,6 +75,7 @@ impl Calls {
         let started = Instant::now();
         let (_slot, wait) = self.wait_slot(Duration::from_millis(QUOTE_WAIT_MS));
         loop {
+            self.check_access()?;
             let now_ms = clock::now_ms();
             let stored = store.quote(query.clone(), now_ms).await.map_err(from_store)?;
             if stored.quote.is_some() {
@@ -98,6 +99,7 @@ impl Calls {
         let started = Instant::now();
         let (_slot, wait) = self.wait_slot(Duration::from_millis(query.wait_ms.into()));
         loop {
+            self.check_access()?;
             let queries = store.wanted_quotes(wallets.clone(), clock::now_ms());
             let queries = queries.await.map_err(from_store)?;
             if !queries.is_empty() || !self.pause_within(RELAYER_INTERVAL, started, wait).await {

@@ -77,8 +77,8 @@ impl Calls {
 
         // The work includes signed transactions, so the caller must be allowed those of this name.
         if !self.signatures.allows(Some(name)) {
-            let message = "this certificate is issued to another name in the policy";
-            return Err(refuse(message, "use a certificate that is issued to this id"));
+            let message = "this certificate is issued to another name";
+            return Err(refuse(message, "issue one with `quorate cert issue --client ID`"));
         }
         Ok(audience)
     }
@@ -116,7 +116,9 @@ impl Calls {
             },
         };
 
-        let Some(page) = self.api.engine.queries.poll_transfers(poll).await? else {
+        let page = self.api.engine.queries.poll_transfers(poll).await?;
+        self.check_access()?;
+        let Some(page) = page else {
             return Ok(v1::TransferWork { standby: true, ..v1::TransferWork::default() });
         };
         let transfers =

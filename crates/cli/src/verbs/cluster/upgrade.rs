@@ -15,7 +15,7 @@ use quorate_proto::{
 };
 use serde_json::json;
 
-use super::versions;
+use super::{unlisted_certificates, versions};
 use crate::{
     context::Context,
     fail::{Exit, Fail},
@@ -59,7 +59,8 @@ pub(super) async fn check(context: &Context) -> Result<Reply, Fail> {
         keys: client.keys().await?,
         orders: client.orders(false, ORDERS).await?,
     };
-    Ok(reply(&plan_upgrade(&facts)))
+    let unlisted = unlisted_certificates::find(context, &client, &facts.info).await;
+    Ok(unlisted_certificates::add_to(reply(&plan_upgrade(&facts)), unlisted))
 }
 
 fn reply(outlook: &UpgradePlan) -> Reply {
