@@ -51,7 +51,7 @@ machine() {
   elif [[ -z ${users[$1]:-} ]]; then
     users[$1]=$((61000 + ++machine_count)):$((61000 + machine_count))
   fi
-  install -d -m 700 -o "${users[$1]%:*}" -g "${users[$1]#*:}" "$practice/$1"{,/home,/etc,/var}
+  install -d -m 700 -o "${users[$1]%:*}" -g "${users[$1]#*:}" "$practice/$1"{,/home,/etc,/var,/backups}
 }
 
 # Destroys machines, with all their files.
@@ -64,6 +64,7 @@ lose() {
 enter() {
   local root=$practice/$1 line=${2//\/etc\/quorate/$practice/$1/etc} as=()
   ((EUID != 0)) || as=(setpriv --reuid "${users[$1]%:*}" --regid "${users[$1]#*:}" --clear-groups)
+  line=${line//\/var\/backups\/quorate/$root/backups}
   cd "$root/home"
   exec "${as[@]}" env -i HOME="$root/home" XDG_CONFIG_HOME="$root/home/.config" PATH="$practice/bin:/usr/bin:/bin" \
     VISUAL="$editor" ${QUORATE_CLOCK_AHEAD:+"QUORATE_CLOCK_AHEAD=$QUORATE_CLOCK_AHEAD"} \
@@ -168,6 +169,7 @@ try() {
     systemctl\ stop\ *) stop "$here" && : >"$output"; return ;;
     systemctl\ *) stop "$here" && start "$here" && : >"$output"; return ;;
     quorate\ relayer\ run\ * | quorate\ watcher\ run\ *) start "$here" && : >"$output"; return ;;
+    quorate\ install\ *--backup-folder*) line+=" --same-file-system" ;&
     quorate\ install\ *) line+=" --config-dir /etc/quorate --state-dir /var/lib/quorate --user ${users[$here]%:*}" ;;
     *--dry-run* | *--yes*) ;;
     quorate\ proposal\ sign\ *) [[ $2 != *OPERATION* ]] || line+=" --key-operation" ;&
@@ -291,6 +293,7 @@ END
 
 found() {
   local name
+  on vault 'quorate backup keygen --parts 3 --needed 2 --out first-parts'
   on ca 'quorate setup ca --dir authority'
   for name in node1 node2 node3; do on $name 'quorate setup node NAME --cluster-id CLUSTER_ID --dir node'; done
   for name in alice bob carol; do on $name 'quorate setup governor NAME --cluster-id CLUSTER_ID --dir NAME'; done
@@ -305,7 +308,7 @@ found() {
   start coordinator
   for name in node1 node2 node3; do
     admit $name node "--service node-${name#node}"
-    on $name 'quorate install node'
+    on $name 'quorate install node --backup-folder /var/backups/quorate --recovery-key RECOVERY_KEY'
     on $name 'rm -r node'
     start $name
   done
@@ -330,8 +333,7 @@ found() {
 # Follows steps 1 and 2 of docs/guides/committee.md on these machines. This cluster has no founding file yet.
 enroll_node4() {
   local name accept='quorate setup accept node4.founding --fingerprint FINGERPRINT --recovery-key RECOVERY_KEY'
-  on vault 'quorate backup keygen --parts 3 --needed 2 --out parts'
-  on vault 'scp parts/recovery.pub ca:'
+  on vault 'scp first-parts/recovery.pub ca:'
   on node4 'quorate setup host --cluster-id CLUSTER_ID --node node4 --join --policy HASH'
   on node4 'scp node4.requests ca:'
   on ca 'quorate node enroll --from node4.requests --code CODE --minority-threshold --recovery-key recovery.pub --dir authority'
@@ -339,7 +341,7 @@ enroll_node4() {
   on node4 "$accept"
   for name in alice bob carol olga payroll coordinator node1 node2; do on $name "$accept --dir DIR"; done
   for name in coordinator node1 node2; do on $name 'sudo systemctl restart UNIT'; done
-  on node4 'sudo quorate install node4'
+  on node4 'sudo quorate install node4 --backup-folder /var/backups/quorate'
   on node4 'rm -r node4'
   start node4
   connected 3

@@ -73,7 +73,10 @@ same "$(systemd-analyze verify --man=no quorate-node@all.service 2>&1)" ""
 
 say "three nodes and a coordinator"
 quietly quorate cluster init --dir custody --nodes 3 --threshold 2
-for folder in coordinator node-{1,2,3}; do quietly quorate install "custody/$folder"; done
+mkdir -p /var/backups/quorate
+for folder in coordinator node-{1,2,3}; do
+  quietly quorate install "custody/$folder" --backup-folder /var/backups/quorate --same-file-system
+done
 same "$(stat -c '%U:%G %a' /etc/quorate/node-1{,/node.toml,/tls.key} /var/lib/quorate/{node,coordinator}-1 | xargs)" \
   "root:quorate-node 750 root:quorate-node 640 quorate-node:quorate-node 600 quorate-node:quorate-node 700 quorate-coordinator:quorate-coordinator 700"
 # A file simulates the hypervisor's device: its magic number, and the flag that it has a counter.

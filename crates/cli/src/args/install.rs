@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::enrollment::parse_grouped;
+
 /// `quorate install`.
 #[derive(Debug, Args)]
 pub(crate) struct InstallArgs {
@@ -23,9 +25,13 @@ pub(crate) struct InstallArgs {
     /// The parent directory for stores
     #[arg(long, value_name = "DIR", default_value = "/var/lib/quorate")]
     pub(crate) state_dir: PathBuf,
-    /// Back up a node's shares in DIR/node-NAME, for the recovery key of its accepted founding file
+    /// Back up a node's shares in DIR/node-NAME; required for a node
     #[arg(long, value_name = "DIR")]
     pub(crate) backup_folder: Option<PathBuf>,
+    /// The public recovery key for the backups, if the node has neither an accepted founding file
+    /// nor a `[backup]` table
+    #[arg(long, value_name = "HEX", value_parser = parse_grouped::<32>, requires = "backup_folder")]
+    pub(crate) recovery_key: Option<[u8; 32]>,
     /// Allow a --backup-folder on the file system of the store
     #[arg(long, requires = "backup_folder")]
     pub(crate) same_file_system: bool,

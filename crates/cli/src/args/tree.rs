@@ -95,7 +95,7 @@ pub(crate) enum Command {
     Status,
     /// Install the directories of nodes, coordinators or relayers as systemd services
     #[command(
-        after_help = "Examples:\n  quorate install node-1 --dry-run\n  sudo quorate install main north --backup-folder /var/backups/quorate --start\n  sudo quorate install coordinator --name testnet"
+        after_help = "Examples:\n  quorate install node-1 --backup-folder /var/backups/quorate --dry-run\n  sudo quorate install main north --backup-folder /var/backups/quorate --start\n  sudo quorate install coordinator --name testnet"
     )]
     Install(InstallArgs),
     /// Run and administer signer nodes

@@ -123,9 +123,9 @@ impl Installation {
 
         let mut text = plan.configuration(&state)?;
         let mut backups = None;
-        if let (Role::Node, Some(parent)) = (plan.role, &args.backup_folder) {
-            let folder = backups.insert(backups::folder(args, parent, &state)?);
-            text = backups::configure(&plan, &text, folder)?;
+        if plan.role == Role::Node {
+            let folder = backups.insert(backups::folder(args, &state)?);
+            text = backups::configure(args, &plan, &text, folder)?;
         }
         if args.start {
             start::check_independent(&plan, &text)?;

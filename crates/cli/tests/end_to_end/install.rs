@@ -36,7 +36,8 @@ fn install(home: &Path, folder: &str, more: &[&str]) -> Output {
     let me = String::from_utf8(me.stdout).expect("a name");
     let usual = ["install", folder, "--json", "--user", me.trim()];
     let places = ["--config-dir", "etc", "--state-dir", "var"];
-    quorate(home, &[&usual[..], &places, more].concat())
+    let backups = ["--backup-folder", ".", "--same-file-system"];
+    quorate(home, &[&usual[..], &places, &backups, more].concat())
 }
 
 fn mode(path: &Path) -> u32 {
@@ -215,10 +216,13 @@ async fn a_node_with_shared_public_files_gets_its_own_copies() {
     let (mut cluster, home) = start_cluster().await;
     cluster.crash_node(1).expect("the process was running");
     cluster.connected(2).await.expect("the node disconnects");
-    ok(&install(home.path(), "c/node-1", &[]));
+    assert_output(&install(home.path(), "c/node-1", &[]), 3, "--recovery-key");
+    let keygen = run_ok(home.path(), "backup keygen --out recovery.key");
+    let recovery_key = keygen["recovery_key"].as_str().expect("a key");
+    ok(&install(home.path(), "c/node-1", &["--recovery-key", recovery_key]));
     let config = home.path().join("etc/node-1/node.toml");
     let text = fs::read_to_string(&config).expect("a configuration");
-    assert!(!text.contains("\"../"), "{text}");
+    assert!(!text.contains("\"../") && text.contains(recovery_key), "{text}");
     let node = Supervised::start("node", &config);
     node.runs();
     cluster.connected(3).await.expect("the node reconnects");

@@ -17,7 +17,6 @@ use crate::fail::Fail;
 const MAX_ENTRIES: usize = 256;
 /// The suffix of the files in which a node counts PIN attempts.
 const PIN_TRIES: &str = ".tries";
-const BACKUP_FOLDER: &str = "backup.folder";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
@@ -50,6 +49,7 @@ type KeyedPath = (String, PathBuf);
 /// The paths in a configuration.
 struct Paths {
     index: Option<u16>,
+    backup_recipients: Vec<[u8; 32]>,
     store: PathBuf,
     /// The other paths that the service writes.
     written: Vec<KeyedPath>,
@@ -81,14 +81,11 @@ impl Paths {
         Ok(match role {
             Role::Node => {
                 let config = quorate_signer_node::Config::load(config).map_err(config_error)?;
-                let backups = config
-                    .backup
-                    .as_ref()
-                    .map(|backup| (BACKUP_FOLDER.to_owned(), backup.folder.clone()));
                 Self {
                     index: Some(config.index),
+                    backup_recipients: config.backup.map(|it| it.recipients).unwrap_or_default(),
                     store: config.store,
-                    written: audit_paths(&config.audit).chain(backups).collect(),
+                    written: audit_paths(&config.audit).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
                     read: vec![config.export_consents],
                 }
@@ -98,6 +95,7 @@ impl Paths {
                 let archive = ("retention.archive".to_owned(), config.retention.archive);
                 Self {
                     index: None,
+                    backup_recipients: Vec::new(),
                     store: config.store,
                     written: audit_paths(&config.audit).chain([archive]).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
@@ -108,6 +106,7 @@ impl Paths {
                 let config = load_relayer(config).map_err(config_error)?;
                 Self {
                     index: None,
+                    backup_recipients: Vec::new(),
                     store: config.journal,
                     written: Vec::new(),
                     read: vec![config.tls.ca.clone(), config.tls.key],
@@ -155,8 +154,8 @@ pub(super) struct Plan {
     pub(super) folder: PathBuf,
     pub(super) config: PathBuf,
     pub(super) store: PathBuf,
-    /// The configuration has a `[backup]` table.
-    pub(super) has_backups: bool,
+    /// The recovery keys in a node's `[backup]` table.
+    pub(super) backup_recipients: Vec<[u8; 32]>,
     /// The files for the configuration directory, apart from the configuration itself, with their
     /// sources.
     pub(super) settings: BTreeMap<String, PathBuf>,
@@ -235,7 +234,7 @@ impl Plan {
         Ok(Self {
             role,
             instance: paths.index.or_else(number).unwrap_or(1).to_string(),
-            has_backups: paths.written.iter().any(|(key, _)| key == BACKUP_FOLDER),
+            backup_recipients: paths.backup_recipients,
             store: paths.store,
             folder,
             config,

@@ -244,8 +244,12 @@ fn install(dir: &HostDir, bundle: &Bundle, role: Role) -> Result<String, Fail> {
             "Restore the node's store, then install and start the service.\n  quorate backup restore FOLDER --config {} …",
             shell_word(&config)
         ),
-        Role::Node(_) | Role::Coordinator => format!(
-            "Install and start the service. Founding nodes must run before the first policy is signed.\n  sudo quorate install {}",
+        Role::Node(_) => format!(
+            "Install and start the service. Founding nodes must run before the first policy is signed.\n  sudo quorate install {} --backup-folder FOLDER --recovery-key HEX",
+            shell_word(dir.root())
+        ),
+        Role::Coordinator => format!(
+            "Install and start the service.\n  sudo quorate install {}",
             shell_word(dir.root())
         ),
         Role::Client | Role::Operator => format!(

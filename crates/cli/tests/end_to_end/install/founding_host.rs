@@ -20,6 +20,7 @@ use crate::end_to_end::{
 };
 
 const RELAYER: &str = "--relayer relayer --endpoint ethereum:31337=http://127.0.0.1:1";
+const NORTH: &str = "north --backup-folder backups --same-file-system";
 const ALL: &str = "main north relayer --backup-folder backups --same-file-system --start";
 /// Creates the stub, which logs its arguments and fails for those in the file `fails`. Another
 /// process writes it, because a file that any thread here has open for writing cannot be run.
@@ -115,7 +116,7 @@ impl Host {
     /// Leaves what a crash leaves once `north`'s store is in both places.
     fn crash_with_two_stores(&self) {
         self.copy("north", "original");
-        ok(&self.install("north"));
+        ok(&self.install(NORTH));
         self.rename("etc/node-1", "etc/.part-node-1");
         self.copy("original/node.db", "north");
     }
@@ -296,7 +297,8 @@ fn every_directory_is_checked_before_the_first_is_installed() {
         assert_output(&host.install(&format!("main north {flags}")), 3, words);
         assert!(!host.has("etc") && !host.has("var") && host.names("backups").is_empty());
     };
-    refused("alice", "neither a node.toml");
+    assert_output(&host.install("main north"), 2, "add --backup-folder");
+    refused(&format!("alice {backups}"), "neither a node.toml");
     refused("--backup-folder backups", "is on the file system of the store");
     refused("--backup-folder absent", "mount a volume");
 
@@ -305,13 +307,11 @@ fn every_directory_is_checked_before_the_first_is_installed() {
     for key in ["north/store.key", "link/store.key"] {
         let key = host.path(key).display().to_string();
         host.write("north/node.toml", &config.edit("store.key", &key));
-        refused("--start", "which --start would delete");
+        refused(&format!("{backups} --start"), "which --start would delete");
     }
 
-    let key = host.read("parts/recovery.pub");
-    let table = format!("[backup]\nfolder = \"own\"\nrecipients = \"{}\"\n", key.trim());
-    host.write("north/node.toml", &(config + &table));
-    refused(backups, "already has a [backup] table");
+    host.write("north/node.toml", &config);
+    refused(&format!("{backups} --recovery-key {}", "ab".repeat(32)), "another recovery key");
     host.rename("north/accepted.founding", "moved");
     refused(backups, "has no accepted founding file");
 }
@@ -337,7 +337,8 @@ fn no_key_is_deleted_until_every_unit_is_active() {
             assert!(host.has(key), "{key}");
         }
     }
-    assert_output(&host.install("north --start"), 3, "with another configuration");
+    let other_folder = "north --backup-folder . --same-file-system --start";
+    assert_output(&host.install(other_folder), 3, "with another configuration");
 
     // The installed node has run, so its store has changed.
     host.write("var/node-1/node.db", "newer");
@@ -355,18 +356,18 @@ fn a_repeat_resumes_after_each_step() {
         host.write(&format!("{draft}/node.db"), "half");
     }
     host.crash_with_two_stores();
-    ok(&host.install("north"));
+    ok(&host.install(NORTH));
     assert!(!host.has("north/node.db"));
 
     host.rename("etc/node-1", "etc/.part-node-1");
-    ok(&host.install("north"));
-    ok(&host.install("north"));
+    ok(&host.install(NORTH));
+    ok(&host.install(NORTH));
 
     // A crash while `--start` deletes the source.
     for name in ["north/node.toml", "north/tls.key"] {
         fs::remove_file(host.path(name)).expect(name);
     }
-    ok(&host.install("north --start"));
+    ok(&host.install(&format!("{NORTH} --start")));
     assert!(!host.has("north"));
     assert_eq!([host.names("etc"), host.names("var")], [["node-1"]; 2]);
     for (original, installed) in [("node.db", "var"), ("store.key", "etc"), ("tls.key", "etc")] {
@@ -384,14 +385,14 @@ fn a_file_without_an_identical_copy_is_never_deleted() {
     let store = fs::read(host.path("north/node.db")).expect("a store");
     let changed = [store.as_slice(), b"x"].concat();
     fs::write(host.path("north/node.db"), &changed).expect("written");
-    assert_output(&host.install("north --start"), 8, "node.db differs from");
+    assert_output(&host.install(&format!("{NORTH} --start")), 8, "node.db differs from");
     assert_eq!(fs::read(host.path("north/node.db")).expect("a store"), changed);
     assert!(!host.has("etc/node-1"), "the second store cannot be started");
 
     // A link to the source is not a copy.
     host.rename("var/node-1", "moved");
     symlink("../north", host.path("var/node-1")).expect("a link");
-    assert_output(&host.install("north"), 8, "node.db differs from");
+    assert_output(&host.install(NORTH), 8, "node.db differs from");
 
     ok(&host.install("relayer"));
     fs::remove_file(host.path("relayer/relayer.toml")).expect("removed");
