@@ -16,7 +16,7 @@ pub(crate) enum ReservesCommand {
     Prove(ReservesProveArgs),
     /// Verify a proof's signatures, and its balances against your own RPC endpoints; needs no cluster
     #[command(
-        after_help = "Examples:\n  quorate audit reserves verify reserves.json --challenge audit-7f3a9c --rpc ethereum:1=http://127.0.0.1:8545\n  quorate audit reserves verify reserves.json --signatures-only"
+        after_help = "Examples:\n  quorate audit reserves verify reserves.json --challenge audit-7f3a9c --rpc ethereum:1=http://127.0.0.1:8545\n  quorate audit reserves verify reserves.json --challenge audit-7f3a9c --signatures-only"
     )]
     Verify(ReservesVerifyArgs),
 }
@@ -52,9 +52,9 @@ pub(crate) struct ReservesVerifyArgs {
     /// The proof
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Fail unless the proof answers this challenge
+    /// The challenge that you gave the prover; a proof for any other fails
     #[arg(long, value_name = "TEXT", value_parser = challenge)]
-    pub(crate) challenge: Option<String>,
+    pub(crate) challenge: String,
     #[command(flatten)]
     pub(crate) endpoints: EndpointArgs,
     /// Verify only the signatures, without a network; the balances stay unverified

@@ -175,7 +175,7 @@ async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, F
     let policy = args.policy.as_deref().map(read_policy).transpose()?;
 
     let spinner = Progress::spinner(context.output, "verifying signatures");
-    let mut report = ReserveReport::offline(&proof, args.challenge.as_deref());
+    let mut report = ReserveReport::offline(&proof, Some(&args.challenge));
     let checks_balances = report.problems.is_empty() && !args.signatures_only;
     if checks_balances {
         let access = endpoints::open(&args.endpoints, &report.chains.keys().copied().collect())?;
@@ -199,15 +199,11 @@ async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, F
         summary(headline.to_owned(), &proof, &report, policy.as_ref())
     };
 
-    let reply = reply
+    Ok(reply
         .field("valid", report.problems.is_empty().into())
         .field("balances_checked", checks_balances.into())
-        .field("challenge_checked", args.challenge.is_some().into())
-        .field("problems", json!(report.problems));
-    if args.challenge.is_none() && report.problems.is_empty() {
-        return Ok(reply.line("Compare the challenge with yours: an old proof also verifies."));
-    }
-    Ok(reply)
+        .field("challenge_checked", true.into())
+        .field("problems", json!(report.problems)))
 }
 
 fn read_policy(path: &Path) -> Result<Document, Fail> {

@@ -85,7 +85,7 @@ fn reserves(backend: &Backend, root: &Path) {
         |said: &str| said.contains(" ETH\n") && said.contains(&format!(" USDC (erc20:{token})"));
     let said = text_of(root, &format!("{prove} --out proof.json"), 0);
     assert!(is_named(&said), "{said}");
-    let verify = "audit reserves verify proof.json --signatures-only";
+    let verify = "audit reserves verify proof.json --challenge audit-7 --signatures-only";
     assert!(text_of(root, verify, 0).contains("base units of erc20:"));
     fs::write(root.join("own.toml"), text(&backend.run("policy show", 0)["document"]))
         .expect("a file");

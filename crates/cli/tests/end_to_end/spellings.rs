@@ -13,7 +13,7 @@ use crate::end_to_end::{
 const READS_PROFILE: [(&str, bool); 12] = [
     ("audit evidence verify none", true),
     ("audit reserves prove --challenge c --endpoints none --out o", true),
-    ("audit reserves verify none --signatures-only", false),
+    ("audit reserves verify none --challenge c --signatures-only", false),
     ("cluster bench --wallet hot --to none", true),
     ("node pair list", true),
     ("policy blocklist list", true),

@@ -96,7 +96,10 @@ fn prove(dir: &Path, more: &[&str]) -> Output {
 /// Verifies a file in a directory that has no cluster file.
 fn verify(dir: &Path, file: &[u8], more: &[&str]) -> Output {
     fs::write(dir.join("proof.json"), file).expect("a file");
-    quorate(dir, &[&["audit", "reserves", "verify", "--json", "proof.json"], more].concat())
+    let command = ["audit", "reserves", "verify", "--json", "proof.json"];
+    let challenge = ["--challenge", CHALLENGE];
+    let challenge = if more.contains(&"--challenge") { &[][..] } else { &challenge };
+    quorate(dir, &[&command[..], challenge, more].concat())
 }
 
 fn reply(output: &Output, code: i32) -> Value {
@@ -108,7 +111,9 @@ fn reply(output: &Output, code: i32) -> Value {
 fn assert_refused(dir: &Path, proof: &Value, problem: &str, change: impl FnOnce(&mut Value)) {
     let mut changed = proof.clone();
     change(&mut changed);
-    let result = reply(&verify(dir, changed.to_string().as_bytes(), &ENDPOINTS), 11);
+    let challenge = changed["challenge"].as_str().expect("a challenge");
+    let options = [&ENDPOINTS[..], &["--challenge", challenge]].concat();
+    let result = reply(&verify(dir, changed.to_string().as_bytes(), &options), 11);
     assert!(result["problems"].to_string().contains(problem), "not `{problem}`: {result}");
 }
 
@@ -168,6 +173,8 @@ fn assert_tampering_is_refused(dir: &Path, proof: &Value) {
     let file = proof.to_string();
     reply(&verify(dir, file.as_bytes(), &["--signatures-only", "--challenge", "another"]), 11);
     assert_eq!(verify(dir, file.as_bytes(), &[]).status.code(), Some(2));
+    let without_challenge = ["audit", "reserves", "verify", "proof.json", "--signatures-only"];
+    assert_eq!(quorate(dir, &without_challenge).status.code(), Some(2));
     for damaged in [&b""[..], b"{}", b"\xff\x00\xff", &file.as_bytes()[..file.len() / 2]] {
         assert_eq!(verify(dir, damaged, &["--signatures-only"]).status.code(), Some(3));
     }
