@@ -1,7 +1,10 @@
 //! `quorate cluster status --nagios`: one line and an exit code, following the Monitoring Plugins
 //! guidelines.
 
-use quorate_proto::{v1, verdict::Assessment};
+use quorate_proto::{
+    v1,
+    verdict::{Assessment, Verdict},
+};
 use serde_json::json;
 
 use super::{
@@ -50,7 +53,8 @@ struct Findings {
     metrics: Vec<(&'static str, i64)>,
     /// Waiting changes are routine, so they are reported without raising the level.
     waiting: Option<Waiting>,
-    /// Only its alarms raise the level, because every new share lacks its backup for a moment.
+    /// Its alarms and its missing evidence raise the level. Other findings do not, because every new
+    /// share lacks its backup for a moment.
     assessment: Option<Assessment>,
 }
 
@@ -147,8 +151,17 @@ fn number(count: usize) -> i64 {
 fn reply(findings: Findings) -> Reply {
     let Findings { mut problems, metrics, waiting, assessment } = findings;
     let unfit = Vec::from_iter(assessment.iter().flat_map(fitness::failures));
-    let alarms = unfit.iter().filter(|finding| finding.is_alarm);
-    problems.extend(alarms.map(|finding| (Level::Warning, finding.check.message.clone())));
+    let mut others = Vec::new();
+    for finding in &unfit {
+        let message = finding.check.message.clone();
+        if finding.is_alarm {
+            problems.push((Level::Warning, message));
+        } else if finding.verdict == Verdict::Unknown {
+            problems.push((Level::Unknown, message));
+        } else {
+            others.push(message);
+        }
+    }
     problems.sort_by_key(|(level, _)| *level);
     let level = problems.first().map_or(Level::Ok, |(level, _)| *level);
     let (word, exit) = level.label_and_exit();
@@ -181,8 +194,7 @@ fn reply(findings: Findings) -> Reply {
     }
 
     human.extend(lines.map(|line| format!("\n{line}")));
-    let others = unfit.iter().filter(|finding| !finding.is_alarm);
-    human.extend(others.map(|finding| format!("\nfunds: {}", plain(&finding.check.message))));
+    human.extend(others.iter().map(|message| format!("\nfunds: {}", plain(message))));
     if let Some(waiting) = &waiting {
         let changes = waiting.list.changes.iter().take(MAX_IN_STATUS).map(waiting::sentence);
         let lines = changes.chain(waiting.gaps(MAX_IN_STATUS));
