@@ -222,7 +222,11 @@ def peak_megabytes(pid: int) -> float:
 
 
 def measure(demo: Demo, address_count: int, row_count: int) -> dict[str, float]:
-    listing = demo.cli("key", "address", "--wallet", WALLET, "--count", str(address_count), "--csv").decode()
+    # The list from a state file is not limited to the range of the demo's watcher, which is replaced below.
+    state = str(demo.root / "addresses.state")
+    demo.cli("cluster", "save-state", "--out", state)
+    offline = ["--state", state, "--policy", json.loads(demo.cli("policy", "show", "--json"))["hash"]]
+    listing = demo.cli("key", "address", "--wallet", WALLET, "--count", str(address_count), "--csv", *offline).decode()
     addresses = [cell for line in listing.splitlines() for cell in line.split(",") if cell.startswith("0x")]
     main = json.loads(demo.get(f"/v1/wallets/{WALLET}"))["address"]
     demo.remove_watcher()

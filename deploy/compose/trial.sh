@@ -29,7 +29,7 @@ policy() {
     --daily-limit "20 ETH" --approve-above "2 ETH" --approvals 1 --delay 0s --draft custody/policy.toml
   quorate relayer add custody/clients/*/policy-fragment.toml --yes --json >proposal.json
   quorate proposal sign "$(grep -oP 'proposal sign \K[0-9a-f]{64}' proposal.json)" --yes --profile custody/profiles/bob.toml
-  quorate key show hot | grep -m 1 -oE '0x[0-9a-fA-F]{40}' >wallet.txt
+  quorate key address --wallet hot | grep -m 1 -oE '0x[0-9a-fA-F]{40}' >wallet.txt
 }
 
 # Sends 100 ETH to the wallet from anvil's first account.

@@ -75,6 +75,7 @@ add_chain() {
     service_config $name | install -o "${users[$name]%:*}" /dev/stdin "$practice/$name/home/$name.toml"
   done
   on olga 'quorate key create eth --scheme ecdsa'
+  on olga 'quorate key address eth --chain ethereum:31337'
   wallet=$(grep -Eo -m 1 '0x[0-9a-fA-F]{40}' "$output")
   on alice 'quorate policy edit chain.toml --no-editor'
   cat >>"$practice/alice/home/chain.toml" <<END

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use prost::{Message as _, bytes::Bytes};
+use prost::Message as _;
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::cluster::{ClusterFile, MAX_NODES};
 
@@ -18,7 +18,7 @@ use crate::v1::{BackupReport, FailedCheck, FitnessEvidence, NodeStatement, Share
 const BACKUP_GRACE_MS: u64 = 3_600_000;
 
 /// The age from which a node's hourly check of its backup folder proves nothing.
-const MAX_CHECK_AGE_MS: u64 = 2 * 3_600_000;
+pub const MAX_CHECK_AGE_MS: u64 = 2 * 3_600_000;
 
 /// The size limit of a report, in bytes. It fits the most keys that a node may hold.
 const MAX_REPORT: usize = 1 << 20;
@@ -55,8 +55,8 @@ pub struct Finding {
 pub struct Assessment {
     /// The findings, worst first.
     pub findings: Vec<Finding>,
-    /// The hash of the policy in force, once for each node that signed for one.
-    pub policy_hashes: Vec<Bytes>,
+    /// The reports with a valid signature, one for each node.
+    pub reports: Vec<BackupReport>,
 }
 
 /// The verified reports, by node number.
@@ -75,10 +75,7 @@ impl Assessment {
         let verified = |it: &NodeStatement| Some((it.node, verify(cluster, challenge, it)?));
         let reports: Reports = evidence.statements.iter().filter_map(verified).collect();
 
-        let hashes = reports.values().map(|report| report.policy_hash.clone());
-        let policy_hashes = hashes.filter(|hash| !hash.is_empty()).collect();
-
-        let mut assessment = Self { findings: Vec::new(), policy_hashes };
+        let mut assessment = Self::default();
         assessment.check_backups(&reports);
         assessment.check_recovery_keys(&reports, recovery_key);
         if let Some(nodes) = name_nodes(silent_nodes(cluster, &reports)) {
@@ -101,6 +98,7 @@ impl Assessment {
         });
         assessment.findings.extend(reported);
         assessment.findings.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
+        assessment.reports = reports.into_values().collect();
         assessment
     }
 

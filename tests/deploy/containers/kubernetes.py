@@ -126,7 +126,7 @@ def sign_first_policy() -> None:
     """)
     proposal = json.loads(run(f"quorate proposal open founding/policy.toml --yes --json {alice}"))
     run(f"quorate proposal sign {proposal['proposals'][0]['id']} --yes {bob}")
-    address = re.findall(r"0x[0-9a-fA-F]{40}", run(f"quorate key show hot {OPERATOR}"))[0]
+    address = re.findall(r"0x[0-9a-fA-F]{40}", run(f"quorate key address hot --chain ethereum:31337 {OPERATOR}"))[0]
     rpc("anvil_setBalance", address, hex(10**19))
 
 

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quorate_node_cli::args::RunArgs;
-use quorate_policy::id::WalletId;
+use quorate_node_cli::args::{RunArgs, parse_policy_hash};
+use quorate_policy::{document::PolicyHash, id::WalletId};
 
 use super::{
     ClusterInitArgs, DrillCommand, KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs,
@@ -193,7 +193,7 @@ pub(crate) enum KeyCommand {
     /// Derive a child key's address locally from public data; Bitcoin watch-only descriptors go to
     /// standard error
     #[command(
-        after_help = "Examples:\n  quorate key address eth-hot --path m/0/5\n  quorate key address eth-hot --path m/0/5 --chain bitcoin:testnet\n  quorate key address taproot-hot --path m/0 --count 20\n  quorate key address --wallet deposits --count 100000 --csv --state cluster.state"
+        after_help = "Examples:\n  quorate key address eth-hot --path m/0/5\n  quorate key address eth-hot --path m/0/5 --chain bitcoin:testnet\n  quorate key address taproot-hot --path m/0 --count 20\n  quorate key address --wallet deposits --count 100 --csv --state cluster.state --policy 9f2c…"
     )]
     Address(KeyAddressArgs),
 }
@@ -293,6 +293,9 @@ pub(crate) struct KeyAddressArgs {
     pub(crate) csv: bool,
     #[arg(long, value_name = "FILE", help = STATE_HELP)]
     pub(crate) state: Option<PathBuf>,
+    /// With --state: the hash of the policy in force, from your own notes
+    #[arg(long, value_name = "HASH", value_parser = parse_policy_hash, requires = "state")]
+    pub(crate) policy: Option<PolicyHash>,
 }
 
 /// `quorate policy`.

@@ -2,8 +2,10 @@
 
 pub(crate) mod fitness;
 mod former_members;
+pub(crate) mod funding;
 pub(crate) mod nagios;
 mod readiness;
+mod unlisted_certificates;
 mod upgrade;
 pub(super) mod versions;
 

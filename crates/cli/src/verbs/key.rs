@@ -1,11 +1,11 @@
 //! `quorate key`.
 
+mod addresses;
 mod age;
 pub(super) mod deposit;
 pub(super) mod export;
 mod import;
 mod reshare;
-mod wallet_chains;
 mod watch;
 
 use std::time::Duration;
@@ -15,7 +15,7 @@ use quorate_client::{
     keys::{self, Child},
 };
 use quorate_node_cli::clock::now_ms;
-use quorate_policy::{cluster::ClusterFile, document::Wallet, governance::KeyOperation};
+use quorate_policy::{chain::Chain, document::Wallet, governance::KeyOperation};
 use quorate_proto::{
     keys::DerivationPath,
     states::{KeyStatus, ShareState, Stateful as _},
@@ -23,11 +23,10 @@ use quorate_proto::{
 };
 use serde_json::{Value, json};
 
-use self::{wallet_chains::WalletChains, watch::WatchOnlyWallet};
+use self::{addresses::AddressChains, watch::WatchOnlyWallet};
 use super::{
-    cluster::fitness::{check_funding, warn_unless_fit},
+    cluster::funding::{FundingCheck, withheld},
     order,
-    transfer::active_policy,
 };
 use crate::{
     args::{
@@ -100,66 +99,78 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
         ));
     }
 
-    let confirmed = confirmed(context, client.cluster(), &info);
-    let is_fit = warn_unless_fit(context, &client).await;
-    let child = key.child(&keys::path("m")?)?;
+    let (is_fit, chains) = new_key_chains(context, &client, &info, &key).await;
+    let shown = addresses(&key.child(&keys::path("m")?)?, chains.as_deref().unwrap_or_default())?;
+    let refusal = chains.as_ref().err().map(withheld);
+    let confirmed = Confirmations::new(&client, &info);
     let key_id = hex::encode(&end.key_id);
     let public_key = hex::encode(&end.public_key);
     let human = format!(
-        "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {public_key}\n{}{}\n\
+        "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {public_key}\n{}{}{}\n\
          To use it, add a wallet for it to the policy: `quorate wallet add --help`",
         args.name,
         args.scheme,
-        lines(&child.addresses()),
+        lines(&shown),
+        withheld_line(refusal.as_deref()),
         confirmed.line,
     );
 
+    let chain_code = chains.is_ok().then(|| hex::encode(key.chain_code()));
     let json = json!({
         "name": args.name, "key_id": key_id, "scheme": args.scheme, "threshold": threshold,
-        "public_key": public_key, "address": first(&child), "addresses": object_of(&child.addresses()),
-        "chain_code": hex::encode(key.chain_code()), "request_id": hex::encode(&end.request_id),
+        "public_key": public_key, "address": default_address(&shown), "addresses": object_of(&shown),
+        "chain_code": chain_code, "request_id": hex::encode(&end.request_id),
         "confirmed_by": confirmed.json, "confirmed": confirmed.enough,
-        "fit_for_funds": is_fit,
+        "fit_for_funds": is_fit, "addresses_withheld": refusal,
     });
     Ok(Reply::new(human, json))
 }
 
-/// Returns a child's address on one chain, or else on each main network, with the chain's name.
-fn addresses<'a>(child: &Child, chain: Option<&'a str>) -> Result<Vec<(&'a str, String)>, Fail> {
-    match chain {
-        Some(chain) => Ok(vec![(chain, child.address(chain)?)]),
-        None => Ok(child.addresses()),
+/// Returns the JSON field `fit_for_funds`, and the chains on which a new key's addresses are shown.
+async fn new_key_chains(
+    context: &Context,
+    client: &Client,
+    info: &KeyInfo,
+    key: &PublicKey,
+) -> (Option<bool>, Result<Vec<Chain>, Fail>) {
+    match AddressChains::fetch(context, client, None).await {
+        Ok(chains) => (chains.funding.is_fit, chains.of_new_key(info, key)),
+        Err(fail) => (None, Err(fail)),
     }
 }
 
-fn lines(addresses: &[(&str, String)]) -> String {
+/// Returns each chain's name with a child's address on it.
+fn addresses(child: &Child, chains: &[Chain]) -> Result<Vec<(String, String)>, Fail> {
+    let names = chains.iter().map(Chain::to_string);
+    names.map(|name| Ok((name.clone(), child.address(&name)?))).collect()
+}
+
+fn lines(addresses: &[(String, String)]) -> String {
     addresses.iter().map(|(chain, address)| format!("address     {address}  ({chain})\n")).collect()
 }
 
-fn object_of(addresses: &[(&str, String)]) -> Value {
+fn withheld_line(refusal: Option<&str>) -> String {
+    refusal.map(|cause| format!("addresses   withheld: {cause}\n")).unwrap_or_default()
+}
+
+fn object_of(addresses: &[(String, String)]) -> Value {
     addresses.iter().cloned().collect()
 }
 
 /// The address on the scheme's most common chain.
-fn first(child: &Child) -> Option<String> {
-    child.addresses().into_iter().next_back().map(|(_, address)| address)
+fn default_address(addresses: &[(String, String)]) -> Option<&str> {
+    addresses.last().map(|(_, address)| address.as_str())
+}
+
+/// The JSON field `address`, derived locally: the one that the coordinator reports is not signed.
+fn root_address(key: &PublicKey, chains: &[Chain]) -> Result<Value, Fail> {
+    let root = key.child(&keys::path("m")?)?;
+    Ok(default_address(&addresses(&root, chains)?).into())
 }
 
 async fn list(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
-    let mut keys = client.keys().await?;
-
-    // The coordinator chooses the address by the scheme alone, and an opaque wallet's key cannot
-    // spend from that one.
-    let policy = active_policy(&client).await.ok();
-    for info in &mut keys {
-        if let Some(chain) = WalletChains::new(policy.as_ref(), &info.key_id).opaque()
-            && let Some(key) = public(info)?
-            && let Ok(address) = key.address(&chain, &keys::path("m")?)
-        {
-            info.address = address;
-        }
-    }
+    let keys = client.keys().await?;
 
     let now_ms = now_ms()?;
     let mut human = String::new();
@@ -179,8 +190,17 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
     if keys.is_empty() {
         human.push_str("no keys yet; create one with `quorate key create NAME`");
     }
-    let json = json!({"keys": keys.iter().map(|key| object(key, now_ms)).collect::<Vec<_>>()});
-    Ok(Reply::new(human, json))
+    if !context.output.is_json() {
+        return Ok(Reply::new(human, Value::Null));
+    }
+
+    let chains = AddressChains::fetch(context, &client, None).await.ok();
+    let address_of = |info: &KeyInfo| {
+        let key = public(info).ok()??;
+        root_address(&key, &chains.as_ref()?.default_chains(info, &key).ok()?).ok()
+    };
+    let objects = keys.iter().map(|info| object(info, address_of(info).as_ref(), now_ms));
+    Ok(Reply::new(human, json!({"keys": objects.collect::<Value>()})))
 }
 
 /// The time that the nodes get to confirm a new key.
@@ -193,22 +213,14 @@ struct Confirmations {
     enough: bool,
 }
 
-/// Collects the confirmations, and warns on standard error if there are too few.
-fn confirmed(context: &Context, cluster: &ClusterFile, info: &KeyInfo) -> Confirmations {
-    let nodes = keys::confirmed_by(cluster, info);
-    let enough = nodes.len() >= usize::from(cluster.threshold);
-    if !enough && !info.public_package.is_empty() {
-        context.output.must_see(&format!(
-            "WARNING: only {} of the {} required nodes confirm that this is the key {}. Pay nothing to it: start the nodes and ask again; if this persists, suspect the coordinator.",
-            nodes.len(),
-            cluster.threshold,
-            info.name
-        ));
-    }
-    Confirmations {
-        line: format!("confirmed   by the signatures of nodes {nodes:?}\n"),
-        json: json!(nodes),
-        enough,
+impl Confirmations {
+    fn new(client: &Client, info: &KeyInfo) -> Self {
+        let nodes = keys::confirmed_by(client.cluster(), info);
+        Self {
+            line: format!("confirmed   by the signatures of nodes {nodes:?}\n"),
+            enough: nodes.len() >= usize::from(client.cluster().threshold),
+            json: json!(nodes),
+        }
     }
 }
 
@@ -261,18 +273,19 @@ fn public(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
     Ok(Some(key))
 }
 
-/// A wallet's key, as the nodes report it.
+/// The key of a wallet whose addresses are safe to fund.
 pub(super) struct WalletKey {
     key: PublicKey,
     pub(super) main_address: String,
-    pub(super) is_confirmed: bool,
 }
 
 impl WalletKey {
-    /// Finds the key by its id, and warns on standard error if too few nodes confirm it.
+    /// Finds the key of a wallet in the policy that `funding` confirms.
+    ///
+    /// # Errors
+    /// The wallet's addresses are not safe to fund.
     pub(super) fn find(
-        context: &Context,
-        client: &Client,
+        funding: &FundingCheck,
         listed: &[KeyInfo],
         wallet: &Wallet,
     ) -> Result<Self, Fail> {
@@ -282,11 +295,11 @@ impl WalletKey {
         };
         let info = listed.iter().find(|info| *info.key_id == wallet.key_id).ok_or_else(inactive)?;
         let key = public(info)?.ok_or_else(inactive)?;
+        funding.check_key(info, wallet.chain)?;
 
         let path = DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?;
         let main_address = key.address(&wallet.chain.to_string(), &path)?;
-        let is_confirmed = confirmed(context, client.cluster(), info).enough;
-        Ok(Self { key, main_address, is_confirmed })
+        Ok(Self { key, main_address })
     }
 }
 
@@ -295,20 +308,11 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     let client = context.connect("operator").await?;
     let info = find(&client, &args.key).await?;
     let key = public(&info)?;
-    let confirmed = confirmed(context, client.cluster(), &info);
-
-    let (wallets, policy) = WalletChains::fetch(&client, &info.key_id).await;
-    let chain = wallets.opaque();
 
     if let (Some(path), Some(_)) = (&args.package, &key) {
         let text = format!("{}\n", hex::encode(&info.public_package));
         disk::write_new(path, text.as_bytes())?;
     }
-
-    let child = match &key {
-        Some(key) => Some((key, key.child(&path)?)),
-        None => None,
-    };
 
     let mut human = format!(
         "key         {}\nkey id      {}\nscheme      {}\nstate       {}\nepoch       {}\nthreshold   {}\nheld by     {}\npublic key  {}\n",
@@ -324,45 +328,62 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     let now_ms = now_ms()?;
     human.push_str(&age::lines(&info, now_ms));
 
-    let mut json = object(&info, now_ms);
-    if let (Some((key, child)), Value::Object(fields)) = (child, &mut json) {
-        let addresses = addresses(&child, chain.as_deref())?;
-        wallets.warn_if_unspendable(context.output, &addresses);
-        let funding = check_funding(context, &client, policy).await?;
-        fields.insert("fit_for_funds".to_owned(), funding.is_fit.into());
+    let Some(key) = key else {
+        return Ok(Reply::new(human, object(&info, None, now_ms)));
+    };
 
-        // The confirmations do not cover the address that the coordinator reports.
-        let root = key.child(&keys::path("m")?)?;
-        let address = match &chain {
-            Some(chain) => root.address(chain)?,
-            None => first(&root).unwrap_or_default(),
-        };
-        fields.insert("address".to_owned(), address.into());
-
-        let chain_code = hex::encode(key.chain_code());
-        let watched = WatchOnlyWallet::new(key, chain.as_deref().unwrap_or(watch::MAIN), &path);
-        human.push_str(&confirmed.line);
-        fields.insert("confirmed_by".to_owned(), confirmed.json);
-        let is_confirmed = confirmed.enough && funding.is_policy_confirmed;
-        fields.insert("confirmed".to_owned(), is_confirmed.into());
-        human.push_str(&format!("chain code  {chain_code}\n"));
-
-        if !path.indices().is_empty() {
-            human.push_str(&format!(
-                "path        {path}\nchild key   {}\n",
-                hex::encode(child.public_key())
-            ));
+    let confirmed = Confirmations::new(&client, &info);
+    human.push_str(&confirmed.line);
+    let fetched = AddressChains::fetch(context, &client, None).await;
+    let is_fit = fetched.as_ref().ok().and_then(|chains| chains.funding.is_fit);
+    let reply = match fetched.and_then(|chains| chains.default_chains(&info, &key)) {
+        Ok(chains) => {
+            let json = object(&info, Some(&root_address(&key, &chains)?), now_ms);
+            show_addresses(Reply::new(human, json), &key, &path, &chains)?
         }
-        human.push_str(&lines(&addresses));
-        human.push_str(&watched.lines());
+        Err(fail) => {
+            let refusal = withheld(&fail);
+            human.push_str(&withheld_line(Some(&refusal)));
+            Reply::new(human, object(&info, None, now_ms))
+                .field("addresses", json!({}))
+                .field("descriptors", json!({}))
+                .field("addresses_withheld", refusal.into())
+        }
+    };
+    Ok(reply
+        .field("fit_for_funds", is_fit.into())
+        .field("confirmed_by", confirmed.json)
+        .field("confirmed", confirmed.enough.into()))
+}
 
-        fields.insert("chain_code".to_owned(), chain_code.into());
-        fields.insert("descriptors".to_owned(), watched.json());
-        fields.insert("path".to_owned(), path.to_string().into());
-        fields.insert("child_key".to_owned(), hex::encode(child.public_key()).into());
-        fields.insert("addresses".to_owned(), object_of(&addresses));
+/// Adds the addresses at a path, and the data that derives them, to the output of `key show`.
+fn show_addresses(
+    reply: Reply,
+    key: &PublicKey,
+    path: &DerivationPath,
+    chains: &[Chain],
+) -> Result<Reply, Fail> {
+    let child = key.child(path)?;
+    let child_key = hex::encode(child.public_key());
+    let chain_code = hex::encode(key.chain_code());
+    let shown = addresses(&child, chains)?;
+    let watched = WatchOnlyWallet::new(key, chains, path);
+
+    let mut human = format!("chain code  {chain_code}\n");
+    if !path.indices().is_empty() {
+        human.push_str(&format!("path        {path}\nchild key   {child_key}\n"));
     }
-    Ok(Reply::new(human, json))
+    human.push_str(&lines(&shown));
+    human.push_str(&watched.lines());
+
+    Ok(reply
+        .line(&human)
+        .field("chain_code", chain_code.into())
+        .field("descriptors", watched.json())
+        .field("path", path.to_string().into())
+        .field("child_key", child_key.into())
+        .field("addresses", object_of(&shown))
+        .field("addresses_withheld", Value::Null))
 }
 
 async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result<Reply, Fail> {
@@ -376,13 +397,17 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
         )
     })?;
 
-    let confirmed = confirmed(context, client.cluster(), &info);
-    let (wallets, policy) = WalletChains::fetch(&client, &info.key_id).await;
-    let funding = check_funding(context, &client, policy.filter(|_| args.chain.is_none())).await?;
-    let chain = args.chain.clone().or_else(|| wallets.opaque());
-    wallets.warn_if_unspendable(context.output, &addresses(&key.child(&path)?, chain.as_deref())?);
+    let safe = AddressChains::fetch(context, &client, Some(args)).await?;
+    let chains = match &args.chain {
+        Some(name) => {
+            let chain = Chain::parse(name).map_err(Fail::invalid)?;
+            safe.check(&info, chain)?;
+            vec![chain]
+        }
+        None => safe.default_chains(&info, &key)?,
+    };
 
-    let watched = WatchOnlyWallet::new(&key, chain.as_deref().unwrap_or(watch::MAIN), &path);
+    let watched = WatchOnlyWallet::new(&key, &chains, &path);
     let paths = match args.count {
         Some(count) => (0..count)
             .map(|index| keys::path(&format!("{path}/{index}")))
@@ -394,7 +419,7 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
     let mut rows = Vec::new();
     for path in &paths {
         let child = key.child(path)?;
-        for (chain, address) in addresses(&child, chain.as_deref())? {
+        for (chain, address) in addresses(&child, &chains)? {
             human.push_str(&format!("{address}  {path}  {chain}\n"));
             rows.push(json!({
                 "path": path.to_string(), "chain": chain, "address": address,
@@ -411,8 +436,7 @@ async fn address(context: &Context, name: &str, args: &KeyAddressArgs) -> Result
 
     let json = json!({
         "key": info.name, "key_id": hex::encode(&info.key_id), "addresses": rows,
-        "confirmed": confirmed.enough && funding.is_policy_confirmed,
-        "descriptors": watched.json(), "fit_for_funds": funding.is_fit,
+        "confirmed": true, "descriptors": watched.json(), "fit_for_funds": safe.funding.is_fit,
     });
     Ok(Reply::new(human, json))
 }
@@ -437,10 +461,10 @@ fn holders(key: &KeyInfo) -> String {
     format!("nodes {}", members.join(", "))
 }
 
-fn object(key: &KeyInfo, now_ms: u64) -> Value {
+fn object(key: &KeyInfo, address: Option<&Value>, now_ms: u64) -> Value {
     let mut object = json!({
         "name": key.name, "key_id": hex::encode(&key.key_id), "scheme": key.scheme, "epoch": key.epoch,
-        "state": key.state, "public_key": hex::encode(&key.public_key), "address": key.address,
+        "state": key.state, "public_key": hex::encode(&key.public_key), "address": address,
         "nodes": key.nodes, "threshold": key.threshold,
         "holders": key.holders.iter().filter(|holder| holder.member).map(|holder| json!({
             "node": holder.node, "index": holder.index, "connected": holder.connected,

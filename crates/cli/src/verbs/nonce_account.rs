@@ -10,6 +10,7 @@ use quorate_policy::{
         OPEN, Version,
         build::{self, Instruction},
     },
+    wallet_selector::wallet_id,
 };
 use serde_json::json;
 
@@ -23,7 +24,11 @@ use crate::{
     disk,
     fail::{Exit, Fail},
     output::Reply,
-    verbs::request::{self, address, address_of},
+    verbs::{
+        cluster::funding::check_funding,
+        request::{self, address, address_of},
+        transfer::active_policy_and_hash,
+    },
 };
 
 /// Runs the subcommand.
@@ -58,6 +63,20 @@ pub(crate) async fn run(context: &Context, command: NonceAccountCommand) -> Resu
 /// The address of a Solana wallet.
 async fn wallet(context: &Context, id: &str) -> Result<Address, Fail> {
     address_of(&context.connect("client").await?, id).await
+}
+
+/// Like [`wallet`], for an address that is printed.
+async fn wallet_to_fund(context: &Context, id: &str) -> Result<Address, Fail> {
+    let client = context.connect("client").await?;
+    let address = address_of(&client, id).await?;
+
+    let (policy, hash) = active_policy_and_hash(&client).await?;
+    let wallet = policy.wallets().values().find(|it| it.id.as_str() == wallet_id(id));
+    let wallet = wallet
+        .ok_or_else(|| Fail::invalid(format_args!("the active policy has no wallet {id}")))?;
+    let funding = check_funding(context, &client, Some(hash)).await?;
+    funding.check_shares(&wallet.key_id, client.cluster().threshold, wallet.chain)?;
+    Ok(address)
 }
 
 fn too_long(seed: &str) -> Fail {
@@ -108,7 +127,7 @@ async fn finish(
 
 async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, Fail> {
     let id = &args.account.seed.wallet;
-    let wallet = wallet(context, id).await?;
+    let wallet = wallet_to_fund(context, id).await?;
     let address = account(&args.account, wallet)?;
     let mut human = format!("account    {address}\nwallet     {id}, {wallet}\n");
 

@@ -7,7 +7,7 @@ use quorate_client::{RequestId, State};
 use quorate_policy::{approval::Decision, statement::Statement};
 use serde_json::json;
 
-use super::{decide, freeze, request, suspend};
+use super::{cluster::funding::SAVED_STATE_CHALLENGE, decide, freeze, request, suspend};
 use crate::{
     args::{
         SubmitArgs,
@@ -24,7 +24,10 @@ use crate::{
 pub(super) async fn save_state(context: &Context, args: &SaveStateArgs) -> Result<Reply, Fail> {
     let requests = args.requests.iter().map(|id| request::parse_id(id));
     let requests: Vec<RequestId> = requests.collect::<Result<_, _>>()?;
-    let state = context.connect("operator").await?.cluster_state(&requests).await?;
+    let client = context.connect("operator").await?;
+    let mut state = client.cluster_state(&requests).await?;
+    // Only addresses depend on the reports, so signing must not fail for lack of them.
+    state.fitness = client.fitness_evidence(&SAVED_STATE_CHALLENGE).await.ok();
     offline::write_state(&args.out, &state)?;
     let version = state.policy.map(|info| info.version);
     let human = format!(

@@ -193,8 +193,10 @@ fn check_command_line(cluster: &LocalCluster, deposits: &DepositAddresses, sweep
     assert!(ok(&run("--json receipt verify 7.json")).to_string().contains(&child));
 
     ok(&run("--json cluster save-state --out saved.state"));
-    let csv =
-        run("key address --wallet deposits --first 99998 --count 5 --csv --state saved.state");
+    let hash = ok(&run("--json policy show"))["hash"].as_str().expect("a hash").to_owned();
+    let csv = run(&format!(
+        "key address --wallet deposits --first 99998 --count 5 --csv --state saved.state --policy {hash}"
+    ));
     let row =
         |index| format!("{index},{},m/1/{index}\n", deposits.address(index).expect("a child"));
     assert_eq!(

@@ -209,20 +209,19 @@ fn other_key() -> String {
 
 fn the_wallet_has_an_address(it: &FoundedCluster) {
     let olga = |line: &str| it.run(&format!("{line} --cluster olga/cluster.toml"));
-    let expected = &ok(&olga("key address hot --path m/7"))["addresses"][0]["address"];
-    assert_ne!(expected, &ok(&olga("key address hot"))["addresses"][0]["address"]);
-
     let list = it.wait_for("wallet list --cluster bob/cluster.toml", |list| {
         list["wallets"][0]["confirmed"] == true
     });
     let wallet = &list["wallets"][0];
+    let expected = &ok(&olga("key address hot --path m/7"))["addresses"][0]["address"];
+    assert_ne!(expected, &ok(&olga("key address hot"))["addresses"][0]["address"]);
     assert_eq!(&wallet["main_address"], expected);
     let of_backend = ok(&it.run("wallet list --cluster payroll/cluster.toml"));
     assert_eq!(of_backend["wallets"][0]["main_address"], Value::Null);
 
-    // No node has a backup.
+    // No node has a backup, which a test network does not need.
     let by_name = olga("key address --wallet hot");
     assert_eq!(&ok(&by_name)["main_address"], expected);
-    assert_output(&by_name, 0, "is not fit for funds");
+    assert_output(&by_name, 0, "\"fit_for_funds\":false");
     assert_output(&olga("key address --wallet hot --count 1"), 3, "has no deposit addresses");
 }

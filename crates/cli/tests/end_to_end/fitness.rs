@@ -62,7 +62,7 @@ fn long_lived_cluster() -> (LocalCluster, TempDir) {
 }
 
 /// Writes a recovery key, and returns the table that backs up to it in the folder `backups`.
-fn backup_table(root: &Path) -> String {
+pub(crate) fn backup_table(root: &Path) -> String {
     let keygen = run_ok(root, "backup keygen --out recovery.key");
     let recipient = keygen["recovery_key"].as_str().expect("a key");
     format!("\n[backup]\nfolder = \"../backups\"\nrecipients = \"{recipient}\"\n")
@@ -101,8 +101,6 @@ async fn a_cluster_is_fit_only_while_every_current_share_has_a_verified_backup()
     // The first hour raises no warning.
     let nagios = text_of(root, "cluster status --nagios", 0);
     assert!(nagios.contains("; funds NOT FIT |") && nagios.contains("\nfunds: backups are off"));
-    let address = text_of(root, "key address hot", 0);
-    assert!(address.contains("is not fit for funds: backups"), "{address}");
 
     // The folder does not exist yet, like a volume that is not mounted.
     reconfigure_nodes(&mut cluster, |config| format!("{config}{table}")).await;
@@ -112,7 +110,6 @@ async fn a_cluster_is_fit_only_while_every_current_share_has_a_verified_backup()
     assert_eq!(status["fitness_notes"][0]["reason"], "backup_beside_store");
     let status = printed(&run(root, "status"));
     assert!(status.contains("funds     FIT\n") && status.contains("not checked: "), "{status}");
-    assert!(!text_of(root, "key address hot", 0).contains("fit for funds"));
 
     // The backups of the previous sharing do not count.
     fs::rename(root.join("backups"), root.join("unmounted")).expect("moved");
@@ -128,7 +125,7 @@ async fn a_cluster_is_fit_only_while_every_current_share_has_a_verified_backup()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn manual_backups_leave_the_verdict_unknown_and_monitoring_ok() {
+async fn manual_backups_leave_the_verdict_and_monitoring_unknown() {
     let (mut cluster, _dir) = long_lived_cluster();
     let root = &cluster.layout().root().to_owned();
     let keygen = run_ok(root, "backup keygen --out recovery.key");
@@ -144,7 +141,8 @@ async fn manual_backups_leave_the_verdict_unknown_and_monitoring_ok() {
     }
 
     until_verdict(root, None, &["backup_manual"]).await;
-    assert_eq!(run_ok(root, "cluster status --nagios")["fit_for_funds"], Value::Null);
+    let nagios = text_of(root, "cluster status --nagios", 3);
+    assert!(nagios.starts_with("QUORATE UNKNOWN - the backups of nodes 1, 2, 3 are manual"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,9 @@ use bitcoin::bip32::{DerivationPath, Xpriv};
 use bitcoin::secp256k1::Secp256k1;
 use bitcoin::{Address, KnownHrp};
 use quorate_client::keys::path;
+use serde_json::json;
 
+use crate::end_to_end::fitness::backup_table;
 use crate::end_to_end::verbs::{ok, quorate, run_ok};
 use crate::end_to_end::world::{reconfigure_nodes, start_cluster};
 
@@ -59,6 +61,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
     assert_eq!(done["fit_for_funds"], false, "these nodes have no backups");
+    assert!(done["addresses"] == json!([]) && done["chain_code"].is_null(), "{done}");
     assert_eq!(done["refreshed"], true, "the dealer's shares are refreshed");
     assert!(done["warning"].as_str().is_some_and(|text| text.contains("sign alone")));
 
@@ -78,7 +81,9 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     }
 
     // Imported as a Taproot key, it has its BIP 86 addresses.
-    reconfigure_nodes(&mut cluster, |text| text.replacen("old-1 ", "tap ", 1)).await;
+    let backups = backup_table(&root);
+    fs::create_dir(root.join("backups")).expect("a new folder");
+    reconfigure_nodes(&mut cluster, |text| text.replacen("old-1 ", "tap ", 1) + &backups).await;
     let args = ["key", "import", "tap", "--scheme", "bip340", "--json"];
     let internal = account.public_key.x_only_public_key().0;
     let address = Address::p2tr(&curve, internal, None, KnownHrp::Mainnet).to_string();

@@ -77,7 +77,9 @@ async fn a_test_wallet_on_a_mainnet_secret_is_refused_unless_it_is_in_force() {
         let payment = transfer(address, PAYEE, lamports, [9; 32]).expect("a transfer");
         expect_exit(&submit(dir, wallet, (wallet, &payment), "--wait 60 --tx"), 0);
     }
-    assert_output(&run(dir, "key address rehearsal"), 0, "cannot get a wallet on solana:mainnet");
+    let on_mainnet = run(dir, "key address rehearsal --chain solana:mainnet");
+    assert_output(&on_mainnet, 3, "cannot get a wallet on solana:mainnet");
+    assert!(!expect_exit(&run(dir, "key address rehearsal"), 0).contains("mainnet"));
 
     // Signers of a further mainnet wallet on that key are warned too.
     expect_exit(&run(dir, "policy edit more.toml --no-editor"), 0);

@@ -20,6 +20,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::end_to_end::{
     console::Browser,
+    fitness::backup_table,
     readings::faulty,
     verbs::{assert_output, expect_exit, ok, run},
     world::{PAYEE, reconfigure_nodes, start_cluster, start_cluster_with, until_confirmed},
@@ -130,7 +131,7 @@ fn only_the_opaque_address_is_offered(dir: &Path) {
     }
     let key = ok(&run(dir, "key show release --json"));
     assert_eq!(key["address"], key["addresses"]["opaque:ed25519"]);
-    assert_output(&run(dir, "key address release --chain solana:mainnet"), 0, "Pay nothing");
+    assert_output(&run(dir, "key address release --chain solana:mainnet"), 3, "cannot get");
 
     let list = ok(&run(dir, "key list --json"));
     let keys = list["keys"].as_array().expect("a list");
@@ -166,6 +167,9 @@ async fn opaque_messages_are_signed_under_approvals_limits_and_freezes() {
     );
     let (mut cluster, _dir) = start_cluster_with(&http).await;
     let dir = &cluster.layout().root().to_owned();
+    let backups = backup_table(dir);
+    fs::create_dir(dir.join("backups")).expect("a new folder");
+    reconfigure_nodes(&mut cluster, |config| format!("{config}{backups}")).await;
     let mut console = Browser::new(address, "pay.example.com", origin);
     let hot = cluster.create_key("hot").await.expect("a key");
     let counted = cluster.create_key("counted").await.expect("a key");

@@ -325,21 +325,22 @@ async fn an_accountant_in_tokyo_imports_two_months_into_hledger() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_beyond_the_watched_range_comes_with_a_warning() {
+async fn the_list_of_addresses_ends_with_the_watched_range() {
     let mut books = BookedCluster::start().await;
     let list = |count: u32| format!("key address --wallet hot --first 99 --count {count}");
     let target = "/v1/wallets/hot/deposit-addresses?from_index=100&limit=1";
-    assert_eq!(books.json(&list(2))["warnings"], json!([]));
+    assert_eq!(each(&books.json(&list(2))["addresses"], "path"), ["m/1/99", "m/1/100"]);
     assert_eq!(books.get_json(target).get("last_watched_index"), None);
 
     books.newest = books.newest.next(PageHash::of(&books.newest.encode()), now_ms());
     books.newest.chains[0].watched.insert(WALLET.into(), 99);
     books.send_newest().await;
-    assert_eq!(books.json(&list(1))["warnings"], json!([]));
-    assert_eq!(each(&books.json(&list(2))["warnings"], "code"), ["not_watched"]);
+    assert_eq!(each(&books.json(&list(1))["addresses"], "path"), ["m/1/99"]);
     let output = books.run(&list(2));
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && told.contains("watch.lookahead"), "{output:?}");
+    let [listed, told] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert!(listed.contains("m/1/99") && !listed.contains("m/1/100"), "{output:?}");
+    assert!(output.status.code() == Some(6) && told.contains("watch.lookahead"), "{output:?}");
+    assert_eq!(books.run("key address --wallet hot --first 100").status.code(), Some(6));
     assert_eq!(books.get_json(target)["last_watched_index"], 99);
 }
 

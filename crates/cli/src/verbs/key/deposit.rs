@@ -7,13 +7,13 @@ use quorate_policy::document::children::children_of;
 use quorate_proto::{keys::DerivationPath, v1::WalletTotalsQuery};
 use serde_json::{Value, json};
 
-use super::WalletKey;
+use super::{WalletKey, addresses::check_source};
 use crate::{
     args::KeyAddressArgs,
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
-    verbs::{cluster::fitness::check_funding, transfer::active_policy_and_hash},
+    verbs::{cluster::funding::withheld, transfer::active_policy_and_hash},
 };
 
 const DEFAULT_COUNT: u32 = 20;
@@ -29,14 +29,13 @@ pub(in crate::verbs) async fn list(
         Fail::invalid(format_args!("the active policy has no wallet {id}"))
             .hint("`quorate wallet list` lists the wallets")
     })?;
-    let WalletKey { key, main_address: main, is_confirmed } =
-        WalletKey::find(context, &client, &client.keys().await?, wallet)?;
-    let funding = check_funding(context, &client, Some(hash)).await?;
+    let funding = check_source(context, &client, args, Some(hash)).await?;
+    let WalletKey { key, main_address: main } =
+        WalletKey::find(&funding, &client.keys().await?, wallet)?;
     let chain = wallet.chain.to_string();
     let json = json!({
         "wallet": id.as_str(), "chain": chain, "key_id": hex::encode(wallet.key_id),
-        "confirmed": is_confirmed && funding.is_policy_confirmed,
-        "main_address": main, "fit_for_funds": funding.is_fit,
+        "confirmed": true, "main_address": main, "fit_for_funds": funding.is_fit,
     });
 
     let Some(range) = children_of(&document, id) else {
@@ -58,20 +57,31 @@ pub(in crate::verbs) async fn list(
     // Refuses a first index outside the range; the end of the range only shortens the list.
     deposits.address(first)?;
     let count = args.count.unwrap_or(DEFAULT_COUNT);
-    let indices: Vec<u32> = (first..first.saturating_add(count)).filter(|it| *it <= end).collect();
+    let mut indices: Vec<u32> =
+        (first..first.saturating_add(count)).filter(|it| *it <= end).collect();
+
+    let last_watched = last_watched_index(&client, id.as_str()).await;
+    let mut exit = Exit::Done;
+    if let Some(last) = last_watched
+        && indices.last().is_some_and(|index| *index > last)
+    {
+        let message = format!("a deposit beyond index {last} would not be credited");
+        let fail = Fail::new(Exit::Unavailable, message)
+            .hint("hand out consecutive indices, or raise the watcher's watch.lookahead");
+        if first > last {
+            return Err(fail);
+        }
+        indices.retain(|index| *index <= last);
+        if args.count.is_some() {
+            context.output.must_see(&format!("the list is incomplete: {}", withheld(&fail)));
+            exit = fail.exit;
+        }
+    }
+
     let rows = indices.iter().zip(derive_all(&deposits, &indices)?);
     let rows = rows.map(|(index, address)| (index, address, format!("{parent_path}/{index}")));
 
-    let last_watched = last_watched_index(&client, id.as_str()).await;
-    let warning = last_watched.filter(|last| indices.last().is_some_and(|it| it > last)).map(|last| {
-        format!("the watcher does not watch addresses beyond index {last}, so a deposit there is not credited; hand out consecutive indices, or raise watch.lookahead")
-    });
-    if let Some(warning) = &warning {
-        context.output.must_see(&format!("WARNING: {warning}"));
-    }
-
     if context.output.is_json() {
-        let warnings = warning.map(|message| json!({"code": "not_watched", "message": message}));
         let rows = rows.map(
             |(index, address, path)| json!({"index": index, "address": address, "path": path}),
         );
@@ -83,8 +93,8 @@ pub(in crate::verbs) async fn list(
             .field("children", range.to_string().into())
             .field("deposit_key", deposit_key)
             .field("last_watched_index", last_watched.into())
-            .field("warnings", warnings.into_iter().collect())
-            .field("addresses", rows.collect()));
+            .field("addresses", rows.collect())
+            .exit(exit));
     }
     // On standard error, so that standard output holds only the list.
     context.output.note(&format!("wallet {id} on {chain}: main address {main}, children {range}"));
@@ -94,7 +104,7 @@ pub(in crate::verbs) async fn list(
     } else {
         rows.map(|(_, address, path)| format!("{address}  {path}  {chain}\n")).collect()
     };
-    Ok(Reply::new(text, Value::Null))
+    Ok(Reply::new(text, Value::Null).exit(exit))
 }
 
 /// Returns the highest watched index, if the books have it. Listing addresses needs no books and

@@ -31,13 +31,14 @@ use serde_json::json;
 
 use self::address::ImportedKey;
 use self::secret::{Form, ImportedSecret};
+use super::{new_key_chains, wait_for_confirmations, withheld_line};
 use crate::{
     args::KeyImportArgs,
     bounded,
     context::Context,
     fail::{Exit, Fail},
     output::{Progress, Reply},
-    verbs::cluster::fitness::warn_unless_fit,
+    verbs::cluster::funding::withheld,
 };
 
 /// The timeout of each round.
@@ -157,8 +158,15 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     let key = verify_outcome(&end, certificate.as_ref(), &announcement)?;
     progress.message("import: the nodes are replacing the shares that the dealer knows");
     let refreshed = refreshed(&client, &args.key.name).await?;
+    let info = wait_for_confirmations(&client, &args.key.name).await?;
     drop(progress);
-    let is_fit = warn_unless_fit(context, &client).await;
+
+    let (is_fit, chains) = new_key_chains(context, &client, &info, &key).await;
+    let refusal = chains.as_ref().err().map(withheld);
+    let address_lines =
+        if chains.is_ok() { known.lines() } else { withheld_line(refusal.as_deref()) };
+    let addresses = if chains.is_ok() { known.json() } else { json!([]) };
+    let chain_code = chains.is_ok().then(|| hex::encode(key.chain_code()));
 
     let next = if refreshed {
         "The dealt shares have been replaced. Next, sign a small payment with the key. Keep the secret until that payment is confirmed on chain, then destroy every copy."
@@ -172,11 +180,10 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
 
     let key_id = hex::encode(key.id());
     let mut human = format!(
-        "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {}\n{}\n{WARNING}\n\n{next}",
+        "key         {}\nkey id      {key_id}\nscheme      {}\nthreshold   {threshold}\npublic key  {}\n{address_lines}\n{WARNING}\n\n{next}",
         args.key.name,
         args.key.scheme,
         hex::encode(key.bytes()),
-        known.lines(),
     );
     if form == Form::Seed {
         human.push_str(&format!("\n\n{SCALAR}"));
@@ -184,8 +191,8 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
 
     let json = json!({
         "name": args.key.name, "key_id": key_id, "scheme": args.key.scheme, "threshold": threshold, "imported": true, "refreshed": refreshed,
-        "public_key": hex::encode(key.bytes()), "chain_code": hex::encode(key.chain_code()), "warning": WARNING,
-        "addresses": known.json(), "read_as": form.as_str(), "fit_for_funds": is_fit,
+        "public_key": hex::encode(key.bytes()), "chain_code": chain_code, "warning": WARNING,
+        "addresses": addresses, "addresses_withheld": refusal, "read_as": form.as_str(), "fit_for_funds": is_fit,
     });
     Ok(Reply::new(human, json))
 }

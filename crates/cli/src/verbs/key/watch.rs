@@ -2,23 +2,23 @@
 //! their use.
 
 use quorate_client::PublicKey;
-use quorate_policy::bitcoin::descriptor::Descriptors;
+use quorate_policy::{bitcoin::descriptor::Descriptors, chain::Chain};
 use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 
-/// The default network.
-pub(super) const MAIN: &str = "bitcoin:mainnet";
-
 /// The descriptors of a wallet on one network, if it has any.
 pub(super) struct WatchOnlyWallet<'a> {
-    chain: &'a str,
+    chain: String,
     wallet: &'a DerivationPath,
     descriptors: Option<Descriptors>,
 }
 
 impl<'a> WatchOnlyWallet<'a> {
-    pub(super) fn new(key: &PublicKey, chain: &'a str, wallet: &'a DerivationPath) -> Self {
-        Self { chain, wallet, descriptors: key.descriptors(chain, wallet) }
+    /// Derives the descriptors for the Bitcoin network among `chains`.
+    pub(super) fn new(key: &PublicKey, chains: &[Chain], wallet: &'a DerivationPath) -> Self {
+        let bitcoin = chains.iter().find(|chain| matches!(chain, Chain::Bitcoin(_)));
+        let chain = bitcoin.map(Chain::to_string).unwrap_or_default();
+        Self { descriptors: key.descriptors(&chain, wallet), chain, wallet }
     }
 
     /// One line for the extended key, and one for each descriptor with the path of its addresses.
@@ -42,7 +42,7 @@ impl<'a> WatchOnlyWallet<'a> {
         let Some(known) = &self.descriptors else {
             return json!({});
         };
-        json!({(self.chain): {
+        json!({(self.chain.as_str()): {
             "path": self.wallet.to_string(), "extended_key": known.extended_key, "own": known.own, "numbered": known.numbered,
             "receive": known.receive, "change": known.change,
         }})

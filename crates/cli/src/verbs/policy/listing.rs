@@ -7,10 +7,13 @@ use serde_json::json;
 use super::wallet_keys::key_list;
 use crate::{
     context::Context,
-    fail::Fail,
+    fail::{Exit, Fail},
     output::{Reply, aligned},
     verbs::{
-        cluster::fitness::check_funding,
+        cluster::{
+            fitness,
+            funding::{check_funding, withheld},
+        },
         key::WalletKey,
         transfer::{active_policy, active_policy_and_hash},
     },
@@ -23,21 +26,36 @@ fn texts(items: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
 pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let (policy, hash) = active_policy_and_hash(&client).await?;
-    let listed = key_list(context).await.unwrap_or_else(|| {
+    let listed = key_list(context).await;
+    let funding = if listed.is_some() {
+        Some(check_funding(context, &client, Some(hash)).await?)
+    } else {
         context.output.note("addresses need an approver's or operator's certificate");
-        Vec::new()
-    });
-    let funding = check_funding(context, &client, (!listed.is_empty()).then_some(hash)).await?;
+        None
+    };
+    let is_fit = match &funding {
+        Some(funding) => funding.is_fit,
+        None => fitness::is_fit(&fitness::assess(context, &client).await),
+    };
 
+    let mut exit = Exit::Done;
     let mut table = vec![texts(["WALLET", "CHAIN", "KEY", "PATH", "DEPOSITS", "MAIN ADDRESS"])];
     let mut wallets = Vec::new();
     for (id, wallet) in policy.wallets() {
         let (chain, key_id) = (wallet.chain.to_string(), hex::encode(wallet.key_id));
         let path = DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?.to_string();
         let children = children_of(&policy, id).map(|range| range.to_string());
-        let key = WalletKey::find(context, &client, &listed, wallet).ok();
-        let (address, confirmed) = key.map(|key| (key.main_address, key.is_confirmed)).unzip();
-        let confirmed = confirmed.map(|is_confirmed| is_confirmed && funding.is_policy_confirmed);
+        let mut address = None;
+        if let (Some(funding), Some(listed)) = (&funding, &listed) {
+            match WalletKey::find(funding, listed, wallet) {
+                Ok(key) => address = Some(key.main_address),
+                Err(fail) => {
+                    context.output.must_see(&format!("no address for {id}: {}", withheld(&fail)));
+                    exit = fail.exit;
+                }
+            }
+        }
+        let confirmed = funding.is_some().then_some(address.is_some());
 
         let short_id = format!("{key_id:.16}");
         table.push(texts([
@@ -59,9 +77,8 @@ pub(in crate::verbs) async fn wallets(context: &Context) -> Result<Reply, Fail> 
     } else {
         aligned(&table, 0..0)
     };
-    let json =
-        json!({"version": policy.version(), "wallets": wallets, "fit_for_funds": funding.is_fit});
-    Ok(Reply::new(human, json))
+    let json = json!({"version": policy.version(), "wallets": wallets, "fit_for_funds": is_fit});
+    Ok(Reply::new(human, json).exit(exit))
 }
 
 pub(in crate::verbs) async fn approvers(context: &Context) -> Result<Reply, Fail> {

@@ -1,9 +1,15 @@
-//! An address that is derived from the policy is confirmed only if the nodes sign for that policy.
+//! An address is printed only if the nodes sign for the policy, the key and its backups.
+
+use std::fs;
 
 use quorate_proto::v1::PolicyInfo;
+use serde_json::{Value, json};
 
-use super::{LyingCoordinator, long_lived_cluster, start_with_wallet, until_verdict};
-use crate::end_to_end::verbs::text_of;
+use super::{LyingCoordinator, backup_table, long_lived_cluster, start_with_wallet, until_verdict};
+use crate::end_to_end::{
+    verbs::{run_ok, text_of},
+    world::{reconfigure_nodes, until_confirmed},
+};
 
 const BY_WALLET: [&str; 2] = ["key address --wallet hot", "wallet list"];
 const REFUSED: [&str; 2] = ["a policy that the nodes do not have in force", "repeat the command"];
@@ -14,6 +20,9 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     let root = &cluster.layout().root().to_owned();
     start_with_wallet(&mut cluster).await;
     until_verdict(root, Some(false), &["backup_off"]).await;
+    until_confirmed(&cluster, "hot", 2).await;
+    let address = run_ok(root, "key address --wallet hot")["main_address"].clone();
+    let address = address.as_str().expect("an address");
     let real = cluster.client("client").await.expect("a client").policy(0).await.expect("a policy");
     let document = String::from_utf8(real.document.to_vec()).expect("text");
 
@@ -31,6 +40,7 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
         for command in commands {
             let output = text_of(root, &format!("{command} --json --cluster lying.toml"), code);
             assert!(parts.iter().all(|part| output.contains(part)), "{command}: {output}");
+            assert!(code == 0 || !output.contains(address), "{command}: {output}");
         }
     };
 
@@ -43,11 +53,16 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     serve(&forged, 2);
     expect(BY_WALLET, 6, REFUSED);
 
-    // Withheld statements look like older nodes.
+    // Withheld statements look like nodes that are down.
     for (served, statements, count) in [(&forged, 0, 0), (&forged, 1, 0), (&document, 1, 1)] {
         serve(served, statements);
-        let warning = format!("only {count} of the 2 required nodes confirm the policy");
-        expect(BY_WALLET, 0, ["\"confirmed\":false", &warning]);
+        let refusal = format!("only {count} of the 2 required nodes confirm the policy");
+        expect(BY_WALLET, 6, [&refusal, "start the nodes"]);
+    }
+    for command in ["key show hot", "key list", "wallet nonce-account show --wallet hot"] {
+        let code = if command.starts_with("key") { 0 } else { 6 };
+        let output = text_of(root, &format!("{command} --json --cluster lying.toml"), code);
+        assert!(!output.contains(address) && !output.contains("chain_code"), "{output}");
     }
 
     // An opaque wallet selects the form of its key's addresses.
@@ -55,9 +70,59 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     let (key, _) = wallet.split_once("chain = ").expect("a chain");
     let opaque =
         format!("{head}[[wallet]]{key}chain = \"opaque:ed25519\"\nkinds = [\"opaque_message\"]\n");
-    let by_key = ["key address hot", "key show hot"];
     serve(&opaque, 2);
-    expect(by_key, 6, REFUSED);
-    serve(&opaque, 0);
-    expect(by_key, 0, ["\"confirmed\":false", "required nodes confirm the policy"]);
+    assert!(text_of(root, "key address hot --cluster lying.toml", 6).contains(REFUSED[0]));
+    let shown = text_of(root, "key show hot --cluster lying.toml", 0);
+    assert!(shown.contains(REFUSED[0]) && !shown.contains("opaque:"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_on_a_main_network_needs_backups_that_rebuild_its_key() {
+    let (mut cluster, _dir) = long_lived_cluster();
+    let root = &cluster.layout().root().to_owned();
+    cluster.start().await.expect("all services come up");
+    let assert_withheld = |key: &Value| {
+        assert_eq!((&key["address"], &key["addresses"]), (&Value::Null, &json!({})), "{key}");
+        assert!(key["chain_code"].is_null() && key["addresses_withheld"].is_string(), "{key}");
+    };
+    assert_withheld(&run_ok(root, "key create cold"));
+    assert_withheld(&run_ok(root, "key show cold"));
+    assert_eq!(run_ok(root, "key list")["keys"][0]["address"], Value::Null);
+    assert!(text_of(root, "key address cold", 6).contains("only 0 of the 2 shares"));
+    run_ok(root, "key address cold --chain solana:devnet");
+
+    cluster.install(&cluster.made().sample.clone()).await.expect("the policy");
+    let hash = run_ok(root, "policy show")["hash"].as_str().expect("a hash").to_owned();
+    run_ok(root, "cluster save-state --out early.state");
+    let early = format!("key address cold --state early.state --policy {hash}");
+    assert!(text_of(root, &early, 6).contains("only 0 of the 2 shares"));
+
+    // Backups for two recovery keys do not combine.
+    let table = backup_table(root);
+    fs::remove_file(root.join("recovery.key")).expect("a file");
+    let other_table = backup_table(root);
+    fs::create_dir(root.join("backups")).expect("a new folder");
+    reconfigure_nodes(&mut cluster, |config| match config {
+        _ if config.contains("index = 1") => format!("{config}{table}"),
+        _ if config.contains("index = 2") => format!("{config}{other_table}"),
+        _ => config.to_owned(),
+    })
+    .await;
+    until_confirmed(&cluster, "cold", 2).await;
+    assert!(text_of(root, "key address cold", 6).contains("of the 2 shares"));
+
+    reconfigure_nodes(&mut cluster, |config| {
+        if config.contains("[backup]") { config.to_owned() } else { format!("{config}{table}") }
+    })
+    .await;
+    until_confirmed(&cluster, "cold", 2).await;
+    let address = run_ok(root, "key address cold")["addresses"][0]["address"].clone();
+    assert_eq!(run_ok(root, "key list")["keys"][0]["address"], address);
+
+    run_ok(root, "cluster save-state --out late.state");
+    let late = "key address cold --state late.state";
+    assert!(text_of(root, late, 6).contains("add --policy HASH"));
+    text_of(root, &format!("{late} --policy {}", "ab".repeat(32)), 6);
+    let offline = run_ok(root, &format!("{late} --policy {hash}"));
+    assert_eq!(offline["addresses"][0]["address"], address);
 }
