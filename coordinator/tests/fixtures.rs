@@ -1,10 +1,9 @@
 //! The policy, requests and faults that the tests with scripted and with real nodes share.
 #![expect(clippy::expect_used, clippy::arithmetic_side_effects, reason = "tests")]
 
-use quorate_cluster_testkit::certificates::CertificateFolder;
-use quorate_proto::channel::{config::Files, identity::Role};
 use std::path::Path;
 
+use quorate_cluster_testkit::certificates::CertificateFolder;
 use quorate_cluster_testkit::cluster::{CLUSTER, now_ms};
 use quorate_cluster_testkit::people::{machine_table, person_tables, sign_intent};
 use quorate_policy::{
@@ -14,6 +13,7 @@ use quorate_policy::{
     payload::TransferIntent,
     solana::{Version, build},
 };
+use quorate_proto::channel::{config::Files, identity::Role};
 use quorate_proto::v1;
 
 const PAYEE: Address = Address::from_bytes([9; 32]);

@@ -18,7 +18,7 @@ use quorate_policy::{
     statement::Plan,
 };
 use quorate_proto::{
-    channel::{dial, identity::Role},
+    channel::{config::Files, dial, identity::Role},
     convert::reshare::{Draft, roster_of},
     keys::PublicKeyPackage,
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
@@ -199,7 +199,7 @@ impl World {
     }
 
     pub(crate) async fn channel(&self, role: Role) -> Channel {
-        self.connect(crate::fixtures::certificate_of(&self.certificates, role)).await
+        self.connect(fixtures::certificate_of(&self.certificates, role)).await
     }
 
     /// Connects with a client certificate that is issued to `holder`.
@@ -207,7 +207,7 @@ impl World {
         self.connect(self.certificates.of_holder(holder)).await
     }
 
-    async fn connect(&self, files: quorate_proto::channel::config::Files) -> Channel {
+    async fn connect(&self, files: Files) -> Channel {
         let address = &self.file.coordinator.addr;
         dial::connect(coordinator_target(files, &self.file, address)).await.expect("connects")
     }

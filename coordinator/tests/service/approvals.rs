@@ -1,8 +1,7 @@
 //! Requests that wait for approvals: announcement, votes, cancellation and freezes.
 
 use quorate_policy::approval::Decision;
-use quorate_proto::v1::quorate_client::QuorateClient;
-use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
+use quorate_proto::v1::{self, Failure, FailureCode, RequestState, quorate_client::QuorateClient};
 use quorate_testkit::{
     edit::EditText as _,
     wait::{Deadline, eventually},

@@ -290,7 +290,7 @@ impl Cluster {
 
     /// Connects with a certificate of this role. A client's is that of the usual initiator.
     pub(crate) async fn channel(&self, role: Role, running: &Running) -> Channel {
-        self.connect(crate::fixtures::certificate_of(&self.certificates, role), running).await
+        self.connect(fixtures::certificate_of(&self.certificates, role), running).await
     }
 
     /// Connects with a client certificate that is issued to `holder`.

@@ -193,7 +193,7 @@ pub(crate) enum KeyCommand {
     /// Derive a child key's address locally from public data; Bitcoin watch-only descriptors go to
     /// standard error
     #[command(
-        after_help = "Examples:\n  quorate key address eth-hot --path m/0/5\n  quorate key address eth-hot --path m/0/5 --chain bitcoin:testnet\n  quorate key address taproot-hot --path m/0 --count 20\n  quorate key address --wallet deposits --count 100 --csv --state cluster.state --policy 9f2c…"
+        after_help = "Examples:\n  quorate key address eth-hot --path m/0/5\n  quorate key address eth-hot --path m/0/5 --chain bitcoin:testnet\n  quorate key address taproot-hot --path m/0 --count 20\n  quorate key address --wallet deposits --count 100 --csv"
     )]
     Address(KeyAddressArgs),
 }

@@ -223,7 +223,7 @@ fn check_command_line(cluster: &LocalCluster, deposits: &DepositAddresses, sweep
     let payment = ethereum(31_337, 1, TRANSFER_GAS, [0xee; 20], 1, Vec::new());
     fs::write(dir.join("pay.tx"), payment).expect("a file");
     ok(&run(&format!("{submit} --tx pay.tx --idempotency-key pay --save pay.intent")));
-    let own = ok(&run("--json key address ecdsa --path m/0 --chain ethereum:1"));
+    let own = ok(&run("--json key address ecdsa --path m/0 --chain ethereum:31337"));
     let key = own["addresses"][0]["public_key"].as_str().expect("a key");
     ok(&run(&format!("--json policy eval policy.toml --intent pay.intent --public-key {key}")));
 }
