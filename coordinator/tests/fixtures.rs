@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use quorate_cluster_testkit::certificates::CertificateFolder;
 use quorate_cluster_testkit::cluster::{CLUSTER, now_ms};
 use quorate_cluster_testkit::people::{machine_table, person_tables, sign_intent};
 use quorate_policy::{
@@ -12,6 +13,7 @@ use quorate_policy::{
     payload::TransferIntent,
     solana::{Version, build},
 };
+use quorate_proto::channel::{config::Files, identity::Role};
 use quorate_proto::v1;
 
 const PAYEE: Address = Address::from_bytes([9; 32]);
@@ -94,5 +96,13 @@ pub(crate) fn delete_store(folder: &Path) {
     for suffix in ["", "-wal", "-shm"] {
         let path = folder.join(format!("coordinator.db{suffix}"));
         assert!(!path.exists() || std::fs::remove_file(&path).is_ok());
+    }
+}
+
+/// Returns the certificate of a role. A client's is issued to the usual initiator.
+pub(crate) fn certificate_of(certificates: &CertificateFolder, role: Role) -> Files {
+    match role {
+        Role::Client => certificates.of_holder("svc:payout"),
+        _ => certificates.of_role(role),
     }
 }

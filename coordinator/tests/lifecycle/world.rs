@@ -18,7 +18,7 @@ use quorate_policy::{
     statement::{Plan, pair_setups::PairSetups},
 };
 use quorate_proto::{
-    channel::{dial, identity::Role},
+    channel::{config::Files, dial, identity::Role},
     convert::reshare::{Draft, roster_of},
     keys::PublicKeyPackage,
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
@@ -199,7 +199,16 @@ impl World {
     }
 
     pub(crate) async fn channel(&self, role: Role) -> Channel {
-        let (files, address) = (self.certificates.of_role(role), &self.file.coordinator.addr);
+        self.connect(fixtures::certificate_of(&self.certificates, role)).await
+    }
+
+    /// Connects with a client certificate that is issued to `holder`.
+    pub(crate) async fn channel_of(&self, holder: &str) -> Channel {
+        self.connect(self.certificates.of_holder(holder)).await
+    }
+
+    async fn connect(&self, files: Files) -> Channel {
+        let address = &self.file.coordinator.addr;
         dial::connect(coordinator_target(files, &self.file, address)).await.expect("connects")
     }
 

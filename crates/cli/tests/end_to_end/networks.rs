@@ -78,5 +78,7 @@ async fn a_test_wallet_on_a_mainnet_secret_is_refused_and_signs_nothing_if_it_is
     let refused = pay("devnet", 2);
     assert_output(&refused, 4, CONFLICT);
     assert_output(&refused, 4, "quorate key create");
-    assert_output(&run(dir, "key address rehearsal"), 0, "cannot get a wallet on solana:mainnet");
+    let on_mainnet = run(dir, "key address rehearsal --chain solana:mainnet");
+    assert_output(&on_mainnet, 3, "cannot get a wallet on solana:mainnet");
+    assert!(!expect_exit(&run(dir, "key address rehearsal"), 0).contains("mainnet"));
 }
