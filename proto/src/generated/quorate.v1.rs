@@ -1937,7 +1937,7 @@ pub struct WalletList {
     #[prost(message, repeated, tag = "1")]
     pub wallets: ::prost::alloc::vec::Vec<WalletInfo>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WalletInfo {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -1957,6 +1957,11 @@ pub struct WalletInfo {
     pub path: ::prost::alloc::vec::Vec<u32>,
     #[prost(bytes = "bytes", tag = "9")]
     pub public_package: ::prost::bytes::Bytes,
+    #[prost(string, tag = "10")]
+    pub key_name: ::prost::alloc::string::String,
+    /// the connected nodes' signatures that bind `key_name` to the key
+    #[prost(message, repeated, tag = "11")]
+    pub confirmations: ::prost::alloc::vec::Vec<Confirmation>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PolicyQuery {

@@ -135,6 +135,8 @@ impl Api {
                 .unwrap_or_default();
             info.path.clone_from(&wallet.path);
             info.public_package = key.package.encode().into();
+            info.key_name.clone_from(&key.row.name);
+            info.confirmations = self.engine.key_lifecycle.confirmations_of(&key);
             info.ready = !key.ended
                 && self.engine.key_lifecycle.active_on(&key).len()
                     >= usize::from(key.package.params().threshold());

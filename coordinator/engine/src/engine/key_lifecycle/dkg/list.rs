@@ -116,6 +116,17 @@ impl KeyLifecycle {
         self.links.roster().by_index().filter_map(holder).collect()
     }
 
+    /// Returns the connected nodes' signatures that bind a key to its name.
+    pub(crate) fn confirmations_of(&self, key: &Key) -> Vec<v1::Confirmation> {
+        let key_id = key.id();
+        let links = self.links.all();
+        let confirmations = links.iter().filter_map(|link| {
+            let signature = link.of_key(&key_id, |state| Some(state.confirmation.clone()))?;
+            Some(v1::Confirmation { node: link.index().into(), signature })
+        });
+        confirmations.collect()
+    }
+
     /// Returns the connected nodes that report a share of the active sharing.
     pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
         let (key_id, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
