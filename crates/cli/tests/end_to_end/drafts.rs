@@ -375,16 +375,6 @@ fn only_its_own_flag_creates_a_group() {
 }
 
 #[test]
-fn a_new_delay_comes_with_a_note_about_lifetimes() {
-    let draft = DraftFile::new(&policy(SECTIONS));
-    let notes = |line: String| draft.change(&line)["notes"].to_string();
-    let delayed = notes(format!("{} --delay 36h", add_wallet("warm", 1)));
-    assert!(delayed.contains("delay of 36h needs a longer lifetime"), "{delayed}");
-    let immediate = notes(format!("{} --delay 0s", add_wallet("quick", 2)));
-    assert!(!immediate.contains("lifetime"), "{immediate}");
-}
-
-#[test]
 fn the_amount_of_a_transfer_needs_its_unit() {
     let parse = |flags: &[&str]| {
         let line = "quorate request submit --wallet hot --idempotency-key k --to A".split(' ');

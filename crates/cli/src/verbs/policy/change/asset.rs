@@ -76,8 +76,7 @@ pub(in crate::verbs) async fn run(
     })?;
     spending::check((&draft, &edited), &wallet.id, &args.spending)?;
 
-    let mut notes = notes(document, (wallet, like), asset, args);
-    notes.extend(spending::delay_note(document, &edited.document));
+    let notes = notes(document, (wallet, like), asset, args);
     let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("asset", asset.to_string().into()))
 }

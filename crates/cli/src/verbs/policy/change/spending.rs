@@ -68,18 +68,6 @@ pub(super) fn any_recipient_note(wallet: &WalletId, args: &SpendingArgs) -> Stri
     )
 }
 
-/// Tells the governors that backends must outlast the longest delay among the rules that an edit adds.
-pub(super) fn delay_note(before: &Document, after: &Document) -> Option<String> {
-    let is_new = |rule: &&Rule| before.rules().iter().all(|old| old.id != rule.id);
-    let delay = after.rules().iter().filter(is_new).map(|rule| rule.delay).max()?;
-    if delay == Period::ZERO {
-        return None;
-    }
-    Some(format!(
-        "a request that waits for the delay of {delay} needs a longer lifetime: the CLI adds the delay unless you pass --valid-for, but client libraries allow only a day for a transfer and an hour for other requests unless the backend sets `lifetime`"
-    ))
-}
-
 /// Renders a limit on an amount; without a window it limits each transaction.
 pub(super) fn limit_table(window: Option<Period>, asset: Asset, max: &str) -> NewTable {
     let scope = if window.is_some() { Scope::Wallet } else { Scope::Tx };

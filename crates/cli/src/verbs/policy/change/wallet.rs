@@ -113,8 +113,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
     let gate = document.gate().filter(|gate| !gate.covers(name));
     let unscreened =
         gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
-    let delay_note = spending::delay_note(document, &edited.document);
-    let notes = [coin_note, Some(note), change_note, delay_note, unscreened];
+    let notes = [coin_note, Some(note), change_note, unscreened];
     let mut notes = Vec::from_iter(notes.into_iter().flatten());
 
     let budgets =
@@ -167,9 +166,7 @@ async fn add_opaque(
     let note = format!(
         "wallet {name} signs any bytes that its approvers accept: no amount or recipient is verified, and its key can never serve a decoded wallet"
     );
-    let mut notes = vec![note];
-    notes.extend(spending::delay_note(document, &edited.document));
-    let reply = draft.finish(context, &args.change, edited, notes).await?;
+    let reply = draft.finish(context, &args.change, edited, vec![note]).await?;
     Ok(reply.field("list", Value::Null))
 }
 
