@@ -11,7 +11,6 @@ from typing import Any
 import requests
 import schemathesis
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from embit import bip32, ec, script
 
 DEMO = tomllib.loads(Path("connection.toml").read_text())
 KEY = Ed25519PrivateKey.from_private_bytes(bytes.fromhex(Path(DEMO["initiator_key"]).read_text()))
@@ -106,17 +105,6 @@ def main() -> None:
     whole = call("GET", "/v1/allowlist")["items"]
     first = call("GET", "/v1/allowlist", params={"limit": 1})
     assert first["items"] + call("GET", "/v1/allowlist", params={"cursor": first["next_cursor"]})["items"] == whole
-
-    # Money is paid to these addresses, so a third-party library derives them too.
-    wallet = DEMO["bitcoin_wallet"]
-    key = call("GET", "/v1/wallets/{id}", wallet)["key"]
-    own = bip32.HDKey(ec.PublicKey.from_string(key["public_key"]), bytes.fromhex(key["chain_code"]))
-    output = script.p2tr if key["scheme"] == "bip340" else script.p2wpkh
-    query = {"branch": 1, "from_index": 7, "limit": 1}
-    for index in (7, 8):
-        page = call("GET", "/v1/wallets/{id}/addresses", wallet, params=query)
-        assert script.address_to_scriptpubkey(page["items"][0]["address"]) == output(own.derive([1, index]).key)
-        query["cursor"] = page["next_cursor"]
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ trap 'rm -rf "$work"' EXIT
 venv=$(realpath "${2:-$work/venv}")
 if [ ! -d "$venv" ]; then python3 -m venv "$venv"; fi
 "$venv/bin/pip" install --quiet --disable-pip-version-check "uv==0.13.15"
-VIRTUAL_ENV=$venv UV_SYSTEM_CERTS=1 "$venv/bin/uv" pip install --quiet "schemathesis==4.32.5" "cryptography==51.0.1" "embit==0.8.0"
+VIRTUAL_ENV=$venv UV_SYSTEM_CERTS=1 "$venv/bin/uv" pip install --quiet "schemathesis==4.32.5" "cryptography==51.0.1"
 cd "$work"
 cp "$connection" connection.toml
 cp "$root/tests/interop/http_schema.py" .

@@ -772,40 +772,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/v1/wallets/{id}/addresses": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /** List addresses that a wallet can spend from */
-        get: operations["listAddresses"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/v1/wallets/{id}/deposit-addresses": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /** List the deposit addresses of a wallet */
-        get: operations["listDepositAddresses"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
@@ -823,13 +789,6 @@ export interface components {
             already_listed: string[];
             /** @description At most 1,000. */
             warnings: components["schemas"]["LookalikeWarning"][];
-        };
-        /** @description An address of a wallet. */
-        Address: {
-            address: string;
-            /** @description The derivation path from the root key. */
-            path: number[];
-            public_key: components["schemas"]["Hex"];
         };
         /** @description An entry of the address book, as the coordinator reports it. */
         AddressBookEntry: {
@@ -866,17 +825,6 @@ export interface components {
             document: string;
             /** @description The tagged hash of the document. */
             record: components["schemas"]["Hex"];
-        };
-        AddressPage: {
-            items: components["schemas"]["Address"][];
-            /**
-             * Format: int32
-             * @description For deposit addresses, the highest index that the watcher watches. A deposit beyond it is
-             *     not credited, so hand out no such address. Left out if the books do not say.
-             */
-            last_watched_index?: number;
-            /** @description Left out on the last page. A branch has 2^31 addresses. */
-            next_cursor?: string;
         };
         /** @description A submitted decision. */
         Approval: {
@@ -1846,13 +1794,16 @@ export interface components {
             summary: string;
         };
         /**
-         * @description A wallet. Its key and address are reported by the untrusted coordinator: compare them with your
-         *     own records before anybody pays there.
+         * @description A wallet, as the untrusted coordinator reports it. Client libraries compare it with their pins.
+         *     Addresses to fund come from `quorate key address`, or from a library with pins.
          */
         Wallet: {
+            /** @description Unverified. Never pay to it. */
             address?: string;
             chain: string;
             children?: components["schemas"]["WalletChildren"];
+            /** @description The delays that can apply to its requests. Left out if there are none. */
+            delays?: components["schemas"]["WalletDelay"][];
             id: string;
             key?: components["schemas"]["WalletKey"];
             key_id: components["schemas"]["Hex"];
@@ -1875,6 +1826,13 @@ export interface components {
             last: number;
             /** @description The derivation path from the root key to their parent. */
             parent_path: number[];
+        };
+        /** @description The delay of a rule, a budget or a restriction. A request's lifetime must include it. */
+        WalletDelay: {
+            /** Format: int64 */
+            delay_ms: number;
+            /** @description The initiators to whom it applies. Left out if it applies to all. */
+            initiators?: string[];
         };
         /** @description The public side of a wallet's key, once that is active. */
         WalletKey: {
@@ -3218,70 +3176,6 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Wallet"];
-                };
-            };
-            default: components["responses"]["Problem"];
-        };
-    };
-    listAddresses: {
-        parameters: {
-            query?: {
-                /** @description Bitcoin only: the addresses below the wallet, 0 for receiving and 1 for change. Left out: the wallet's own. */
-                branch?: number;
-                /** @description With `branch`: the index to begin at. */
-                from_index?: number;
-                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
-                limit?: number;
-                /** @description The `next_cursor` of the previous page, with the same filters. */
-                cursor?: string;
-            };
-            header?: never;
-            path: {
-                /** @description The wallet's id in the policy. */
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description Answered */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["AddressPage"];
-                };
-            };
-            default: components["responses"]["Problem"];
-        };
-    };
-    listDepositAddresses: {
-        parameters: {
-            query?: {
-                /** @description The index to begin at. Left out: the start of the wallet's range. */
-                from_index?: number;
-                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
-                limit?: number;
-                /** @description The `next_cursor` of the previous page, with the same filters. */
-                cursor?: string;
-            };
-            header?: never;
-            path: {
-                /** @description The wallet's id in the policy. */
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description Answered */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["AddressPage"];
                 };
             };
             default: components["responses"]["Problem"];

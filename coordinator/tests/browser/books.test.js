@@ -54,7 +54,9 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
   const { page } = alice;
   /** @type {string[]} */
   const addresses = (await cluster.run("key address --wallet deposits --count 10")).addresses.map((/** @type {{address: string}} */ it) => it.address);
-  const main = /<code id="address-deposits">(\w+)/.exec(await (await page.request.get("/console/wallets")).text())?.[1] ?? "";
+  const main = (await cluster.run("key address --wallet deposits --count 1")).main_address;
+  const walletsPage = await (await page.request.get("/console/wallets")).text();
+  assert.ok(walletsPage.includes("quorate key address --wallet deposits") && !walletsPage.includes(main));
   /** @param {string | RegExp} hasText */
   const row = (hasText) => page.getByRole("row").filter({ hasText });
   const coinsOnChain = async () => (await Promise.all([main, ...addresses].map((it) => rpc("eth_getBalance", it, "latest")))).reduce((sum, it) => sum + BigInt(it), 0n);

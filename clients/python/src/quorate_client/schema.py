@@ -18,9 +18,6 @@ Action = TypeAliasType(
 )
 
 
-PathItem = TypeAliasType("PathItem", Annotated[int, Field(ge=0)])
-
-
 class Approval(BaseModel):
     """
     A submitted decision.
@@ -872,6 +869,9 @@ class WaitingChange(BaseModel):
     summary: Annotated[str, Field(description="One line in English.")]
 
 
+PathItem = TypeAliasType("PathItem", Annotated[int, Field(ge=0)])
+
+
 ParentPathItem = TypeAliasType("ParentPathItem", Annotated[int, Field(ge=0)])
 
 
@@ -888,6 +888,20 @@ class WalletChildren(BaseModel):
     parent_path: Annotated[
         List[ParentPathItem], Field(description="The derivation path from the root key to their parent.")
     ]
+
+
+class WalletDelay(BaseModel):
+    """
+    The delay of a rule, a budget or a restriction. A request's lifetime must include it.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    delay_ms: Annotated[int, Field(ge=0)]
+    initiators: Annotated[
+        List[str] | None, Field(description="The initiators to whom it applies. Left out if it applies to all.")
+    ] = None
 
 
 class WalletKey(BaseModel):
@@ -945,19 +959,6 @@ class WalletTotalList(BaseModel):
     ] = None
 
 
-class Address(BaseModel):
-    """
-    An address of a wallet.
-    """
-
-    model_config = ConfigDict(
-        extra="ignore",
-    )
-    address: str
-    path: Annotated[List[PathItem], Field(description="The derivation path from the root key.")]
-    public_key: Hex
-
-
 class AddressBookEntry(BaseModel):
     """
     An entry of the address book, as the coordinator reports it.
@@ -1003,23 +1004,6 @@ class AddressDocument(BaseModel):
     )
     document: str
     record: Annotated[Hex, Field(description="The tagged hash of the document.")]
-
-
-class AddressPage(BaseModel):
-    model_config = ConfigDict(
-        extra="ignore",
-    )
-    items: List[Address]
-    last_watched_index: Annotated[
-        int | None,
-        Field(
-            description="For deposit addresses, the highest index that the watcher watches. A deposit beyond it is\nnot credited, so hand out no such address. Left out if the books do not say.",
-            ge=0,
-        ),
-    ] = None
-    next_cursor: Annotated[str | None, Field(description="Left out on the last page. A branch has 2^31 addresses.")] = (
-        None
-    )
 
 
 class AuditEvent(BaseModel):
@@ -1354,16 +1338,20 @@ class TransferPage(BaseModel):
 
 class Wallet(BaseModel):
     """
-    A wallet. Its key and address are reported by the untrusted coordinator: compare them with your
-    own records before anybody pays there.
+    A wallet, as the untrusted coordinator reports it. Client libraries compare it with their pins.
+    Addresses to fund come from `quorate key address`, or from a library with pins.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
-    address: str | None = None
+    address: Annotated[str | None, Field(description="Unverified. Never pay to it.")] = None
     chain: str
     children: WalletChildren | None = None
+    delays: Annotated[
+        List[WalletDelay] | None,
+        Field(description="The delays that can apply to its requests. Left out if there are none."),
+    ] = None
     id: str
     key: WalletKey | None = None
     key_id: Hex

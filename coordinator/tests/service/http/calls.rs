@@ -2,10 +2,8 @@
 
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_cluster_testkit::people::common;
-use quorate_core::{hd::DerivationPath, keys::PublicKeyPackage};
 use quorate_policy::{
     approval::Decision,
-    chain::Address,
     document::PolicyHash,
     intent::Intent,
     statement::{KeyRef, PolicyConsent, Retire, Retirement, Statement, Suspend, Unfreeze},
@@ -135,10 +133,7 @@ async fn list(served: &Served) {
     let found = all(served, "/v1/payments?max_amount=1000", "transfers").await;
     assert_eq!(found[0][0]["amount"], "1000");
     assert_eq!(all(served, "/v1/nodes?limit=2", "index").await, [1, 2, 3]);
-    assert_eq!(
-        all(served, "/v1/wallets?limit=1", "address").await,
-        all(served, "/v1/wallets/hot/addresses", "address").await
-    );
+    assert_eq!(all(served, "/v1/wallets?limit=1", "id").await, ["hot"]);
     let numbers = all(served, "/v1/audit?limit=3&after_seq=2", "seq").await;
     assert!(
         numbers.len() > 6 && numbers.iter().zip(3..).all(|(found, due)| *found == due),
@@ -173,26 +168,13 @@ async fn operate(served: &Served) {
     assert_eq!(served.get(MACHINE, "/v1/policies/2").await.ok()["document"], document);
 }
 
-/// Checks the deposit addresses of a wallet with the range `m/1/5-7`.
-async fn list_deposit_addresses(served: &Served) {
+/// Checks a wallet with the range `m/1/5-7` and a delay of two hours.
+async fn read_range_and_delay(served: &Served) {
     let wallet = served.get(MACHINE, "/v1/wallets/hot").await.ok();
     let children = json!({ "parent_path": [1], "first": 5, "last": 7 });
     assert_eq!(wallet["children"], children);
     assert_eq!(all(served, "/v1/wallets?limit=1", "children").await, [children]);
-
-    let package = hex::decode(text(&wallet["key"]["public_package"])).expect("hex");
-    let package = PublicKeyPackage::decode(&package).expect("a package");
-    let expected = [5, 6, 7].map(|index| {
-        let path = DerivationPath::new(vec![1, index]).expect("a path");
-        let key = package.derive(&path).expect("a child").public_key;
-        Address::from_bytes(key[..].try_into().expect("32 bytes")).to_string()
-    });
-    let target = |query: &str| format!("/v1/wallets/hot/deposit-addresses?{query}");
-    assert_eq!(all(served, &target("limit=2"), "address").await, expected);
-    assert_eq!(all(served, &target("from_index=7"), "path").await, [json!([1, 7])]);
-    for outside in ["from_index=4", "from_index=8"] {
-        served.get(MACHINE, &target(outside)).await.refused(400, "from_index");
-    }
+    assert_eq!(wallet["delays"], json!([{ "delay_ms": 7_200_000, "initiators": [MACHINE] }]));
 }
 
 async fn retire(served: &Served) {
@@ -314,8 +296,13 @@ async fn calls_are_counted_for_each_key() {
 async fn the_openapi_document_matches_the_docs_and_the_access_rules() {
     let served = serve("tls = \"none\"");
     let policy = served.cluster.policy().edit("max_fee =", "children = \"m/1/5-7\"\nmax_fee =");
+    let policy = format!(
+        "{policy}\n[[rule]]\nid = \"delayed\"\neffect = \"allow\"\ndelay = \"2h\"\n\
+         match = {{ wallet = \"hot\", initiator = \"{MACHINE}\" }}\n\
+         require = [{{ group = \"treasury\", min = 1 }}]\n"
+    );
     served.cluster.install(&served.running, policy, 1).await;
-    list_deposit_addresses(&served).await;
+    read_range_and_delay(&served).await;
 
     let answer = served.send(&anonymous("GET", "/v1/openapi.json", "", b"")).await;
     let document = answer.ok();

@@ -113,8 +113,8 @@ async fn targets(served: &Served) {
         ("/v1/requests/00", 400, "id"),
         ("/v1/requests/%ff", 400, "target"),
         ("/v1/wallets/cold", 404, "id"),
-        ("/v1/wallets/hot/addresses?branch=0", 400, "branch"),
-        ("/v1/wallets/hot/deposit-addresses", 404, "id"),
+        ("/v1/wallets/hot/addresses", 404, ""),
+        ("/v1/wallets/hot/deposit-addresses", 404, ""),
         ("/v1/nothing", 404, ""),
         (&format!("/v1/{long}"), 414, "target"),
     ] {

@@ -328,9 +328,7 @@ async fn an_accountant_in_tokyo_imports_two_months_into_hledger() {
 async fn an_address_beyond_the_watched_range_comes_with_a_warning() {
     let mut books = BookedCluster::start().await;
     let list = |count: u32| format!("key address --wallet hot --first 99 --count {count}");
-    let target = "/v1/wallets/hot/deposit-addresses?from_index=100&limit=1";
     assert_eq!(books.json(&list(2))["warnings"], json!([]));
-    assert_eq!(books.get_json(target).get("last_watched_index"), None);
 
     books.newest = books.newest.next(PageHash::of(&books.newest.encode()), now_ms());
     books.newest.chains[0].watched.insert(WALLET.into(), 99);
@@ -340,7 +338,6 @@ async fn an_address_beyond_the_watched_range_comes_with_a_warning() {
     let output = books.run(&list(2));
     let told = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && told.contains("watch.lookahead"), "{output:?}");
-    assert_eq!(books.get_json(target)["last_watched_index"], 99);
 }
 
 fn prices_are_applied(books: &BookedCluster) {

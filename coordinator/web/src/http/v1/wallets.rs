@@ -1,43 +1,23 @@
-//! Wallets, their addresses, and the allow-list.
+//! Wallets and the allow-list.
 
 use quorate_core::{
     hd::{ChildKey, DerivationPath},
     keys::PublicKeyPackage,
 };
 use quorate_policy::{
-    address,
-    chain::Chain,
-    document::{AddressEntry, Document},
+    child_range::ChildRange,
+    document::{AddressEntry, Document, children::children_of},
     id::WalletId,
-};
-use quorate_policy::{
-    chain::implementation, child_range::ChildRange, document::children::children_of,
+    rule_keys::escalation_rules,
 };
 use quorate_proto::v1::{self as wire, Failure, FailureCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, present};
-
-/// The highest non-hardened child index.
-const LAST_INDEX: u32 = (1 << 31) - 1;
+use super::{CURSOR, Call, Hex, LIMIT, NAME, Parameter, Problem, Route, present};
 
 const WALLET: Parameter =
     Parameter { name: "id", about: "The wallet's id in the policy.", form: NAME };
-const BRANCH: Parameter = Parameter {
-    name: "branch",
-    about: "Bitcoin only: the addresses below the wallet, 0 for receiving and 1 for change. Left out: the wallet's own.",
-    form: Form::Number(0, 1),
-};
-const FIRST: Parameter = Parameter {
-    name: "from_index",
-    about: "With `branch`: the index to begin at.",
-    form: Form::Number(0, LAST_INDEX as u64),
-};
-const FIRST_CHILD: Parameter = Parameter {
-    about: "The index to begin at. Left out: the start of the wallet's range.",
-    ..FIRST
-};
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -45,20 +25,14 @@ pub(super) fn routes() -> Vec<Route> {
             .named("listWallets", "List the wallets of the active policy")
             .with(&[LIMIT, CURSOR]),
         Route::get("/v1/wallets/{id}", one).named("getWallet", "Read a wallet").with(&[WALLET]),
-        Route::get("/v1/wallets/{id}/addresses", addresses)
-            .named("listAddresses", "List addresses that a wallet can spend from")
-            .with(&[WALLET, BRANCH, FIRST, LIMIT, CURSOR]),
-        Route::get("/v1/wallets/{id}/deposit-addresses", deposit_addresses)
-            .named("listDepositAddresses", "List the deposit addresses of a wallet")
-            .with(&[WALLET, FIRST_CHILD, LIMIT, CURSOR]),
         Route::get("/v1/allowlist", allowlist)
             .named("listAllowlist", "List the recipients that the active policy names")
             .with(&[LIMIT, CURSOR]),
     ]
 }
 
-/// A wallet. Its key and address are reported by the untrusted coordinator: compare them with your
-/// own records before anybody pays there.
+/// A wallet, as the untrusted coordinator reports it. Client libraries compare it with their pins.
+/// Addresses to fund come from `quorate key address`, or from a library with pins.
 #[derive(Serialize, ToSchema)]
 struct Wallet {
     id: String,
@@ -70,10 +44,40 @@ struct Wallet {
     path: Vec<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<WalletKey>,
+    /// Unverified. Never pay to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     children: Option<WalletChildren>,
+    /// The delays that can apply to its requests. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delays: Option<Vec<WalletDelay>>,
+}
+
+/// The delay of a rule, a budget or a restriction. A request's lifetime must include it.
+#[derive(Serialize, ToSchema)]
+struct WalletDelay {
+    delay_ms: u64,
+    /// The initiators to whom it applies. Left out if it applies to all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    initiators: Option<Vec<String>>,
+}
+
+fn delays_of(document: &Document, wallet: &str) -> Option<Vec<WalletDelay>> {
+    let of_budgets = escalation_rules(document);
+    let mut delays = Vec::new();
+    for rule in document.rules().iter().chain(document.bounds()).chain(&of_budgets) {
+        let wallets = rule.matches.wallets.as_ref();
+        let applies = wallets.is_none_or(|ids| ids.iter().any(|id| id.as_str() == wallet));
+        if applies && rule.delay.as_ms() > 0 {
+            let initiators = rule.matches.initiators.as_ref();
+            delays.push(WalletDelay {
+                delay_ms: rule.delay.as_ms(),
+                initiators: initiators.map(|ids| ids.iter().map(ToString::to_string).collect()),
+            });
+        }
+    }
+    (!delays.is_empty()).then_some(delays)
 }
 
 /// The range of a wallet's deposit addresses.
@@ -130,6 +134,7 @@ impl Wallet {
         });
 
         Self {
+            delays: delays_of(document, &wire.id),
             id: wire.id,
             chain: wire.chain,
             key_id: Hex(wire.key_id),
@@ -148,27 +153,6 @@ struct WalletPage {
     /// Left out on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
-}
-
-/// An address of a wallet.
-#[derive(Serialize, ToSchema)]
-struct Address {
-    /// The derivation path from the root key.
-    path: Vec<u32>,
-    public_key: Hex,
-    address: String,
-}
-
-#[derive(Serialize, ToSchema)]
-struct AddressPage {
-    items: Vec<Address>,
-    /// Left out on the last page. A branch has 2^31 addresses.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<String>,
-    /// For deposit addresses, the highest index that the watcher watches. A deposit beyond it is
-    /// not credited, so hand out no such address. Left out if the books do not say.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last_watched_index: Option<u32>,
 }
 
 /// An entry of the allow-list.
@@ -228,85 +212,12 @@ async fn one(call: Call) -> Result<Wallet, Problem> {
     Ok(Wallet::new(find(&call)?, call.calls.active_policy()?.document()))
 }
 
-fn read_index(bytes: &[u8]) -> Option<u32> {
-    bytes.try_into().ok().map(u32::from_be_bytes).filter(|index| *index <= LAST_INDEX)
-}
-
-async fn addresses(call: Call) -> Result<AddressPage, Problem> {
-    let first = call.cursor(read_index)?.or(call.number(&FIRST)?).unwrap_or(0);
-    let end = first.saturating_add(call.limit()?);
-    let wallet = find(&call)?;
-    let has_children = Chain::parse(&wallet.chain)
-        .is_ok_and(|chain| implementation(chain.family()).info().owns_child_keys);
-    let (paths, next): (Vec<Vec<u32>>, _) = match call.number(&BRANCH)? {
-        None => (vec![wallet.path.clone()], None),
-        Some(branch) if has_children => {
-            let paths = (first..end).map(|index| [&wallet.path[..], &[branch, index]].concat());
-            (paths.collect(), Some(end).filter(|end| *end <= LAST_INDEX))
-        }
-        // The wallet could not spend funds sent to such an address.
-        Some(_) => {
-            let problem = Problem::malformed(BRANCH.name, "a wallet of this chain has no branches");
-            return Err(problem.hint("leave `branch` out, or list its deposit addresses"));
-        }
-    };
-    address_page(&wallet, paths, next).await
-}
-
-async fn deposit_addresses(call: Call) -> Result<AddressPage, Problem> {
-    let wallet = find(&call)?;
-    let policy = call.calls.active_policy()?;
-    let range = child_range(policy.document(), &wallet.id).ok_or_else(|| {
-        let failure = Failure::new(FailureCode::Unknown, "the wallet has no deposit addresses");
-        Problem::from(failure.hint("set `children` in the policy")).field(WALLET.name)
-    })?;
-    let indices = range.indices();
-    let first =
-        call.cursor(read_index)?.or(call.number(&FIRST_CHILD)?).unwrap_or_else(|| *indices.start());
-    if !indices.contains(&first) {
-        let message = format!("child {first} is outside the range {range}");
-        return Err(Problem::malformed(FIRST_CHILD.name, message).hint("check the index"));
-    }
-    let end = first.saturating_add(call.limit()?);
-    let paths = (first..end).filter_map(|index| range.path_of(index)).collect();
-    let page = address_page(&wallet, paths, Some(end).filter(|end| indices.contains(end))).await?;
-
-    // Addresses need no store, so they are listed even while it fails.
-    let last_watched_index = call.calls.last_watched_index(&wallet.id).await.ok().flatten();
-    Ok(AddressPage { last_watched_index, ..page })
-}
-
-/// Derives the addresses at `paths`. `next` is the first index of the following page.
-async fn address_page(
-    wallet: &wire::WalletInfo,
-    paths: Vec<Vec<u32>>,
-    next: Option<u32>,
-) -> Result<AddressPage, Problem> {
-    let package = PublicKeyPackage::decode(&wallet.public_package).map_err(|_| {
-        Failure::new(FailureCode::NotYet, "the wallet's key is not active")
-            .hint("see `quorate key list`")
-    })?;
-    let mut items = Vec::new();
-    for path in paths {
-        if let Some(key) = child(&package, &path)
-            && let Ok(address) = address::of(&wallet.chain, &wallet.scheme, &key.public_key)
-        {
-            items.push(Address { path, public_key: Hex::of(&key.public_key), address });
-        }
-        // A page takes tens of milliseconds, and signatures run on the same threads.
-        tokio::task::yield_now().await;
-    }
-    let next_cursor =
-        next.filter(|_| !items.is_empty()).map(|index| hex::encode(index.to_be_bytes()));
-    Ok(AddressPage { items, next_cursor, last_watched_index: None })
-}
-
 async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {
     let policy = call.calls.active_policy()?;
     let hash = policy.hash().as_bytes();
     let place = call.cursor(|bytes| {
         let (hash, index) = bytes.split_first_chunk::<32>()?;
-        Some((*hash, read_index(index)?))
+        Some((*hash, u32::from_be_bytes(index.try_into().ok()?)))
     })?;
     let (of_policy, first) = place.unwrap_or((*hash, 0));
     if of_policy != *hash {
