@@ -29,6 +29,7 @@ mod operator;
 mod order;
 mod pair;
 pub(crate) mod people;
+pub(crate) mod pins;
 pub(crate) mod policy_trial;
 pub(crate) mod proposal;
 pub(crate) mod qr;

@@ -12,6 +12,7 @@ mod story;
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use self::{
@@ -23,12 +24,13 @@ use crate::{
     fail::Fail,
     local::{LocalCluster, free_address, free_addresses, postgres::Server},
     output::{Output, Reply, shell_word},
-    receipt::Roster,
     sample,
 };
 
 /// Prometheus targets file that `--keep-running` writes to the cluster directory.
 const TARGETS: &str = "prometheus-targets.json";
+/// The backend's pins, which `--keep-running` writes to the cluster directory.
+const PINS: &str = "pins.json";
 
 /// Runs the demo.
 ///
@@ -131,12 +133,30 @@ fn leave_running(
     ids.extend(chain.iter().flat_map(ChainServices::process_ids));
     let pids = Vec::from_iter(ids.iter().map(ToString::to_string)).join(" ");
 
+    write_pins(&dir)?;
     let connection = connection(&dir, &pids, cluster.id(), web, more)?;
     std::fs::write(&args.connection, connection).map_err(|e| Fail::write(&args.connection, &e))?;
 
     cluster.release();
     chain.into_iter().for_each(ChainServices::release);
     Ok(instructions(&dir, &args.connection, web, &pids))
+}
+
+/// Runs `quorate wallet pins` for the example backends.
+fn write_pins(dir: &Path) -> Result<(), Fail> {
+    let output = Command::new(executable()?)
+        .args(["wallet", "pins", "--profile", "none", "--out"])
+        .arg(dir.join(PINS))
+        .arg("--cluster")
+        .arg(dir.join("cluster.toml"))
+        .env_clear()
+        .output()
+        .map_err(|error| Fail::failed(format_args!("cannot run `quorate wallet pins`: {error}")))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let cause = String::from_utf8_lossy(&output.stderr);
+    Err(Fail::failed(format_args!("`quorate wallet pins` failed: {}", cause.trim())))
 }
 
 fn instructions(dir: &Path, connection: &Path, web: &WebListener, pids: &str) -> String {
@@ -204,14 +224,12 @@ fn connection(
     let dir = std::path::absolute(dir)
         .map_err(|e| Fail::failed(format_args!("{}: {e}", dir.display())))?;
     let path = |below: &str| dir.join(below).display().to_string();
-    let roster = Roster::read(&dir.join("cluster.toml"))?;
-    let identities = Vec::from_iter(roster.nodes().map(|(_, identity)| hex::encode(identity)));
 
     let mut lines = vec![
         ("pids", pids.to_owned()),
         ("cluster", path("cluster.toml")),
         ("cluster_id", cluster_id.to_owned()),
-        ("node_identities", identities.join(" ")),
+        ("pins", path(PINS)),
         ("http", web.origin()),
         ("metrics_targets", path(TARGETS)),
         ("initiator", sample::INITIATOR.to_owned()),

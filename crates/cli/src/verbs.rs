@@ -27,6 +27,7 @@ mod offline;
 mod order;
 mod pair;
 mod person;
+mod pins;
 mod policy;
 mod proposal;
 mod qr;

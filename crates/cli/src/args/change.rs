@@ -148,6 +148,11 @@ pub(crate) enum WalletCommand {
     /// List the wallets of the active policy, with their main addresses
     #[command(after_help = "Examples:\n  quorate wallet list")]
     List,
+    /// Write the file with which a backend verifies addresses, refunds and the books
+    #[command(
+        after_help = "Examples:\n  quorate wallet pins --out pins.json\n  quorate wallet pins --out pins.json --watcher watcher"
+    )]
+    Pins(super::pins::WalletPinsArgs),
     /// Let a wallet pay a token
     #[command(
         subcommand,

@@ -263,7 +263,7 @@ fn public(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
 
 /// A wallet's key, as the nodes report it.
 pub(super) struct WalletKey {
-    key: PublicKey,
+    pub(super) key: PublicKey,
     pub(super) main_address: String,
     pub(super) is_confirmed: bool,
 }

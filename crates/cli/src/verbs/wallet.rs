@@ -1,7 +1,7 @@
 //! `quorate wallet`.
 
 use super::{
-    allowance, nonce_account,
+    allowance, nonce_account, pins,
     policy::{change, listing},
     rpc,
 };
@@ -17,6 +17,7 @@ pub(super) async fn run(context: &Context, command: WalletCommand) -> Result<Rep
     match command {
         WalletCommand::Add(args) => Box::pin(change::wallet::run(context, &args)).await,
         WalletCommand::List => Box::pin(listing::wallets(context)).await,
+        WalletCommand::Pins(args) => Box::pin(pins::run(context, &args)).await,
         WalletCommand::Asset(command) => Box::pin(change::asset::run(context, &command)).await,
         WalletCommand::Limit(command) => Box::pin(change::limit::run(context, &command)).await,
         WalletCommand::Allowance(command) => Box::pin(allowance::run(context, command)).await,

@@ -1,0 +1,104 @@
+//! `quorate wallet pins`: writes what a threshold of nodes confirm into a file for backends.
+
+use quorate_client::Client;
+use quorate_policy::document::{Document, Wallet, children::children_of};
+use quorate_proto::{keys::DerivationPath, v1::KeyInfo};
+use serde_json::{Map, Value, json};
+
+use super::{cluster::fitness::check_funding, key::WalletKey, transfer::active_policy_and_hash};
+use crate::{
+    args::pins::WalletPinsArgs,
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    output::Reply,
+};
+
+/// The version of the file's format.
+const FORMAT: u32 = 1;
+
+pub(super) async fn run(context: &Context, args: &WalletPinsArgs) -> Result<Reply, Fail> {
+    let client = context.connect("operator").await?;
+    let (policy, hash) = active_policy_and_hash(&client).await?;
+    let listed = client.keys().await?;
+    if !check_funding(context, &client, Some(hash)).await?.is_policy_confirmed {
+        return Err(unconfirmed("the policy"));
+    }
+
+    let mut wallets = Map::new();
+    for (id, wallet) in policy.wallets() {
+        wallets.insert(id.to_string(), wallet_pin(context, &client, &policy, &listed, wallet)?);
+    }
+    let cluster = policy.without_retired_nodes(client.cluster());
+    let nodes = Vec::from_iter(cluster.nodes.iter().map(|node| hex::encode(node.identity)));
+    let watcher_keys = watcher_keys(&policy, &args.watchers)?;
+
+    let summary = format!(
+        "wrote {} from policy version {}\nnodes: {}, wallets: {}, watcher keys: {}\nRepeat this command when the policy's wallets, nodes or watcher change.",
+        args.out.display(),
+        policy.version(),
+        nodes.len(),
+        wallets.len(),
+        watcher_keys.len(),
+    );
+    let pins = json!({
+        "format": FORMAT, "cluster_id": client.cluster_id(), "policy_version": policy.version(),
+        "threshold": cluster.threshold, "nodes": nodes, "wallets": wallets,
+        "watcher_keys": watcher_keys,
+    });
+    disk::replace(&args.out, format!("{pins:#}\n").as_bytes())?;
+    Ok(Reply::new(summary, json!({"file": args.out.display().to_string(), "pins": pins})))
+}
+
+fn wallet_pin(
+    context: &Context,
+    client: &Client,
+    policy: &Document,
+    listed: &[KeyInfo],
+    wallet: &Wallet,
+) -> Result<Value, Fail> {
+    let found = WalletKey::find(context, client, listed, wallet)?;
+    if !found.is_confirmed || found.key.id() != wallet.key_id {
+        return Err(unconfirmed(&format!("the key of wallet {}", wallet.id)));
+    }
+
+    let own = found.key.child(&DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?)?;
+    let children = children_of(policy, &wallet.id).map(|range| {
+        let (first, last) = range.indices().into_inner();
+        json!({"parent_path": range.parent(), "first": first, "last": last})
+    });
+    Ok(json!({
+        "chain": wallet.chain.to_string(), "key_id": hex::encode(wallet.key_id),
+        "scheme": found.key.scheme(), "path": wallet.path, "address": found.main_address,
+        "public_key": hex::encode(own.public_key()), "chain_code": hex::encode(own.chain_code()),
+        "children": children,
+    }))
+}
+
+/// Returns the keys of the named guardians, or of the only one. The policy does not say which
+/// guardian is a watcher, and any pinned key can sign deposits.
+fn watcher_keys(policy: &Document, names: &[String]) -> Result<Vec<String>, Fail> {
+    let guardians = policy.guardians().map(|guardian| guardian.id.as_str());
+    let active = Vec::from_iter(guardians.filter(|name| policy.guardian_key(name).is_some()));
+    let hint = format!("name the watcher with --watcher; the guardians are: {}", active.join(", "));
+
+    let chosen = if names.is_empty() {
+        if active.len() > 1 {
+            return Err(Fail::new(Exit::Usage, "the policy has several guardians").hint(hint));
+        }
+        active
+    } else {
+        names.iter().map(String::as_str).collect()
+    };
+    let key_of = |name: &str| {
+        policy.guardian_key(name).map(hex::encode).ok_or_else(|| {
+            Fail::invalid(format_args!("the policy has no active guardian {name}")).hint(&hint)
+        })
+    };
+    chosen.into_iter().map(key_of).collect()
+}
+
+fn unconfirmed(subject: &str) -> Fail {
+    Fail::new(Exit::Unavailable, format!("too few nodes confirm {subject}; no pins were written"))
+        .hint("see `quorate status`, then repeat the command")
+}
