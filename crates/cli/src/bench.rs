@@ -214,7 +214,7 @@ impl Load {
         to: &str,
         args: &BenchArgs,
     ) -> Result<Self, Fail> {
-        let own = client.wallet(wallet).await?;
+        let own = client.reported_wallet(wallet).await?;
         let chain = Chain::parse(&own.chain).map_err(Fail::invalid)?;
         let to = read_recipient(to, chain, None)?;
 

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use quorate_client::{
-    Client, Error, Fix, NodePins, Options,
+    Client, Error, Fix, Options,
     connect::{ClusterState, DEFAULT_TIMEOUT},
 };
 use quorate_node_cli::inbox::Spinner;
@@ -102,7 +102,8 @@ impl Context {
         let name = names.find(|name| cluster.with_file_name(name).exists()).unwrap_or(usual);
         let mut options = Options::beside(cluster, name);
 
-        options.node_pins = Some(NodePins::cluster_file());
+        // `Lifetime` adds the delay, unless `--valid-for` states a lifetime.
+        options.has_exact_lifetimes = true;
         if let Some(dir) = &self.common.identity {
             options.tls.cert = dir.join("tls.pem");
             options.tls.key = dir.join("tls.key");

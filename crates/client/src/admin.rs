@@ -19,6 +19,7 @@ use quorate_policy::{
 use quorate_proto::{keys::DerivationPath, v1};
 
 use crate::{
+    confirmation::unknown_wallet,
     connect::Client,
     error::{Error, Fix},
     keys::PublicKey,
@@ -62,6 +63,15 @@ impl Wallet {
     pub(crate) fn missing_feature(&self) -> Option<&'static str> {
         let family = Chain::parse(&self.chain).ok()?.family();
         DISABLED_FAMILIES.iter().find(|(it, _)| *it == family).map(|(_, feature)| *feature)
+    }
+
+    /// Refuses a wallet whose chain needs a feature that is off.
+    pub(crate) fn check_feature(&self) -> Result<(), Error> {
+        let Some(feature) = self.missing_feature() else {
+            return Ok(());
+        };
+        let message = format!("wallet {} needs the feature `{feature}` of quorate-client", self.id);
+        Err(Fix::Malformed { message }.into())
     }
 
     /// The public key, if it is an Ed25519 key.
@@ -206,40 +216,39 @@ impl Wallet {
 }
 
 impl Client {
-    /// The wallets of the active policy.
+    /// Returns the coordinator's report on the wallets. Never pay to an address from it.
     ///
     /// # Errors
     /// [`Error::Retry`] when the service is not there, [`Error::Stop`] when its answer makes no
     /// sense.
-    pub async fn wallets(&self) -> Result<Vec<Wallet>, Error> {
+    #[doc(hidden)]
+    pub async fn reported_wallets(&self) -> Result<Vec<Wallet>, Error> {
         if let Some(saved) = self.saved() {
             return saved.wallets.iter().cloned().map(Wallet::try_from).collect();
         }
         self.call_wallets().await?.into_iter().map(Wallet::try_from).collect()
     }
 
-    /// One wallet. For a [selector](crate::deposit) such as `deposits/7`, the result has that id, and
-    /// the path, key and address of the deposit address.
+    /// Like [`wallet`](Self::wallet), but asks no node. That is enough to sign, because the nodes
+    /// refuse a request with another key. Never pay to its address.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the
-    /// feature of its chain; otherwise as [`wallets`](Self::wallets).
-    pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
-        if id.contains('/') { self.selected_wallet(id).await } else { self.main_wallet(id).await }
+    /// As [`wallet`](Self::wallet).
+    #[doc(hidden)]
+    pub async fn reported_wallet(&self, id: &str) -> Result<Wallet, Error> {
+        if id.contains('/') { self.reported_child(id).await } else { self.main_wallet(id).await }
     }
 
     pub(crate) async fn main_wallet(&self, id: &str) -> Result<Wallet, Error> {
+        if let Some(confirmed) = self.cached_confirmation(id) {
+            return Ok(confirmed.wallet);
+        }
         if let Some(known) = self.known_wallet(id) {
             return Ok(known);
         }
-        let wallets = self.wallets().await?;
-        let found = wallets.into_iter().find(|w| w.id == id).ok_or_else(|| {
-            Error::from(Fix::Unknown { message: format!("the active policy has no wallet {id}") })
-        })?;
-        if let Some(feature) = found.missing_feature() {
-            let message = format!("wallet {id} needs the feature `{feature}` of quorate-client");
-            return Err(Fix::Malformed { message }.into());
-        }
+        let wallets = self.reported_wallets().await?;
+        let found = wallets.into_iter().find(|w| w.id == id).ok_or_else(|| unknown_wallet(id))?;
+        found.check_feature()?;
         self.remember_wallet(&found);
         Ok(found)
     }

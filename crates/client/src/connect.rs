@@ -39,6 +39,8 @@ use tonic::transport::Channel;
 pub use self::offline::ClusterState;
 use crate::{
     admin::Wallet,
+    confirmation::ConfirmedWallet,
+    delays::DelayCache,
     error::{Error, Fix, Retry},
     transfer::NodePins,
 };
@@ -67,9 +69,13 @@ pub struct Options {
     /// Connect only to this coordinator, as `host:port`. By default the client fails over among
     /// those in the cluster file.
     pub coordinator: Option<String>,
-    /// The nodes whose commitments must prove that a transfer is void or failed. Without pins,
-    /// those states are the coordinator's claim.
+    /// The nodes whose commitments must prove that a transfer is void or failed. By default, those
+    /// of the cluster file.
     pub node_pins: Option<NodePins>,
+    /// Whether a lifetime that equals the default is signed unchanged, for a caller that adds the
+    /// policy's delay itself.
+    #[doc(hidden)]
+    pub has_exact_lifetimes: bool,
 }
 
 impl Options {
@@ -82,6 +88,7 @@ impl Options {
             timeout: DEFAULT_TIMEOUT,
             coordinator: None,
             node_pins: None,
+            has_exact_lifetimes: false,
         }
     }
 
@@ -121,7 +128,10 @@ pub struct Client {
     wallets: Arc<Mutex<BTreeMap<String, Wallet>>>,
     /// The last known range of each wallet that has deposit addresses.
     pub(crate) child_ranges: Arc<Mutex<BTreeMap<String, quorate_policy::child_range::ChildRange>>>,
-    pub(crate) node_pins: Option<NodePins>,
+    pub(crate) confirmed_wallets: Arc<Mutex<BTreeMap<String, ConfirmedWallet>>>,
+    pub(crate) node_pins: NodePins,
+    /// `None` if lifetimes are signed unchanged.
+    pub(crate) delays: Option<Arc<DelayCache>>,
     /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
 }
@@ -157,7 +167,9 @@ impl Client {
             timeout: options.timeout,
             wallets: Arc::default(),
             child_ranges: Arc::default(),
-            node_pins: options.node_pins.clone(),
+            confirmed_wallets: Arc::default(),
+            node_pins: options.node_pins.clone().unwrap_or_else(NodePins::cluster_file),
+            delays: (!options.has_exact_lifetimes).then(Arc::default),
             saved: None,
         })
     }
@@ -319,13 +331,6 @@ impl Client {
         self.with_extended_timeout(Duration::ZERO, answer).await
     }
 
-    /// Returns a client on the same connection that does not verify closings.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_node_pins(&self) -> Self {
-        Self { node_pins: None, ..self.clone() }
-    }
-
     /// Awaits a gRPC call for the client's timeout plus `extra`, the wait of a long poll.
     ///
     /// # Errors
@@ -448,7 +453,9 @@ mod tests {
             timeout: Duration::from_millis(50),
             wallets: Arc::default(),
             child_ranges: Arc::default(),
-            node_pins: None,
+            confirmed_wallets: Arc::default(),
+            node_pins: NodePins::cluster_file(),
+            delays: None,
             saved: None,
         };
 

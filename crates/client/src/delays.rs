@@ -1,6 +1,6 @@
 //! Chooses default lifetimes that outlast the policy's delays.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_policy::{
     document::{Document, Rule},
@@ -9,6 +9,12 @@ use quorate_policy::{
 };
 
 use crate::{connect::Client, error::Error, requests::with_retries};
+
+/// The time for which a client reuses the delays that it has fetched.
+const MAX_CACHE_AGE: Duration = Duration::from_secs(30);
+
+/// The delays that a client fetched last, and when.
+pub(crate) type DelayCache = tokio::sync::Mutex<Option<(Delays, Instant)>>;
 
 /// The rules of the policy and of the restrictions in force, as far as they delay requests.
 #[derive(Clone, Debug)]
@@ -36,6 +42,33 @@ impl Delays {
     #[must_use]
     pub fn extend(&self, lifetime: Duration, wallet: &str, initiator: &str) -> Duration {
         lifetime_with_delay(lifetime, &self.0, wallet, initiator)
+    }
+}
+
+impl Client {
+    /// Adds the longest delay that the policy can impose to a default lifetime.
+    pub(crate) async fn extend_default_lifetime(
+        &self,
+        lifetime: Duration,
+        wallet: &str,
+        initiator: &str,
+    ) -> Result<Duration, Error> {
+        let Some(cache) = &self.delays else {
+            return Ok(lifetime);
+        };
+        // Concurrent payments wait here for one fetch.
+        let mut cache = cache.lock().await;
+        if cache.as_ref().is_none_or(|(_, fetched)| fetched.elapsed() > MAX_CACHE_AGE) {
+            let delays = match Delays::fetch(self).await {
+                Ok(delays) => delays,
+                // A request can be prepared during an outage, with the last known delays.
+                Err(error) => cache.take().ok_or(error)?.0,
+            };
+            *cache = Some((delays, Instant::now()));
+        }
+        Ok(cache
+            .as_ref()
+            .map_or(lifetime, |(delays, _)| delays.extend(lifetime, wallet, initiator)))
     }
 }
 

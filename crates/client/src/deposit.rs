@@ -73,55 +73,79 @@ impl DepositAddresses {
 }
 
 impl Client {
-    /// Returns the deposit addresses of a wallet under the active policy. The coordinator reports
-    /// the key and the range: compare one address with your own records before handing any out.
+    /// Returns the deposit addresses of a wallet, from the key and the range that a threshold of
+    /// nodes confirm.
     ///
     /// # Errors
     /// [`Fix::Unknown`] if the wallet has no deposit addresses or no active key; otherwise as
     /// [`wallet`](Self::wallet).
     pub async fn deposit_addresses(&self, wallet: &str) -> Result<DepositAddresses, Error> {
-        let wallet = self.main_wallet(wallet).await?;
-        let range = self.fetch_child_range(&wallet.id).await?;
-        addresses_of(&wallet, range)
+        let confirmed = self.confirm_wallet(wallet).await?;
+        addresses_of(&confirmed.wallet, confirmed.range.ok_or_else(|| no_range(wallet))?)
     }
 
-    /// Returns a wallet as a selector sees it: with the key and address of the child that sends.
-    pub(crate) async fn selected_wallet(&self, text: &str) -> Result<Wallet, Error> {
+    /// Returns the confirmed wallet that a selector names.
+    pub(crate) async fn confirmed_child(&self, text: &str) -> Result<Wallet, Error> {
         let selector = WalletSelector::parse(text).map_err(malformed)?;
-        let mut wallet = self.main_wallet(selector.wallet).await?;
-        let indices = || selector.child.into_iter().chain(selector.to_child);
+        let confirmed = match self.cached_confirmation(selector.wallet) {
+            Some(cached) if cached.range.as_ref().is_some_and(|it| covers(it, &selector)) => cached,
+            // The policy may have widened the range since it was cached.
+            _ => self.confirm_wallet(selector.wallet).await?,
+        };
+        select(confirmed.wallet, confirmed.range.ok_or_else(|| no_range(selector.wallet))?, text)
+    }
+
+    /// Returns the wallet that a selector names, as the coordinator reports it.
+    pub(crate) async fn reported_child(&self, text: &str) -> Result<Wallet, Error> {
+        let selector = WalletSelector::parse(text).map_err(malformed)?;
+        let wallet = self.main_wallet(selector.wallet).await?;
         // The policy may have widened the range since it was cached.
         let cached = self.child_ranges.lock().ok().and_then(|all| all.get(&wallet.id).cloned());
-        let range = match cached.filter(|it| indices().all(|at| it.indices().contains(&at))) {
+        let range = match cached.filter(|range| covers(range, &selector)) {
             Some(range) => range,
             None => self.fetch_child_range(&wallet.id).await?,
         };
-        let addresses = addresses_of(&wallet, range)?;
-        selector.to_child.map(|index| addresses.child(index)).transpose()?;
-        if let Some(index) = selector.child {
-            let child = addresses.child(index)?;
-            wallet.address = child.address(&wallet.chain)?;
-            wallet.public_key = child.public_key().to_vec();
-            wallet.path = child.path().clone();
-        }
-        text.clone_into(&mut wallet.id);
-        Ok(wallet)
+        select(wallet, range, text)
     }
 
     async fn fetch_child_range(&self, wallet: &str) -> Result<ChildRange, Error> {
         let document = Document::parse(&self.policy(0).await?.document)
             .map_err(|_| Error::wrong_answer("a policy that this client cannot parse"))?;
         let range = WalletId::parse(wallet).ok().and_then(|id| children_of(&document, &id));
-        let range = range.ok_or_else(|| Fix::Unknown {
-            message: format!(
-                "wallet {wallet} has no deposit addresses; omit the child, or set `children` in the policy"
-            ),
-        })?;
+        let range = range.ok_or_else(|| no_range(wallet))?;
         if let Ok(mut all) = self.child_ranges.lock() {
             all.insert(wallet.to_owned(), range.clone());
         }
         Ok(range.clone())
     }
+}
+
+/// Returns whether a range has every child that a selector names.
+fn covers(range: &ChildRange, selector: &WalletSelector<'_>) -> bool {
+    let mut indices = selector.child.into_iter().chain(selector.to_child);
+    indices.all(|index| range.indices().contains(&index))
+}
+
+/// Returns a wallet as a selector sees it: with the key and address of the child that sends.
+fn select(mut wallet: Wallet, range: ChildRange, text: &str) -> Result<Wallet, Error> {
+    let selector = WalletSelector::parse(text).map_err(malformed)?;
+    let addresses = addresses_of(&wallet, range)?;
+    selector.to_child.map(|index| addresses.child(index)).transpose()?;
+    if let Some(index) = selector.child {
+        let child = addresses.child(index)?;
+        wallet.address = child.address(&wallet.chain)?;
+        wallet.public_key = child.public_key().to_vec();
+        wallet.path = child.path().clone();
+    }
+    text.clone_into(&mut wallet.id);
+    Ok(wallet)
+}
+
+fn no_range(wallet: &str) -> Error {
+    let message = format!(
+        "wallet {wallet} has no deposit addresses; omit the child, or set `children` in the policy"
+    );
+    Fix::Unknown { message }.into()
 }
 
 fn addresses_of(wallet: &Wallet, range: ChildRange) -> Result<DepositAddresses, Error> {

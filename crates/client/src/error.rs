@@ -139,7 +139,6 @@ pub enum Retry {
         message: String,
     },
     /// The coordinator denied a call about a transfer, without proof that the transfer is unpaid.
-    /// Only a client with [`NodePins`](crate::NodePins) returns it.
     #[error("the coordinator refused the call, but the transfer may still be paid: {message}")]
     OutcomeUnknown {
         /// The refusal.

@@ -53,6 +53,7 @@
 //! | check | in `src/` |
 //! |---|---|
 //! | released signatures | `verify.rs` |
+//! | wallets and their addresses | `confirmation.rs` |
 //! | results of ceremonies | `ceremony.rs` |
 //! | pages of the books | `books/verifier.rs` |
 //! | a transfer's status; proof that it is unpaid | `transfer/verify.rs`; `transfer/pins.rs` |
@@ -66,6 +67,7 @@ pub mod admin;
 pub mod books;
 pub mod budgets;
 pub mod ceremony;
+mod confirmation;
 pub mod connect;
 #[doc(hidden)]
 pub mod delays;

@@ -33,8 +33,9 @@ pub struct Order {
     /// An optional one-line note for the approvers, in any script that [`quorate_policy::text`]
     /// accepts.
     pub note: String,
-    /// The time until the request expires. It must be longer than any delay that the policy
-    /// imposes on the request.
+    /// The time until the request expires. If it is the [`DEFAULT_LIFETIME`],
+    /// [`Client::prepare`](crate::Client::prepare) adds the policy's delay. Any other value must
+    /// include that delay.
     pub lifetime: Duration,
 }
 

@@ -172,7 +172,7 @@ impl Client {
         if [&fresh.raw_tx, &earlier.raw_tx].into_iter().any(|raw| PayloadKind::of(raw).is_some()) {
             return refuse("only the relayer replaces the transactions of a transfer");
         }
-        let wallet = self.wallet(&fresh.wallet).await?;
+        let wallet = self.reported_wallet(&fresh.wallet).await?;
         let uses = |raw_tx: &[u8]| wallet.decode(raw_tx).map(|decoded| decoded.conflicts);
         let (new, old) = (uses(&fresh.raw_tx)?, uses(&earlier.raw_tx)?);
         if conflict::exclude(&new, &old) {

@@ -17,7 +17,7 @@ use crate::{
     error::{Error, Fix, NOT_PROOF, Retry},
     input,
     list::Query,
-    order::{Order, Prepared},
+    order::{DEFAULT_LIFETIME, Order, Prepared},
     pay_once,
     status::{RequestId, State, Status},
     verify::{Released, check_signable, own_intent},
@@ -58,11 +58,16 @@ impl Client {
 
     /// Fetches the wallet, and normalises and validates the request's transaction.
     async fn checked(&self, order: &Order) -> Result<(Order, Wallet), Error> {
-        let wallet = self.wallet(&order.wallet).await?;
+        let wallet = self.reported_wallet(&order.wallet).await?;
         let mut order = order.clone();
         order.raw_tx = input::read(&order.raw_tx, &wallet)?.raw_tx;
         if !wallet.public_key.is_empty() {
             wallet.decode(&order.raw_tx)?;
+        }
+        if order.lifetime == DEFAULT_LIFETIME {
+            let extending =
+                self.extend_default_lifetime(order.lifetime, &order.wallet, &order.initiator);
+            order.lifetime = Box::pin(extending).await?;
         }
         Ok((order, wallet))
     }
@@ -251,7 +256,7 @@ impl Client {
             let message = "the coordinator reports the request as signed, and gives its signatures only to its initiator; do not send it again";
             return Err(Fix::NotAuthorised { message: message.to_owned() }.into());
         }
-        let wallet = self.wallet(&own_intent(id, &status)?.intent().wallet).await?;
+        let wallet = self.reported_wallet(&own_intent(id, &status)?.intent().wallet).await?;
         Released::check(id, status, &wallet)
     }
 

@@ -181,7 +181,7 @@ impl Client {
             return Err(Error::wrong_answer("the intent is for another cluster"));
         }
 
-        let wallet = self.wallet(&intent.wallet).await?;
+        let wallet = self.reported_wallet(&intent.wallet).await?;
         let info = self.policy(0).await?;
         let policy = *PolicyHash::of(&info.document).as_bytes();
         if policy[..] != info.hash[..] {

@@ -60,7 +60,7 @@ impl Signer {
     /// requesting machine or person.
     ///
     /// # Errors
-    /// [`crate::Fix::Unknown`] when there is no such wallet.
+    /// As [`Client::wallet`], because the signer's address needs the nodes' confirmation.
     pub async fn new(
         client: Client,
         wallet: &str,
@@ -116,7 +116,7 @@ impl Signer {
         self
     }
 
-    /// The wallet, with its locally derived key and address.
+    /// The wallet, with the key and address that a threshold of nodes confirm.
     #[must_use]
     pub const fn wallet(&self) -> &Wallet {
         &self.wallet
@@ -206,7 +206,7 @@ impl Signer {
 
     async fn wallet_of(&self, id: RequestId) -> Result<Wallet, Error> {
         let signed = own_intent(id, &self.client.status(id).await?)?;
-        self.client.wallet(&signed.intent().wallet).await
+        self.client.reported_wallet(&signed.intent().wallet).await
     }
 }
 

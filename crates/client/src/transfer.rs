@@ -4,12 +4,10 @@
 //! ```no_run
 //! use std::{path::Path, time::Duration};
 //!
-//! use quorate_client::{Client, Error, NodePins, Options, Transfer, TransferState};
+//! use quorate_client::{Client, Error, Options, Transfer, TransferState};
 //!
 //! # async fn pay(key: &ed25519_dalek::SigningKey) -> Result<(), Error> {
-//! let mut options = Options::beside(Path::new("custody/cluster.toml"), "client");
-//! // With pins, a transfer is void or failed only if the nodes' commitments prove it.
-//! options.node_pins = Some(NodePins::cluster_file());
+//! let options = Options::beside(Path::new("custody/cluster.toml"), "client");
 //! let client = Client::connect(&options).await?;
 //!
 //! let recipient = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -25,6 +23,8 @@
 //! }
 //! # Ok(()) }
 //! ```
+//!
+//! A transfer is void or failed only if the commitments of the cluster file's nodes prove it.
 //!
 //! A transfer is also a request with the same id, so approvers use [`Client::review`] and
 //! [`Client::decide`].
@@ -56,6 +56,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
+use self::closing::distrust_denial;
 pub use self::{
     closing::CLOSING_UNVERIFIED,
     follow::{Balance, TransferPage, TransferQuery},
@@ -108,7 +109,8 @@ pub struct Transfer {
     /// An optional one-line note for the approvers.
     pub note: String,
     /// The time after which nothing more is signed. A transaction that is signed by then can still
-    /// be confirmed later. It must be longer than any delay that the policy imposes.
+    /// be confirmed later. If it is the default of one day, the policy's delay is added. Any other
+    /// value must include that delay.
     pub lifetime: Duration,
 }
 
@@ -242,7 +244,7 @@ impl Client {
         }
         match self.transfer_by_key(initiator, idempotency_key).await {
             Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => {
-                Err(self.distrust_denial(refusal.clone()))
+                Err(distrust_denial(refusal.clone()))
             }
             found => found,
         }
@@ -263,7 +265,7 @@ impl Client {
             return Err(malformed("the amount is empty; write it as in \"25 USDC\""));
         }
 
-        let wallet = self.wallet(&transfer.wallet).await?;
+        let wallet = self.reported_wallet(&transfer.wallet).await?;
         let recipient = self.recipient_of(transfer).await?;
         let completed = Box::pin(self.complete_transfer(transfer, recipient)).await?;
         let transfer = completed.as_ref().map_or(transfer, |it| &it.transfer);
@@ -291,10 +293,15 @@ impl Client {
             Order::new(&transfer.wallet, payload, &transfer.idempotency_key, &transfer.initiator);
         order.note.clone_from(&transfer.note);
         order.lifetime = transfer.lifetime;
+        if order.lifetime == DEFAULT_LIFETIME {
+            let extending =
+                self.extend_default_lifetime(order.lifetime, &order.wallet, &order.initiator);
+            order.lifetime = Box::pin(extending).await?;
+        }
         order.sign_with(self.cluster_id(), &wallet, key, now_ms()).await
     }
 
-    /// Parses the recipient, or derives the one that the wallet selector implies.
+    /// Parses the recipient, or derives the one that the selector implies from the confirmed wallet.
     async fn recipient_of(&self, transfer: &Transfer) -> Result<Address, Error> {
         let selector = WalletSelector::parse(&transfer.wallet).map_err(malformed)?;
         let text = match (transfer.recipient.as_str(), selector.child, selector.to_child) {
@@ -363,9 +370,9 @@ impl Client {
         let statement = Statement::Cancel(Cancel { common, request: *id.as_bytes() });
         let signed = SignedStatement::sign_with(&statement, key).await;
         let signed = signed.map_err(|error| unsigned(&error))?;
-        self.cancel(id, &signed).await.map_err(|error| self.distrust_denial(error))?;
+        self.cancel(id, &signed).await.map_err(distrust_denial)?;
         let status = self.transfer(id).await?;
-        if self.node_pins.is_some() && !status.is_closing_verified {
+        if !status.is_closing_verified {
             let message =
                 format!("transfer {id} is not closed and may still be paid; follow its state");
             return Err(Fix::Conflict { message }.into());
@@ -401,7 +408,7 @@ impl Client {
         let mut order = Order::new(&status.wallet, payload, idempotency_key, initiator);
         note.clone_into(&mut order.note);
         order.lifetime = Duration::from_millis(status.expires_ms.saturating_sub(now_ms));
-        let wallet = self.wallet(&status.wallet).await?;
+        let wallet = self.reported_wallet(&status.wallet).await?;
         let prepared = order.sign_with(self.cluster_id(), &wallet, key, now_ms).await?;
         let status = self.checked_transfer(id, self.submit_payload(&prepared).await?).await?;
         self.with_verified_transaction(status).await

@@ -229,7 +229,7 @@ impl Sources<'_> {
     }
 
     async fn key(&self, id: &[u8; 32], roster: &Roster) -> Result<(PublicKey, Key), Fail> {
-        let wallets = self.client.wallets().await?.into_iter();
+        let wallets = self.client.reported_wallets().await?.into_iter();
         let mut keys = wallets.filter_map(|wallet| wallet.key);
         let public = match keys.find(|key| key.id() == *id) {
             Some(key) => key,

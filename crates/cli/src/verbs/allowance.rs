@@ -90,10 +90,10 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
     let client = context.connect("client").await?;
     let (policy, mut wallets) = (active_policy(&client).await?, Vec::new());
     for id in &args.wallets {
-        wallets.push(client.wallet(id).await?);
+        wallets.push(client.reported_wallet(id).await?);
     }
     if wallets.is_empty() {
-        wallets = client.wallets().await?;
+        wallets = client.reported_wallets().await?;
         wallets.retain(|wallet| evm_chain(wallet).is_ok() && !wallet.address.is_empty());
     }
 
@@ -141,7 +141,8 @@ fn address(flag: &str, text: Option<&str>, chain: Chain) -> Result<Option<Addres
 async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, Fail> {
     let (id, key) = open_initiator(context, &args.initiator)?;
     let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
-    let (policy, wallet) = (active_policy(&client).await?, client.wallet(&args.wallet).await?);
+    let (policy, wallet) =
+        (active_policy(&client).await?, client.reported_wallet(&args.wallet).await?);
     let chain = evm_chain(&wallet)?;
     let spender = address("--spender", args.spender.as_deref(), chain)?;
     let token = address("--token", args.token.as_deref(), chain)?;

@@ -171,7 +171,7 @@ pub(super) async fn prepared(
         (Some(path), None) => read_transaction(context, client, wallet, path).await?,
         (None, Some(to)) => {
             let from =
-                client.wallet(wallet).await?.ed25519().ok_or_else(|| {
+                client.reported_wallet(wallet).await?.ed25519().ok_or_else(|| {
                     Fail::invalid(format_args!("wallet {wallet} has no ed25519 key"))
                 })?;
             let blockhash = args.blockhash.as_deref();
@@ -197,7 +197,7 @@ pub(super) async fn prepared(
 
 /// The address of a Solana wallet.
 pub(super) async fn address_of(client: &Client, id: &str) -> Result<Address, Fail> {
-    let key = client.wallet(id).await?.ed25519();
+    let key = client.reported_wallet(id).await?.ed25519();
     key.map(Address::from_bytes)
         .ok_or_else(|| Fail::invalid(format_args!("wallet {id} has no ed25519 key")))
 }
@@ -225,7 +225,8 @@ async fn solana_recipient(
     text: &str,
     lamports: u64,
 ) -> Result<[u8; 32], Fail> {
-    let chain = Chain::parse(&client.wallet(wallet).await?.chain).map_err(Fail::invalid)?;
+    let chain =
+        Chain::parse(&client.reported_wallet(wallet).await?.chain).map_err(Fail::invalid)?;
     let to = read_recipient(text, chain, Some(Amount::from_u64(lamports)))?;
     let not_solana = || Fail::invalid(format_args!("wallet {wallet} is not on Solana; use --tx"));
     to.solana().copied().ok_or_else(not_solana)
@@ -250,7 +251,7 @@ async fn read_transaction(
     path: &Path,
 ) -> Result<Vec<u8>, Fail> {
     let bytes = bounded::read_or_stdin(path, bounded::TRANSACTION_FILE)?;
-    let wallet = client.wallet(wallet).await?;
+    let wallet = client.reported_wallet(wallet).await?;
     if let Some(raw) = message::opaque(context, &wallet, path, &bytes) {
         return Ok(raw);
     }

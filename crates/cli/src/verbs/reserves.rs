@@ -92,10 +92,10 @@ async fn find_funded(
 ) -> Result<FundedAddresses, Fail> {
     let (policy, mut wallets) = (active_policy(client).await?, Vec::new());
     for id in &args.wallets {
-        wallets.push(client.wallet(id).await?);
+        wallets.push(client.reported_wallet(id).await?);
     }
     if wallets.is_empty() {
-        wallets = client.wallets().await?;
+        wallets = client.reported_wallets().await?;
     }
 
     let chains = wallets.iter().filter_map(|wallet| Chain::parse(&wallet.chain).ok());

@@ -11,7 +11,7 @@ use cli::{
 };
 use quorate_client::{Client, Order, Prepared, State};
 use quorate_cluster_testkit::cluster::now_ms;
-use quorate_policy::{chain::Address, statement::Statement};
+use quorate_policy::{chain::Address, intent::SignedIntent, statement::Statement};
 use quorate_testkit::edit::EditText as _;
 use serde_json::Value;
 
@@ -90,6 +90,20 @@ impl DelayFixture {
         self.run(&format!("receipt get {} --out {file}", request.id()));
         self.run(&format!("receipt verify {file}"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_lifetime_of_the_library_includes_the_delay() {
+    let fixture = DelayFixture::new("24h").await;
+    let raw = ethereum(31_337, 0, TRANSFER_GAS, PAYEE, 1_000, Vec::new());
+    let order = Order::new("eth", raw, "default", sample::INITIATOR);
+    let initiator = people::read_key(&fixture.cluster.layout().initiator_key()).expect("a key");
+    let prepared = fixture.client.prepare(&order, &initiator).await.expect("a valid request");
+
+    let signed = SignedIntent::decode(prepared.as_bytes()).expect("its own bytes");
+    assert_eq!(signed.intent().expires_ms - signed.intent().created_ms, 25 * 3_600_000);
+    let status = fixture.client.submit(&prepared).await.expect("accepted");
+    assert_eq!(status.state, State::Announced, "{}", status.why());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,7 @@
 //! The verdict on whether a cluster is fit for funds: on real nodes, and through a lying coordinator.
 
 mod addresses;
+mod pins;
 mod rules;
 
 use std::{

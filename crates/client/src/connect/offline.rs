@@ -11,6 +11,7 @@ use crate::{
     error::{Error, Fix},
     requests::query,
     status::RequestId,
+    transfer::NodePins,
 };
 
 /// The coordinator's answers that signing depends on, as a protobuf message. It holds no secret,
@@ -99,7 +100,9 @@ impl Client {
             timeout: DEFAULT_TIMEOUT,
             wallets: Arc::default(),
             child_ranges: Arc::default(),
-            node_pins: None,
+            confirmed_wallets: Arc::default(),
+            node_pins: NodePins::cluster_file(),
+            delays: None,
             saved: Some(Arc::new(state)),
         }
     }

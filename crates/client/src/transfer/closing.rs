@@ -1,4 +1,4 @@
-//! With node pins, only verified closing commitments make a transfer void or failed.
+//! Only verified closing commitments make a transfer void or failed.
 
 use quorate_proto::v1::{self, TransferClosing};
 
@@ -27,16 +27,16 @@ impl Client {
         let claims_failure = wire.state == TransferState::Failed.as_str();
         let mut status = TransferStatus::from_wire(wire, self.cluster_id())?;
         let id = status.id;
-        match (status.state, &self.node_pins) {
-            (TransferState::Unknown, Some(_)) if claims_failure => return Ok(unverified(status)),
-            (TransferState::Unknown, _) => {
+        match status.state {
+            TransferState::Unknown if claims_failure => return Ok(unverified(status)),
+            TransferState::Unknown => {
                 // The state holds without its reason, so a failed call is no error.
                 let reason = self.closing(id).await.ok().map(|closing| closing.unknown_reason);
                 status.unknown_reason = reason.filter(|reason| !reason.is_empty());
             }
-            (TransferState::Void | TransferState::Failed, Some(pins)) => {
+            TransferState::Void | TransferState::Failed => {
                 let closing = with_retries(|| self.closing(id)).await;
-                match closing.map(|it| pins.verify(self.cluster(), id.as_bytes(), &it)) {
+                match closing.map(|it| self.node_pins.verify(self.cluster(), id.as_bytes(), &it)) {
                     Ok(true) => status.is_closing_verified = true,
                     Err(temporary @ Error::Retry(_)) => return Err(temporary),
                     Ok(false) | Err(_) => return Ok(unverified(status)),
@@ -50,16 +50,16 @@ impl Client {
     pub(super) async fn closing(&self, id: RequestId) -> Result<TransferClosing, Error> {
         self.call_closing(by_id(id)).await
     }
+}
 
-    /// With pins, replaces an error that reads as "unpaid". The coordinator can invent it, and
-    /// still have the transfer paid.
-    pub(super) fn distrust_denial(&self, error: Error) -> Error {
-        match error {
-            Error::Fix(Fix::Denied { .. } | Fix::Ended { .. }) if self.node_pins.is_some() => {
-                Retry::OutcomeUnknown { message: error.to_string() }.into()
-            }
-            other => other,
+/// Replaces an error that reads as "unpaid". The coordinator can invent it, and still have the
+/// transfer paid.
+pub(super) fn distrust_denial(error: Error) -> Error {
+    match error {
+        Error::Fix(Fix::Denied { .. } | Fix::Ended { .. }) => {
+            Retry::OutcomeUnknown { message: error.to_string() }.into()
         }
+        other => other,
     }
 }
 

@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use tokio::time::{sleep, timeout_at};
 use tonic::Streaming;
 
-use super::{TransferState, TransferStatus};
+use super::{TransferState, TransferStatus, closing::distrust_denial};
 use crate::{
     connect::{BoxedCall, Client},
     error::Error,
@@ -96,14 +96,12 @@ impl Client {
         Box::pin(async move {
             let answer =
                 self.call_transfers(|mut api| async move { api.get_transfer(query).await });
-            let answer =
-                answer.await.map_err(|error| self.distrust_denial(unknown_request(error)))?;
+            let answer = answer.await.map_err(|error| distrust_denial(unknown_request(error)))?;
             self.read_transfer(answer).await
         })
     }
 
-    /// Returns one page of transfers. With node pins, each void, failed or unknown one takes
-    /// another call.
+    /// Returns one page of transfers. Each void, failed or unknown one takes another call.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unavailable.
@@ -122,10 +120,7 @@ impl Client {
         }
         let mut transfers = Vec::new();
         for wire in list.transfers {
-            transfers.push(match self.node_pins {
-                Some(_) => self.read_transfer(wire).await?,
-                None => TransferStatus::from_wire(wire, self.cluster_id())?,
-            });
+            transfers.push(self.read_transfer(wire).await?);
         }
         Ok(TransferPage { transfers, next: list.next_page.to_vec() })
     }
@@ -167,7 +162,7 @@ impl Client {
             }
         };
         match (timeout_at(deadline, watching).await, last) {
-            (Ok(end), _) => end.map_err(|error| self.distrust_denial(error)),
+            (Ok(end), _) => end.map_err(distrust_denial),
             (Err(_passed), Some(status)) => Ok(status),
             (Err(_passed), None) => self.transfer(id).await,
         }

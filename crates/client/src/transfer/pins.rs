@@ -13,7 +13,7 @@ use crate::{error::Error, order::malformed};
 
 /// Pinned node identities, for [`Options::node_pins`](crate::Options::node_pins).
 ///
-/// A client with pins reports a transfer as void or failed only if enough pinned nodes have
+/// A client reports a transfer as void or failed only if enough pinned nodes have
 /// committed never to sign it. Each commitment also names the quorums that its node requires, and
 /// counts only if those are reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,8 @@ impl NodePins {
         Self { identities: None, needed: 1 }
     }
 
-    /// Pins the quota holders' Ed25519 identity keys. A closing needs a majority of them.
+    /// Pins the quota holders' Ed25519 identity keys. A closing needs a majority of them, and at
+    /// least the cluster's threshold.
     ///
     /// # Errors
     /// [`Fix::Malformed`](crate::Fix::Malformed) unless there are 1 to 32 distinct keys.
@@ -49,8 +50,7 @@ impl NodePins {
         Ok(Self { needed: majority(distinct.len()), identities: Some(distinct) })
     }
 
-    /// Raises the number of pinned nodes that must have committed. Under a strict rule, require at
-    /// least the cluster's threshold, because `needed` hostile nodes can fake a closing.
+    /// Raises the number of pinned nodes that must have committed.
     ///
     /// # Errors
     /// [`Fix::Malformed`](crate::Fix::Malformed) for a lower number, or one above that of the keys.
@@ -73,10 +73,8 @@ impl NodePins {
         closing: &TransferClosing,
     ) -> bool {
         // A threshold of nodes includes an honest one, which names the true quorums.
-        let (nodes, needed) = match &self.identities {
-            Some(pinned) => (pinned.clone(), self.needed),
-            None => (identities(cluster), self.needed.max(cluster.threshold.into())),
-        };
+        let needed = self.needed.max(cluster.threshold.into());
+        let nodes = self.identities.clone().unwrap_or_else(|| identities(cluster));
         verify_closing(id, &closing.commitments, &nodes, needed)
             || self.has_all_commitments(cluster, id, closing)
     }

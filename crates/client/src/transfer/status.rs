@@ -26,8 +26,7 @@ pub enum TransferState {
     Included,
     /// It is paid in a final block.
     Final,
-    /// It was never signed and never will be. Without [`NodePins`](super::NodePins) this is the
-    /// coordinator's claim; then refund only if [`TransferStatus::vouched_by`] is `nodes`.
+    /// It was never signed and never will be. The nodes' commitments prove it.
     Void,
     /// The policy's observers state that none of its transactions can pay it, and no other will be
     /// signed.
@@ -139,11 +138,11 @@ pub struct TransferStatus {
     /// The source of the state: `coordinator`, `nodes`, `relayer` or `observers`.
     pub vouched_by: String,
     /// Whether the commitments of the [pinned nodes](super::NodePins) prove that nothing pays under
-    /// the idempotency key. With pins, it is true exactly for void and failed transfers.
+    /// the idempotency key. It is true exactly for void and failed transfers.
     pub is_closing_verified: bool,
     /// A stable code for why the state is unknown, such as
-    /// [`CLOSING_UNVERIFIED`](super::CLOSING_UNVERIFIED). `None` in other states, if the
-    /// coordinator gives none, and in the lists of a client without pins.
+    /// [`CLOSING_UNVERIFIED`](super::CLOSING_UNVERIFIED). `None` in other states, and if the
+    /// coordinator gives none.
     pub unknown_reason: Option<String>,
     /// One sentence about the state.
     pub detail: String,

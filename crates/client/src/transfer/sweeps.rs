@@ -92,7 +92,7 @@ impl Client {
     ) -> Result<Option<CompletedTransfer>, Error> {
         let selector = WalletSelector::parse(&transfer.wallet).map_err(malformed)?;
         let is_sweep = selector.child.is_some()
-            && self.wallet(selector.wallet).await?.address == recipient.to_string();
+            && self.reported_wallet(selector.wallet).await?.address == recipient.to_string();
         let has_quoted_cap = is_sweep && transfer.fee_cap.is_empty();
         let unit = unit_of_all(&transfer.amount);
 

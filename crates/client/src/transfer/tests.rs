@@ -300,10 +300,16 @@ fn node_pins_are_distinct_and_need_at_least_a_majority() {
 }
 
 #[tokio::test]
-async fn with_pins_a_denied_call_has_an_unknown_outcome() {
-    let (mut client, denial) =
-        (offline_client(3, 2), Error::from(Fix::Denied { reasons: Vec::new() }));
-    assert_eq!(client.distrust_denial(denial.clone()), denial);
-    client.node_pins = Some(NodePins::cluster_file());
-    assert!(matches!(client.distrust_denial(denial), Error::Retry(Retry::OutcomeUnknown { .. })));
+async fn pinned_identities_need_the_threshold_too() {
+    let (signed, file) = closing_vectors();
+    let two_of_three = &file["cases"][0];
+    let pins = NodePins::new(hex_list(&two_of_three["identities"]).concat().as_chunks().0).unwrap();
+    let client = offline_client(3, 3);
+    assert!(!pins.verify(client.cluster(), &signed.digest(), &closing_of(two_of_three)));
+}
+
+#[test]
+fn a_denied_call_has_an_unknown_outcome() {
+    let denial = Error::from(Fix::Denied { reasons: Vec::new() });
+    assert!(matches!(distrust_denial(denial), Error::Retry(Retry::OutcomeUnknown { .. })));
 }

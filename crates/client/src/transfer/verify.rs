@@ -73,8 +73,9 @@ impl Client {
         let Some(attempt) = named.filter(|_| !hash.is_empty()) else {
             return Ok(status);
         };
-        let fetch =
-            async { Ok((self.status(attempt.id).await?, self.wallet(&status.wallet).await?)) };
+        let fetch = async {
+            Ok((self.status(attempt.id).await?, self.reported_wallet(&status.wallet).await?))
+        };
         match fetch.await {
             Ok((attempt, wallet)) => {
                 status.is_transaction_verified = check_attempt(&status, attempt, &wallet)?;

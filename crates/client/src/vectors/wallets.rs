@@ -64,6 +64,7 @@ impl Holder {
             ready: true,
             path,
             public_package: package.into(),
+            ..Default::default()
         };
 
         let wallet = Wallet::try_from(info.clone()).unwrap();

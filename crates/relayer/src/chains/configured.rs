@@ -69,14 +69,15 @@ impl Chains {
         client: &Client,
         selector: &str,
     ) -> Result<OpenAccount, String> {
-        let wallet = client.wallet(selector).await.map_err(|error| error.to_string())?;
+        let wallet = client.reported_wallet(selector).await.map_err(|error| error.to_string())?;
         let chain = Chain::parse(&wallet.chain).map_err(|error| error.to_string())?;
         let Some(ConfiguredChain { settings, endpoints, factory, tracker }) =
             self.0.get(&chain).cloned()
         else {
             return Err(format!("{chain} is not configured; add a [chain.NAME] table for it"));
         };
-        let main = client.wallet(wallet_id(selector)).await.map_err(|error| error.to_string())?;
+        let main =
+            client.reported_wallet(wallet_id(selector)).await.map_err(|error| error.to_string())?;
         // The calls of sweeps queue behind those of withdrawals.
         let is_main = wallet_id(selector) == selector;
         let endpoints = if is_main { endpoints } else { endpoints.with_priority(Priority::Blocks) };

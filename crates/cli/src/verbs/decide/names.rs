@@ -43,7 +43,7 @@ impl Names {
     /// Returns `None` if no name can be authenticated. The summary is complete without them.
     pub(in crate::verbs) async fn of(client: &Client, review: &Review) -> Option<Self> {
         let (policy, intent) = (confirmed_policy(client, review).await?, review.intent());
-        let sender = client.wallet(&intent.wallet).await.ok()?;
+        let sender = client.reported_wallet(&intent.wallet).await.ok()?;
         let transfers = decode_intent(&policy, intent, &sender).ok()?.transfers;
         let chain = Chain::parse(&intent.chain).ok()?;
         let mut names = Self { lines: assets(&policy, chain, &transfers), ..Self::default() };
@@ -55,7 +55,9 @@ impl Names {
             return Some(names);
         }
 
-        let (Ok(wallets), Ok(info)) = tokio::join!(client.wallets(), client.cluster_info()) else {
+        let (Ok(wallets), Ok(info)) =
+            tokio::join!(client.reported_wallets(), client.cluster_info())
+        else {
             return Some(names);
         };
         let (roster, mut nodes) = (Roster::from(client.cluster()), info.nodes);

@@ -18,7 +18,8 @@ pub(super) async fn raw(
         (Some(text), _) => text.clone(),
         (None, Some(path)) => {
             let bytes = bounded::read(path, bounded::TRANSACTION_FILE)?;
-            if let Some(raw) = opaque(context, &client.wallet(wallet).await?, path, &bytes) {
+            if let Some(raw) = opaque(context, &client.reported_wallet(wallet).await?, path, &bytes)
+            {
                 return Ok(Some(raw));
             }
 
@@ -31,7 +32,7 @@ pub(super) async fn raw(
         }
         (None, None) => return Ok(None),
     };
-    let raw = client.wallet(wallet).await?.message(&text)?;
+    let raw = client.reported_wallet(wallet).await?.message(&text)?;
     context
         .output
         .note(&format!("read as a text of {} bytes, to be signed as a message", text.len()));

@@ -27,7 +27,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &SignFileArgs) -> Res
     let data = SshSignedData { namespace: args.namespace.clone(), algorithm: ALGORITHM, file_hash };
 
     let client = context.connect("client").await?;
-    let wallet = client.wallet(&args.wallet).await?;
+    let wallet = client.reported_wallet(&args.wallet).await?;
     let payload = wallet.opaque_message(&data.to_message().map_err(Fail::invalid)?)?;
     let key = wallet.ed25519().map(Ed25519PublicKey).ok_or_else(|| {
         Fail::invalid(format_args!("wallet {} has no active ed25519 key", wallet.id))

@@ -37,7 +37,7 @@ pub(super) async fn evaluate(
     let payouts = Vec::from_iter(rows.iter().filter(|row| row.is_unsent()).map(|row| &row.payout));
     let restrictions = client.restrictions().await?.into_iter().map(|it| it.restriction).collect();
     let entries = list_entries(client, policy, &payouts).await?;
-    let wallets = client.wallets().await?;
+    let wallets = client.reported_wallets().await?;
 
     let policy = with_restrictions(policy.clone(), restrictions);
     let mut trial = Trial::new(&policy, now_ms()?);

@@ -76,9 +76,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
         let mut query = TransferQuery::default();
         query.limit = RECENT_TRANSFERS;
-        // The coordinator can omit transfers from a list, so verifying its closings gains nothing.
-        let unpinned = client.without_node_pins();
-        let (recent, _) = retrying(|| read_pages(&unpinned, query.clone())).await?;
+        let (recent, _) = retrying(|| read_pages(&client, query.clone())).await?;
         refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }
     let totals = results::totals(&policy, &rows);

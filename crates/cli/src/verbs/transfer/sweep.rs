@@ -78,9 +78,7 @@ impl Sweeper<'_> {
 
     /// Sweeps all wallets once, under the policy that is active now.
     async fn run_pass(&self) -> Result<Reply, Fail> {
-        // A client with node pins fetches the nodes' proof for each void or failed transfer. The
-        // sweeper refunds nobody, so it saves those calls.
-        let client = self.context.connect("client").await?.without_node_pins();
+        let client = self.context.connect("client").await?;
         let policy = active_policy(&client).await?;
         let wallets = select_wallets(&policy, &self.args.wallet, &self.thresholds)?;
         let lifetime = Lifetime::new(&client, self.args.valid_for).await?;

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use quorate_client::{
     Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
-    delays::Delays,
     transfer::quotes::{Quote, default_fee_cap, policy_wallet, recent_quote},
 };
 use quorate_policy::{
@@ -131,8 +130,6 @@ impl GasStation {
                     let amount = format!("{amount} base units of native");
                     let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
                     request.note = format!("Gas for transfer {}", hex::encode(transfer));
-                    let delays = Delays::fetch(client).await?;
-                    request.lifetime = delays.extend(request.lifetime, wallet, &self.initiator);
                     if let Some(quote) = self.quote(client, wallet, account).await {
                         request.fee_cap = quote
                             .fee_cap(policy_wallet(&policy, wallet)?, margin(&policy, wallet))

@@ -213,7 +213,7 @@ impl FundedAddress {
         initiator: &Initiator,
         challenge: &str,
     ) -> Result<(Wallet, RequestId), Error> {
-        let wallet = client.wallet(&self.selector).await?;
+        let wallet = client.reported_wallet(&self.selector).await?;
         let purpose = ownership_message(challenge, self.chain, &wallet.address);
         let raw_tx = wallet.message(&purpose)?;
         let request =

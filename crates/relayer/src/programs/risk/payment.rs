@@ -71,7 +71,8 @@ pub(super) struct Decoder {
 impl Decoder {
     pub(super) async fn fetch(client: &Client) -> Result<Self, Error> {
         let policy = parse_policy(&client.policy(0).await?.document)?;
-        let keys = client.wallets().await?.into_iter().map(|it| (it.id.clone(), it)).collect();
+        let keys =
+            client.reported_wallets().await?.into_iter().map(|it| (it.id.clone(), it)).collect();
         Ok(Self { policy, keys })
     }
 

@@ -224,7 +224,7 @@ impl Reporter {
         for wallet in policy.wallets().values() {
             let id = wallet.id.as_str();
             if wallet.chain == chain && !watcher.settings.ignored_wallets.contains(id) {
-                match watcher.cluster.client.wallet(id).await {
+                match watcher.cluster.client.reported_wallet(id).await {
                     Ok(wallet) => found.push(wallet),
                     Err(error) => self.fail(id, &error),
                 }

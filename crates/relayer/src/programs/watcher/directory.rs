@@ -244,7 +244,7 @@ impl Refresher {
             self.wallets.clear();
         }
         if self.wallets.is_empty() || self.wallets.iter().any(|wallet| wallet.key.is_none()) {
-            let mut wallets = cluster.client.wallets().await?;
+            let mut wallets = cluster.client.reported_wallets().await?;
             wallets.retain(|wallet| !watcher.settings.ignored_wallets.contains(&wallet.id));
             // An id such as `hot/7` would pass for a deposit address of another wallet.
             wallets.retain(|wallet| WalletId::parse(&wallet.id).is_ok());

@@ -71,7 +71,7 @@ async fn fingerprint_of(client: &Client, intent: &Intent) -> Result<Option<Diges
 
     Ok(match family {
         Family::Ethereum if is_message(family, raw) => {
-            let wallet = optional(client.wallet(&intent.wallet).await)?;
+            let wallet = optional(client.reported_wallet(&intent.wallet).await)?;
             let transfers = wallet.and_then(|it| it.decode(raw).ok()).map(|it| it.transfers);
             match transfers.as_deref() {
                 Some([it]) if it.kind == Kind::Erc20Transfer => {
@@ -84,10 +84,10 @@ async fn fingerprint_of(client: &Client, intent: &Intent) -> Result<Option<Diges
         Family::Bitcoin => {
             let id = wallet_id(&intent.wallet);
             let mut txid =
-                optional(client.wallet(id).await)?.and_then(|it| txid_of(chain, &it, raw));
+                optional(client.reported_wallet(id).await)?.and_then(|it| txid_of(chain, &it, raw));
             if txid.is_none() {
                 // The client keeps a wallet's first key and path.
-                let current = client.wallets().await?.into_iter().find(|it| it.id == id);
+                let current = client.reported_wallets().await?.into_iter().find(|it| it.id == id);
                 txid = current.and_then(|it| txid_of(chain, &it, raw));
             }
             txid.map(|txid| fingerprint(chain, txid.as_bytes()))
@@ -162,7 +162,7 @@ async fn is_sender(watcher: &Watcher, outflow: &Outflow, selector: &str) -> Resu
         return Ok(true);
     }
     // The wallet may have another id by now.
-    Ok(optional(watcher.cluster.client.wallet(selector).await)?
+    Ok(optional(watcher.cluster.client.reported_wallet(selector).await)?
         .is_some_and(|it| it.address == *address))
 }
 

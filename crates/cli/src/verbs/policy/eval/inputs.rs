@@ -86,7 +86,7 @@ pub(super) async fn collect(
 
 /// Looks the key up by its id, since the document under test may add or rename the wallet.
 async fn cluster_key(client: &Client, intent: &Intent) -> Result<EvalKeys, Fail> {
-    let mut keys = client.wallets().await?.into_iter().filter_map(|wallet| wallet.key);
+    let mut keys = client.reported_wallets().await?.into_iter().filter_map(|wallet| wallet.key);
     let key = keys.find(|key| key.id() == intent.key_id).ok_or_else(|| {
         Fail::invalid("no wallet of the active policy has the intent's key")
             .hint("pass the key with --package, from `quorate key show --package`")

@@ -96,7 +96,7 @@ async fn read_sources(
 
     let mut addresses = Vec::new();
     for source in funded {
-        let derived = match client.wallet(&selector(&source)).await {
+        let derived = match client.reported_wallet(&selector(&source)).await {
             Ok(derived) => derived,
             // The books keep addresses that the wallet's range no longer has.
             Err(Error::Fix(_)) => continue,
