@@ -7,16 +7,15 @@ import time
 import tomllib
 from pathlib import Path
 
-from quorate_client import LocalKey, NodePins, RetryError, SyncClient, TransferOrder
+from quorate_client import LocalKey, Pins, RetryError, SyncClient, TransferOrder
 from web3 import Web3
 
 file = sys.argv[1] if len(sys.argv) == 2 else sys.exit("usage: exchange.py CONNECTION_FILE")
 demo = tomllib.loads(Path(file).read_text())
 key = LocalKey(Path(demo["initiator_key"]).read_text())
-# The quota holders' identity keys, from the cluster file. They must prove every `void` and `failed`.
-nodes = NodePins(demo["node_identities"].split())
-# A real exchange adds `pins`, so that the coordinator cannot substitute its own deposit addresses.
-client = SyncClient(demo["http"], cluster_id=demo["cluster_id"], initiator=demo["initiator"], key=key, node_pins=nodes)
+# `quorate wallet pins` wrote this file. With it, the coordinator cannot forge an address, a deposit or a refund.
+pins = Pins.load(demo["pins"])
+client = SyncClient(demo["http"], initiator=demo["initiator"], key=key, pins=pins)
 hot, deposits = client.wallet(demo["ethereum_wallet"]), demo["deposit_wallet"]
 
 chain = Web3(Web3.HTTPProvider(demo["rpc_url"]))
@@ -39,7 +38,7 @@ def credit_deposits() -> int:
     credited = 0
     [cursor] = db.execute("SELECT cursor FROM books").fetchone()
     try:
-        for batch in client.read_books([demo["watcher_key"]], cursor):
+        for batch in client.read_books(pins.watcher_keys, cursor):
             # One transaction stores the credits and the cursor. A row can come again, so its id is the primary key.
             with db:
                 for row in batch.rows:

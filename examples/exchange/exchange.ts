@@ -5,16 +5,16 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { Contract, JsonRpcProvider, parseEther } from "ethers";
 import { Client, localKey, RetryError, type TransferOrder } from "quorate-client";
+import { loadPins } from "quorate-client/node";
 import { parse } from "smol-toml";
 
 const [file] = process.argv.slice(2);
 if (!file) throw new Error("usage: exchange.js CONNECTION_FILE");
 const demo = parse(readFileSync(file, "utf8")) as Record<string, string>;
 const key = await localKey(readFileSync(demo.initiator_key, "utf8"));
-// The quota holders' identity keys, from the cluster file. They must prove every `void` and `failed`.
-const nodePins = { identities: demo.node_identities.split(" ") };
-// A real exchange adds `pins`, so that the coordinator cannot substitute its own deposit addresses.
-const client = new Client({ url: demo.http, clusterId: demo.cluster_id, initiator: demo.initiator, key, nodePins });
+// `quorate wallet pins` wrote this file. With it, the coordinator cannot forge an address, a deposit or a refund.
+const pins = loadPins(demo.pins);
+const client = new Client({ url: demo.http, initiator: demo.initiator, key, pins });
 const hot = await client.wallet(demo.ethereum_wallet);
 
 const chain = new JsonRpcProvider(demo.rpc_url, undefined, { pollingInterval: 100 });
@@ -34,7 +34,7 @@ const db: { cursor?: string; credits: Record<string, object> } = existsSync(path
 async function creditDeposits(): Promise<number> {
   let credited = 0;
   try {
-    for await (const batch of client.readBooks({ watcherKeys: [demo.watcher_key], cursor: db.cursor })) {
+    for await (const batch of client.readBooks({ watcherKeys: pins.watcher_keys, cursor: db.cursor })) {
       for (const { id, creditable, address, asset, amount, block, block_hash } of batch.rows) {
         const customer = customers.find((it) => it.address === address)?.id;
         // A row can come again, so credits are stored by its id.

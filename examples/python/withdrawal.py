@@ -4,7 +4,7 @@ import sys
 import tomllib
 from pathlib import Path
 
-from quorate_client import Client, LocalKey, Order
+from quorate_client import Client, LocalKey, Order, Pins
 from solders.hash import Hash
 from solders.message import Message
 from solders.pubkey import Pubkey
@@ -16,8 +16,8 @@ key = LocalKey(Path(demo["initiator_key"]).read_text())
 
 
 async def withdraw(invoice: str, to: Pubkey, lamports: int) -> bytes:
-    # A real backend adds `pins={wallet: address}`, and asks its Solana node for the blockhash.
-    async with Client(demo["http"], cluster_id=demo["cluster_id"], initiator=demo["initiator"], key=key) as client:
+    # A real backend asks its Solana node for the blockhash.
+    async with Client(demo["http"], initiator=demo["initiator"], key=key, pins=Pins.load(demo["pins"])) as client:
         wallet = await client.wallet(demo["solana_wallet"])
         payer = Pubkey(wallet.public_key)
         payment = transfer({"from_pubkey": payer, "to_pubkey": to, "lamports": lamports})

@@ -3,14 +3,15 @@ import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { Transaction, weieth, weigwei } from "micro-eth-signer";
 import { Client, localKey } from "quorate-client";
+import { loadPins } from "quorate-client/node";
 import { parse } from "smol-toml";
 
 const [file, invoice] = process.argv.slice(2);
 if (!invoice) throw new Error("usage: withdrawal.js CONNECTION_FILE INVOICE_ID");
 const demo = parse(readFileSync(file, "utf8")) as Record<string, string>;
 const key = await localKey(readFileSync(demo.initiator_key, "utf8"));
-// A real backend adds `pins: { [wallet]: address }`, and asks its Ethereum node for nonce and fees.
-const client = new Client({ url: demo.http, clusterId: demo.cluster_id, initiator: demo.initiator, key });
+const client = new Client({ url: demo.http, initiator: demo.initiator, key, pins: loadPins(demo.pins) });
+// A real backend asks its Ethereum node for nonce and fees.
 const nonce = BigInt(randomInt(100_000, 130_000));
 const rawTx = Transaction.prepare({
   chainId: 31337n,

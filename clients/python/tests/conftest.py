@@ -3,11 +3,18 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
+from typing import Any
 
 import pytest
+from quorate_client._pins import WalletPin
 
 # Status, headers and body; `None` closes the connection.
 Reply = tuple[int, dict[str, str], bytes] | None
+
+
+def pin_of(wallet: dict[str, Any]) -> WalletPin:
+    """Returns the pin of an honest answer to `GET /v1/wallets/{id}`."""
+    return WalletPin.model_validate({**wallet, **wallet["key"]})
 
 
 class Servers(ExitStack):

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from eth_account import Account
 from eth_account.messages import encode_defunct
-from quorate_client import AskError, Client, FixError, LocalKey, NodePins, SyncClient, TransferOrder
+from quorate_client import AskError, Client, FixError, LocalKey, Pins, SyncClient, TransferOrder
 from quorate_client.web3 import quorate_middleware
 from web3 import AsyncWeb3, Web3
 from web3.types import RPCEndpoint
@@ -24,8 +24,8 @@ pytestmark = pytest.mark.anyio
 
 HOT, PAYEE = DEMO["ethereum_wallet"], DEMO["ethereum_to"]
 KEY = LocalKey(Path(DEMO["initiator_key"]).read_text())
-IDENTITY = {"cluster_id": DEMO["cluster_id"], "initiator": DEMO["initiator"], "key": KEY}
-CLIENT = SyncClient(DEMO["http"], node_pins=NodePins(DEMO["node_identities"].split()), **IDENTITY)
+IDENTITY = {"pins": Pins.load(DEMO["pins"]), "initiator": DEMO["initiator"], "key": KEY}
+CLIENT = SyncClient(DEMO["http"], **IDENTITY)
 
 
 def order(amount: str, recipient: str = PAYEE) -> TransferOrder:

@@ -21,7 +21,7 @@ from embit.psbt import PSBT
 from embit.script import address_to_scriptpubkey
 from embit.transaction import Transaction, TransactionInput, TransactionOutput
 from eth_account import Account
-from quorate_client import AskError, Client, FixError, LocalKey, Order, Pin, Prepared, RetryError, StopError
+from quorate_client import AskError, Client, FixError, LocalKey, Order, Pins, Prepared, RetryError, StopError
 from solders.hash import Hash
 from solders.message import Message
 from solders.pubkey import Pubkey
@@ -34,7 +34,8 @@ pytestmark = pytest.mark.anyio
 
 DEMO = tomllib.loads(Path(os.environ["QUORATE_DEMO"]).read_text())
 URL, KEY = DEMO["http"], LocalKey(Path(DEMO["initiator_key"]).read_text())
-connect = partial(Client, cluster_id=DEMO["cluster_id"], initiator=DEMO["initiator"], key=KEY)
+PINS = Pins.load(DEMO["pins"])
+connect = partial(Client, pins=PINS, initiator=DEMO["initiator"], key=KEY)
 
 
 def through(servers: Servers, meddle: Callable[[bytes, bytes, str], bytes | int | None]) -> Client:
@@ -76,7 +77,7 @@ async def test_lost_responses_cause_the_same_bytes_to_be_resent(servers: Servers
     async with through(servers, lose_two) as client:
         released = await client.sign(payment())
     assert sent == [sent[0]] * 3
-    assert Account.recover_transaction(released.signed_tx) == released.wallet.address
+    assert released.wallet and Account.recover_transaction(released.signed_tx) == released.wallet.address
 
 
 async def test_a_caller_that_restarts_without_a_response_gets_the_same_payment(servers: Servers) -> None:
@@ -126,20 +127,26 @@ async def test_a_used_key_warns_about_its_request(servers: Servers, status: int,
             await hindered.sign(replace(order, note="again"))
 
 
-async def test_only_a_full_pin_covers_child_addresses() -> None:
-    async with connect(URL) as client:
-        wallet = await client.wallet(DEMO["bitcoin_wallet"])
+def with_changed_pin(wallet: str, **changes: str) -> Pins:
+    return PINS.model_copy(update={"wallets": {wallet: PINS.wallets[wallet].model_copy(update=changes)}})
 
-    async def vouches(pin: str | Pin) -> bool:
-        async with connect(URL, pins={wallet.id: pin}) as client:
-            return (await client.wallet(wallet.id)).children_pinned
 
-    whole = Pin(wallet.address, wallet.public_key.hex(), wallet.chain_code.hex())
-    assert await vouches(whole) and not await vouches(wallet.address)
-    negated = f"{wallet.public_key[0] ^ 1:02x}{whole.public_key[2:]}"
+async def test_a_wallet_must_equal_its_pin() -> None:
+    name = DEMO["bitcoin_wallet"]
+    key = PINS.wallets[name].public_key
+    negated = f"{int(key[:2], 16) ^ 1:02x}{key[2:]}"
     for other in [{"chain_code": "0" * 64}, {"public_key": negated}, {"address": DEMO["bitcoin_to"]}]:
-        with pytest.raises(StopError, match="is pinned to"):
-            await vouches(replace(whole, **other))
+        async with connect(URL, pins=with_changed_pin(name, **other)) as client:
+            with pytest.raises(StopError, match="differs from its pin"):
+                await client.wallet(name)
+
+
+async def test_a_wallet_without_a_pin_signs_and_has_no_address() -> None:
+    for pins in (None, PINS.model_copy(update={"wallets": {}})):
+        async with connect(URL, pins=pins, cluster_id=DEMO["cluster_id"]) as client:
+            assert (await client.sign(payment())).wallet is None
+            with pytest.raises(FixError, match="quorate wallet pins", check=lambda error: error.code == "not_pinned"):
+                await client.wallet(DEMO["ethereum_wallet"])
 
 
 async def test_waiting_and_cancelling_survive_a_lost_response(servers: Servers) -> None:
@@ -188,13 +195,13 @@ async def test_a_psbt_is_signed_only_under_the_pinned_key() -> None:
     psbt = PSBT(Transaction(vin=[TransactionInput(secrets.token_bytes(32), 0)], vout=[paid]))
     psbt.inputs[0].witness_utxo = TransactionOutput(11_000, address_to_scriptpubkey(wallet.address))
     order = order_of(wallet.id, psbt.serialize())
-    async with connect(URL, pins={wallet.id: DEMO["bitcoin_to"]}) as client:
-        with pytest.raises(StopError, match="is pinned to"):
+    async with connect(URL, pins=with_changed_pin(wallet.id, address=DEMO["bitcoin_to"])) as client:
+        with pytest.raises(StopError, match="differs from its pin"):
             await client.sign(order)
-    async with connect(URL, pins={wallet.id: wallet.address}) as client:
+    async with connect(URL) as client:
         released = await client.sign(order)
     assert Transaction.parse(released.signed_tx).txid() == psbt.tx.txid()
-    assert released.wallet.pinned and not wallet.pinned
+    assert released.wallet == wallet
 
 
 async def test_a_changed_transaction_does_not_reach_the_caller(servers: Servers) -> None:

@@ -5,7 +5,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from quorate_client import FixError, Pin, StopError, schema
+from conftest import pin_of
+from quorate_client import FixError, StopError, Wallet, schema
 from quorate_client._selector import parse_selector
 from quorate_client._wallet import plan, read_wallet, select_wallet
 
@@ -45,14 +46,27 @@ def test_a_signature_verifies_under_the_sending_childs_key_only(case: dict[str, 
 
 
 @pytest.mark.parametrize("case", VECTORS["cases"])
-def test_deposit_addresses_need_a_full_pin_and_the_root_of_the_pinned_key(case: dict[str, Any]) -> None:
-    given, key = case["wallet"], case["wallet"]["key"]
-    pin = Pin(given["address"], key["public_key"], key["chain_code"])
-    assert select_wallet(read_wallet("deposits", schema.Wallet(**given), pin), "deposits/7").pinned
-    with pytest.raises(FixError, match=r"^pins "):
-        select_wallet(read_wallet("deposits", schema.Wallet(**given), pin.address), "deposits/7")
-    assert read_wallet("deposits", schema.Wallet(**given), pin).deposit_key
-    assert read_wallet("deposits", schema.Wallet(**given), pin.address).deposit_key is None
-    other_root = schema.Wallet(**{**given, "key": {**key, "root_chain_code": "00" * 32}})
+def test_a_pin_covers_the_key_the_chain_the_path_and_the_range(case: dict[str, Any]) -> None:
+    given, key, children = case["wallet"], case["wallet"]["key"], case["wallet"]["children"]
+
+    def read(**changes: object) -> Wallet:
+        return read_wallet("deposits", schema.Wallet(**{**given, **changes}), pin_of(given))
+
+    assert select_wallet(read(), "deposits/7").address == case["addresses"]["7"]
+    for changes in [
+        {"chain": given["chain"] + "0"},
+        {"key_id": "00" * 32},
+        {"path": [*given["path"], 0]},
+        {"key": {**key, "chain_code": "00" * 32}},
+        {"children": {**children, "parent_path": [*children["parent_path"], 9]}},
+    ]:
+        with pytest.raises(StopError, match=r"differs from its pin.*quorate wallet pins"):
+            read(**changes)
     with pytest.raises(StopError, match="root key"):
-        read_wallet("deposits", other_root, pin)
+        read(key={**key, "root_chain_code": "00" * 32})
+
+    assert read(children={**children, "first": 0, "last": 2**31 - 1}).deposit_key == read().deposit_key
+    with pytest.raises(FixError, match=r"^child "):
+        select_wallet(read(children={**children, "last": 6}), "deposits/7")
+    without_range = pin_of({**given, "children": None})
+    assert read_wallet("deposits", schema.Wallet(**given), without_range).deposit_key is None

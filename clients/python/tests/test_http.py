@@ -111,12 +111,11 @@ async def test_bad_input_is_named_before_anything_is_sent(servers: Servers) -> N
             connect(url)
     with pytest.raises(FixError, match=r"^initiator "):
         connect("http://[::1]", initiator="a\n")
-    async with connect(servers.start(lambda _: None), pins={}) as client:
+    async with connect(servers.start(lambda _: None)) as client:
         for field, call in [
             ("id", client.status("../health")),
             ("id", client.cancel(ID + "\n")),
             ("wallet", client.wallet("a/b")),
-            ("pins", client.wallet("hot")),
             ("patience", client.wait(ID, patience=math.nan)),
             ("target", client.call_unverified(schema.Cluster, "/v1/../console")),
         ]:

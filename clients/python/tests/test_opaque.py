@@ -12,7 +12,7 @@ ED25519, ECDSA = SigningKey(b"\x07" * 32), PrivateKey(b"\x07" * 32)
 
 def wallet_of(chain: str, scheme: str) -> Wallet:
     key = ECDSA.public_key.format() if scheme == "ecdsa" else bytes(ED25519.verify_key)
-    return Wallet(chain, scheme, key, b"", id="other", key_id="", address="", pinned=False, children_pinned=False)
+    return Wallet(chain, scheme, key, b"", id="other", key_id="", address="")
 
 
 @pytest.mark.parametrize(

@@ -6,18 +6,20 @@ import json
 import multiprocessing
 import threading
 from dataclasses import replace
+from datetime import timedelta
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
 
 import pytest
-from conftest import Reply, Servers
+from conftest import Reply, Servers, pin_of
 from quorate_client import (
     Client,
     FixError,
     LocalKey,
-    NodePins,
+    Order,
+    Pins,
     Prepared,
     QuorateError,
     RetryError,
@@ -61,20 +63,28 @@ STATUS = {
 }
 VOID = {"state": "void", "vouched_by": "nodes", "next_step": "Pay again.", "attempts": [], "closing_verified": True}
 DENIED, MISSING = ({"code": code, "action": "fix"} for code in ("denied", "unknown"))
-PINS = NodePins(CLOSINGS["cases"][0]["identities"])
+PINS = Pins(
+    format=1,
+    cluster_id="c-01",
+    threshold=2,
+    nodes=CLOSINGS["cases"][0]["identities"],
+    wallets={"hot": pin_of(WALLET)},
+    watcher_keys=[],
+)
 
 
 class Coordinator:
     """Converts and reports as told. An answer with an `action` is a refusal."""
 
     def __init__(self, servers: Servers, **options: Any) -> None:
+        self.wallet: dict[str, Any] = {}
         self.conversion: dict[str, str] = {}
         self.status: dict[str, Any] = {}
         self.closing: dict[str, Any] = {}
         self.submission: dict[str, str] = {}
         self.submitted: list[dict[str, Any]] = []
         url = servers.start(self._answer)
-        options = {"cluster_id": "c-01", "initiator": "svc.payout", **options}
+        options = {"pins": PINS, "initiator": "svc.payout", **options}
         self.client = SyncClient(url, key=LocalKey(VECTORS["seed"]), **options)
         self.transfers = servers.enter_context(self.client).transfers
 
@@ -84,7 +94,7 @@ class Coordinator:
         if call.path == "/v1/transfers" and body:
             self.submitted.append(json.loads(body)["intent"])
             status |= self.submission
-        answers = {"/v1/wallets/hot": WALLET, "/v1/transfers/prepare": {**CONVERSION, **self.conversion}}
+        answers = {"/v1/wallets/hot": WALLET | self.wallet, "/v1/transfers/prepare": {**CONVERSION, **self.conversion}}
         answers[f"/v1/transfers/{ID}/closing"] = {"transfer_id": ID, "commitments": [], "waivers": [], **self.closing}
         answer = answers.get(call.path, {"items": [status]} if call.path == "/v1/transfers" and not body else status)
         return 400 if "action" in answer else 200, {}, json.dumps(answer).encode()
@@ -163,7 +173,7 @@ def test_a_refused_repetition_never_looks_unpaid(mock: Coordinator) -> None:
         mock.status, mock.submission = {}, {"code": code, "action": action, "detail": code}
         assert mock.transfers.send(ORDER).id == ID
         mock.status = {"code": "unknown", "action": "fix"}
-        with pytest.raises(QuorateError, match=f"^{code}$"):
+        with pytest.raises(QuorateError, match=f"(^|may still be paid: ){code}$"):
             mock.transfers.send(ORDER)
     mock.status, mock.submission = {"code": "not_authorised", "action": "fix"}, {}
     with pytest.raises(FixError, match="may have paid"):
@@ -171,6 +181,7 @@ def test_a_refused_repetition_never_looks_unpaid(mock: Coordinator) -> None:
 
 
 def test_a_state_that_allows_a_refund_must_be_consistent_and_the_amount_is_the_signed_one(mock: Coordinator) -> None:
+    mock.closing = {"commitments": CLOSINGS["cases"][0]["commitments"]}
     for source, state in (("relayer", "unknown"), ("observers", "failed")):
         mock.status = {"state": "failed", "vouched_by": source, "amount_text": "1 USDC"}
         status = mock.transfers.get(ID)
@@ -205,18 +216,19 @@ def test_a_retry_names_the_conflict_key_if_the_coordinator_serves_one(
 
 @pytest.mark.parametrize("case", CLOSINGS["cases"], ids=lambda case: case["name"])
 def test_closings_match_the_vectors(servers: Servers, case: dict[str, Any]) -> None:
-    mock = Coordinator(servers, node_pins=NodePins(case["identities"], case["needed"]))
+    threshold = case["needed"] or len(case["identities"]) // 2 + 1
+    mock = Coordinator(servers, pins=PINS.model_copy(update={"nodes": case["identities"], "threshold": threshold}))
     mock.status, mock.closing = VOID, {"commitments": case["commitments"]}
     status = mock.transfers.get(ID)
     assert (status.state, status.closing_verified) == (("void", True) if case["closed"] else ("unknown", False))
 
 
 @pytest.mark.parametrize("closing", [{}, {"commitments": [7]}, MISSING, DENIED])
-def test_with_pins_no_call_reports_an_unproven_closing(
+def test_no_call_reports_an_unproven_closing(
     servers: Servers, closing: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Client, "cancel", AsyncMock())
-    mock = Coordinator(servers, node_pins=PINS)
+    mock = Coordinator(servers)
     for claim in ({}, {"state": "failed"}, {"state": "failed", "vouched_by": "observers"}):
         mock.status, mock.closing = {**VOID, **claim}, closing
         seen = [mock.transfers.send(ORDER), mock.transfers.get_by_key("payout-7"), *mock.transfers.list()]
@@ -228,15 +240,51 @@ def test_with_pins_no_call_reports_an_unproven_closing(
             mock.transfers.cancel(ID)
 
 
-def test_without_pins_a_closing_is_not_verified(mock: Coordinator) -> None:
-    mock.status = VOID
-    status = mock.transfers.get(ID)
-    assert (status.state, status.closing_verified) == ("void", False)
+def test_without_pins_there_are_no_transfers(servers: Servers) -> None:
+    cases: list[dict[str, Any]] = [
+        {"cluster_id": "c-01", "pins": None},
+        {"pins": None},
+        {"pins": {}},
+        {"cluster_id": "c-02"},
+    ]
+    for options in cases:
+        with pytest.raises(FixError, match="quorate wallet pins", check=lambda error: error.code == "not_pinned"):
+            Coordinator(servers, **options)
+
+
+def test_a_wallet_that_is_newer_than_the_pins_pays_but_gives_no_address(servers: Servers) -> None:
+    mock = Coordinator(servers, pins=PINS.model_copy(update={"wallets": {}}))
+    mock.wallet = {"children": {"parent_path": [1], "first": 0, "last": 9}}
+    assert mock.transfers.send(ORDER).id == ID
+    for selector in ("hot", "hot/7"):
+        with pytest.raises(FixError, match="quorate wallet pins"):
+            mock.client.wallet(selector)
+    with pytest.raises(FixError, match="quorate wallet pins"):
+        mock.transfers.prepare(replace(ORDER, wallet="hot/to/7", recipient=None))
+
+
+def test_a_default_lifetime_includes_the_initiators_longest_delay(mock: Coordinator) -> None:
+    hour = 3_600_000
+    own, other = ({"delay_ms": hours * hour, "initiators": [name]} for name, hours in (("svc.payout", 30), ("b", 99)))
+    mock.wallet = {"delays": [{"delay_ms": 2 * hour}, own, other]}
+    request = Order("hot", bytes.fromhex(ETHEREUM["cases"][0]["order"]["raw_tx"]), "payout-7")
+    for prepared, hours in [
+        (mock.transfers.prepare(ORDER), 24 + 30),
+        (mock.client.prepare(request), 1 + 30),
+        (mock.client.prepare(replace(request, lifetime=timedelta(hours=1))), 1),
+    ]:
+        assert prepared.intent.expires_ms - prepared.intent.created_ms == hours * hour
 
 
 def test_a_closed_transfer_of_another_cluster_initiator_or_key_is_refused(servers: Servers) -> None:
-    for options, key in (({"cluster_id": "c-02"}, "payout-7"), ({"initiator": "other"}, "payout-7"), ({}, "payout-8")):
-        mock = Coordinator(servers, node_pins=PINS, **options)
+    foreign = PINS.model_copy(update={"cluster_id": "c-02"})
+    cases: list[tuple[dict[str, Any], str]] = [
+        ({"pins": foreign}, "payout-7"),
+        ({"initiator": "other"}, "payout-7"),
+        ({}, "payout-8"),
+    ]
+    for options, key in cases:
+        mock = Coordinator(servers, **options)
         mock.status, mock.closing = VOID, {"commitments": CLOSINGS["cases"][0]["commitments"]}
         with pytest.raises(StopError):
             mock.transfers.send(replace(ORDER, idempotency_key=key))
@@ -244,8 +292,8 @@ def test_a_closed_transfer_of_another_cluster_initiator_or_key_is_refused(server
             mock.transfers.get_by_key(key)
 
 
-def test_with_pins_a_denied_call_has_an_unknown_outcome(servers: Servers) -> None:
-    mock = Coordinator(servers, node_pins=PINS)
+def test_a_denied_call_has_an_unknown_outcome(servers: Servers) -> None:
+    mock = Coordinator(servers)
     mock.status, mock.submission = MISSING, DENIED
     with pytest.raises(RetryError, match="may still be paid"):
         mock.transfers.send(ORDER)
@@ -256,12 +304,21 @@ def test_with_pins_a_denied_call_has_an_unknown_outcome(servers: Servers) -> Non
         mock.transfers.get(ID)
 
 
-def test_invalid_pins_are_refused(servers: Servers) -> None:
-    keys = PINS.identities
-    lists = [NodePins([]), NodePins(["00"]), NodePins(keys[0]), NodePins([*keys, keys[0].upper()])]
-    for pins in (keys, *lists, NodePins(keys, 1), NodePins(keys, 4)):
-        with pytest.raises(FixError, match=r"^node_pins "):
-            Coordinator(servers, node_pins=pins)
+def test_invalid_pins_are_refused(tmp_path: Path) -> None:
+    file, keys = tmp_path / "pins.json", PINS.nodes
+    with pytest.raises(FixError, match="quorate wallet pins"):
+        Pins.load(file)
+    file.write_text(PINS.model_dump_json())
+    assert Pins.load(file) == PINS
+
+    changes: list[dict[str, Any]] = [
+        {"nodes": nodes} for nodes in ([], ["00"], keys[0], [*keys, keys[0]], [*keys, keys[0].upper()])
+    ]
+    changes += [{"threshold": 1}, {"threshold": 4}, {"format": 2}, {"wallets": {"hot": {}}}]
+    for change in changes:
+        file.write_text(json.dumps({**PINS.model_dump(), **change}))
+        with pytest.raises(FixError, match="quorate wallet pins"):
+            Pins.load(file)
 
 
 @pytest.mark.parametrize(

@@ -15,9 +15,9 @@ KEYS = [OTHER.public_key(), SIGNER.public_key()]
 BODY = '{"type":"transfer.final","timestamp":"2003-10-11T22:14:15.003Z","data":{"note":"房租"}}'
 
 
-def delivery(age: int = 0) -> dict[str, str]:
+def delivery(age: int = 0, body: str = BODY) -> dict[str, str]:
     sent = int(time.time()) - age
-    signature = SIGNER.sign("shop", "msg_1", datetime.fromtimestamp(sent, UTC), BODY)
+    signature = SIGNER.sign("shop", "msg_1", datetime.fromtimestamp(sent, UTC), body)
     return {"Webhook-Id": "msg_1", "webhook-timestamp": str(sent), "webhook-signature": f"v2a,! {signature}"}
 
 
@@ -29,6 +29,17 @@ def test_a_signed_webhook_is_accepted() -> None:
     assert verify_webhook(BODY, headers, public_keys=KEYS) == event
     with pytest.raises(StopError):
         verify_webhook(BODY, headers, public_keys=KEYS, endpoint_id="shop")
+
+
+@pytest.mark.parametrize("kind", ["transfer.void", "transfer.failed", "transfer.sent"])
+def test_no_event_reports_a_closing(kind: str) -> None:
+    body = json.dumps({"type": kind, "data": {"idempotency_key": "wd-7", "state": "void", "vouched_by": "nodes"}})
+    event = verify_webhook(body, delivery(body=body), public_keys=KEYS, endpoint_id="shop")
+    assert (event.type, event.data["state"], event.data["idempotency_key"]) == (
+        "transfer.unverified",
+        "unknown",
+        "wd-7",
+    )
 
 
 def test_a_changed_stale_or_misdirected_webhook_is_refused() -> None:

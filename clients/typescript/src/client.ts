@@ -15,26 +15,26 @@ import {
   wrongAnswer,
 } from "./errors.js";
 import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
-import { type Order, Prepared, signOrder } from "./intent.js";
+import { HOUR_MS, type Order, Prepared, signOrder } from "./intent.js";
+import { checkPins, notPinned, type Pins } from "./pins.js";
 import { ACCOUNT, checkReplacement } from "./replacement.js";
 import type { components, paths } from "./schema.js";
-import { parseSelector } from "./selector.js";
 import { type Speaker, signStatement } from "./statement.js";
 import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
 import { Transfers } from "./transfers/client.js";
-import type { NodePins } from "./transfers/closing.js";
 import { isTransfer } from "./transfers/payload.js";
 import { type Released, verify } from "./verify.js";
-import { type Pin, readWallet, selectWallet, type Wallet, type WalletAnswer } from "./wallet.js";
+import type { Wallet } from "./wallet.js";
+import { WALLETS, Wallets } from "./wallets.js";
 
 /** The fields that identify a payment, regardless of when its intent was signed. */
 const PAYMENT = [...ACCOUNT, "raw_tx", "initiator", "idempotency_key"] as const;
 
-export interface Options extends Connection, Speaker {
-  /** The address of each wallet, by its id. With pins, any other wallet or key is refused. */
-  pins?: Record<string, string | Pin>;
-  /** With node pins, a transfer is `void` or `failed` only if the nodes' commitments prove it. */
-  nodePins?: NodePins;
+export interface Options extends Omit<Connection & Speaker, "clusterId"> {
+  /** The result of `loadPins`, or the parsed file. Without pins the client only signs raw requests. */
+  pins?: Pins;
+  /** Needed only without pins. Every signature covers it, so it is never read from the service. */
+  clusterId?: string;
 }
 
 export interface Waiting {
@@ -55,39 +55,32 @@ export type BudgetList = components["schemas"]["BudgetList"];
 
 /** A client for one initiator and one cluster. */
 export class Client {
-  /** Payments that a relayer builds, broadcasts and tracks. The other methods sign raw transactions. */
-  readonly transfers: Transfers;
-  readonly #options: Options;
+  readonly [WALLETS]: Wallets;
+  readonly #options: Connection & Speaker;
   readonly #http: Http;
-  readonly #wallets = new Map<string, Wallet>();
+  readonly #transfers: Transfers | undefined;
 
   constructor(options: Options) {
-    identifier("cluster_id", options.clusterId);
+    const pins = options.pins === undefined ? undefined : checkPins(options.pins);
+    const clusterId = identifier("cluster_id", clusterIdOf(options.clusterId, pins));
     identifier("initiator", options.initiator);
     if (typeof options.key?.sign !== "function")
       throw malformed("key", "must be an InitiatorKey: `await localKey(text)`");
-    this.#options = { ...options };
+    this.#options = { ...options, clusterId };
     this.#http = new Http(this.#options);
-    this.transfers = new Transfers(this, this.#http, this.#options, options.nodePins);
+    this[WALLETS] = new Wallets(this.#http, options.initiator, pins);
+    this.#transfers = pins && new Transfers(this, this.#http, this.#options, pins);
   }
 
-  /**
-   * Returns a wallet, or for a selector such as `deposits/7` one of its deposit addresses. The client keeps the first
-   * key and range that it sees for each wallet.
-   */
+  /** Payments that a relayer builds, broadcasts and tracks. The other methods sign raw transactions. */
+  get transfers(): Transfers {
+    if (!this.#transfers) throw notPinned("transfers need pins, with which the client verifies `void` and `failed`");
+    return this.#transfers;
+  }
+
+  /** Returns a pinned wallet, or for a selector such as `deposits/7` one of its deposit addresses. */
   async wallet(selector: string, signal?: AbortSignal): Promise<Wallet> {
-    return selectWallet(await this.#mainWallet(parseSelector(selector).id, signal), selector);
-  }
-
-  async #mainWallet(id: string, signal?: AbortSignal): Promise<Wallet> {
-    const known = this.#wallets.get(id);
-    if (known) return known;
-    const { pins } = this.#options;
-    if (pins && !(Object.hasOwn(pins, id) && pins[id])) throw malformed("pins", `have no address for wallet ${id}`);
-    const answer = await this.#http.call<WalletAnswer>(get(`/v1/wallets/${id}`), signal);
-    const wallet = this.#wallets.get(id) ?? readWallet(id, answer, pins?.[id]);
-    this.#wallets.set(id, wallet);
-    return wallet;
+    return this[WALLETS].pinned(selector, signal);
   }
 
   /**
@@ -117,12 +110,14 @@ export class Client {
   /** Throws a `conflict` unless both use the same Ethereum nonce or spend a common Bitcoin output. */
   async checkReplacement(prepared: Prepared, id: string, signal?: AbortSignal): Promise<void> {
     const { intent } = await this.#status(id, signal);
-    checkReplacement(id, intent, prepared.intent, await this.wallet(prepared.intent.wallet, signal));
+    checkReplacement(id, intent, prepared.intent, await this[WALLETS].forSigning(prepared.intent.wallet, signal));
   }
 
   /** Builds and signs the intent for a payment request. */
   async prepare(order: Order, signal?: AbortSignal): Promise<Prepared> {
-    return signOrder(order, await this.wallet(order.wallet, signal), this.#options, Date.now());
+    const wallet = await this[WALLETS].forSigning(order.wallet, signal);
+    const lifetimeMs = order.lifetimeMs ?? (await this[WALLETS].defaultLifetimeMs(order.wallet, HOUR_MS, signal));
+    return signOrder({ ...order, lifetimeMs }, wallet, this.#options, Date.now());
   }
 
   /** Submits the intent, and resends the same bytes while the service does not respond. */
@@ -257,7 +252,7 @@ export class Client {
           onStatus?.(status);
         }
         last = status;
-        if (status.state === "released") return verify(id, answer, await this.wallet(status.intent.wallet, signal));
+        if (status.state === "released") return await this.#verify(id, answer, status.intent.wallet, signal);
         if (recentBlockhash && wantsBlockhash(status)) {
           await this.#putBlockhash(id, recentBlockhash, signal);
           recentBlockhash = undefined;
@@ -274,6 +269,11 @@ export class Client {
     }
   }
 
+  async #verify(id: string, answer: Answer, selector: string, signal?: AbortSignal): Promise<Released> {
+    const released = verify(id, answer, await this[WALLETS].forSigning(selector, signal));
+    return this[WALLETS].isPinned(selector) ? released : { ...released, wallet: undefined };
+  }
+
   async #putBlockhash(id: string, recent: () => Promise<string>, signal?: AbortSignal): Promise<void> {
     const blockhash = await recent().catch((cause) => {
       if (cause instanceof QuorateError) throw cause;
@@ -285,6 +285,15 @@ export class Client {
       if (!isConflict(error)) throw error;
     });
   }
+}
+
+function clusterIdOf(given: string | undefined, pins: Pins | undefined): string {
+  const clusterId = given ?? pins?.cluster_id;
+  if (clusterId === undefined) throw notPinned("the client has neither pins nor a clusterId");
+  if (pins && clusterId !== pins.cluster_id) {
+    throw notPinned(`the pins are those of cluster ${pins.cluster_id}, not ${clusterId}`);
+  }
+  return clusterId;
 }
 
 function pathOf(id: string): string {

@@ -6,13 +6,13 @@ export { AskError, FixError, QuorateError, RetryError, StopError } from "./error
 export type { Fetch } from "./http.js";
 export { type Intent, type Order, Prepared } from "./intent.js";
 export { type InitiatorKey, localKey } from "./key.js";
+export type { Pins } from "./pins.js";
 export type { components, paths } from "./schema.js";
 export type { Status } from "./status.js";
 export type { Balance, TransferFilter, Transfers, TransferWaiting } from "./transfers/client.js";
-export type { NodePins } from "./transfers/closing.js";
 export type { TransferOrder } from "./transfers/order.js";
 export type { TransferIntent } from "./transfers/payload.js";
 export type { TransferState, TransferStatus } from "./transfers/status.js";
 export type { Released } from "./verify.js";
-export { type DepositKey, depositAddress, type Pin, textMessage, type Wallet } from "./wallet.js";
+export { type DepositKey, depositAddress, textMessage, type Wallet } from "./wallet.js";
 export { verifyWebhook, type WebhookEvent, type WebhookReceiver } from "./webhook.js";

@@ -12,8 +12,8 @@ import { plan, type Wallet } from "./wallet.js";
 const VERSION = 1;
 const MAX_RAW_TX = 1 << 20;
 const MAX_NOTE = 256;
-const HOUR_MS = 3_600_000;
-const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
+export const HOUR_MS = 3_600_000;
+export const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
 
 export type Intent = Readonly<components["schemas"]["Intent"]>;
 
@@ -27,7 +27,7 @@ export interface Order {
   idempotencyKey: string;
   /** One line for the approvers. */
   note?: string;
-  /** How long the request may wait for approvals; an hour by default. Must exceed the policy's delay. */
+  /** The time until it expires, including any delay. By default an hour plus the policy's delay. */
   lifetimeMs?: number;
 }
 

@@ -1,11 +1,22 @@
-// Node-only support for custom TLS certificates.
+// Node-only support for pins files and custom TLS certificates.
 
+import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { Agent, type AgentOptions, request } from "node:https";
 import { Readable } from "node:stream";
 import { createSecureContext } from "node:tls";
 import { decoding, malformed } from "./errors.js";
 import type { Fetch } from "./http.js";
+import { checkPins, notPinned, type Pins } from "./pins.js";
+
+/** Reads the file that `quorate wallet pins` writes. */
+export function loadPins(path: string): Pins {
+  const parsed = decoding(
+    () => JSON.parse(readFileSync(path, "utf8")),
+    (why) => notPinned(`cannot load the pins from ${path}: ${why}`),
+  );
+  return checkPins(parsed);
+}
 
 /**
  * A `fetch` that trusts the CA certificate `ca` and presents the certificate `cert` with its `key`, if they are given.

@@ -11,8 +11,8 @@ export interface Released {
   readonly signedTx: Uint8Array;
   /** One signature, or one per input on Bitcoin. Each has 64 bytes, plus a recovery id for ECDSA. */
   readonly signatures: Uint8Array[];
-  /** The wallet under whose key they were verified. */
-  readonly wallet: Wallet;
+  /** The wallet under whose key they were verified; undefined if it has no pin. */
+  readonly wallet: Wallet | undefined;
   readonly status: Status;
 }
 

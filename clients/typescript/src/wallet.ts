@@ -11,23 +11,15 @@ import { tron } from "./chains/tron.js";
 import { identifier } from "./codec.js";
 import { deriveChild } from "./derive.js";
 import { decoding, ensure, FixError, malformed, StopError, wrongAnswer } from "./errors.js";
+import { COMMAND, type WalletPin } from "./pins.js";
 import type { components } from "./schema.js";
 import { checkChild, parseSelector } from "./selector.js";
 
 const CHAINS = new Map(Object.entries({ bitcoin, ethereum, opaque, solana, tron }));
+/** The fields of a pin that the coordinator's answer must equal. */
+const PINNED = ["chain", "key_id", "scheme", "path", "address", "public_key", "chain_code"] as const;
 
 export type WalletAnswer = components["schemas"]["Wallet"];
-
-/**
- * A pin that also covers a wallet's child addresses. The wallet's address covers neither the chain code nor, with
- * taproot, the
- * sign of the key. Both are in lower-case hexadecimal.
- */
-export interface Pin {
-  readonly address: string;
-  readonly publicKey: string;
-  readonly chainCode: string;
-}
 
 /** The parent key of a wallet's deposit addresses, and the indices that the wallet can spend from. */
 export interface DepositKey extends WalletKey {
@@ -41,11 +33,7 @@ export interface Wallet extends WalletKey {
   readonly keyId: string;
   /** Derived locally from the public key. */
   readonly address: string;
-  /** Whether the address matches the caller's pin. If not, the coordinator's key is unverified. */
-  readonly pinned: boolean;
-  /** Whether a `Pin` covers the keys derived from `publicKey` and `chainCode`. */
-  readonly childrenPinned: boolean;
-  /** The input of `depositAddress`, if the wallet has deposit addresses. Absent if only its address is pinned. */
+  /** The input of `depositAddress`, if the wallet has deposit addresses. */
   readonly depositKey?: DepositKey;
 }
 
@@ -55,11 +43,12 @@ function chainOf(name: string): Chain {
   return chain;
 }
 
-export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin): Wallet {
+export function readWallet(id: string, answer: WalletAnswer, pin?: WalletPin): Wallet {
   const { key, address } = answer;
   if (answer.id !== id) throw wrongAnswer(`it is about another wallet than ${id}`);
   if (!key || !address) throw new FixError("unknown", `wallet ${id} has no active key for its chain`);
-  const wallet = decoding(
+  if (pin) checkPin(answer, pin);
+  return decoding(
     () => {
       const own = {
         chain: identifier("chain", answer.chain),
@@ -70,7 +59,7 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin)
       ensure(chainOf(own.chain).address(own) === address, `${address} is not the address of its key`);
       return {
         ...own,
-        ...readDepositKey(own, answer),
+        ...readDepositKey(own, answer, pin),
         id,
         keyId: bytesToHex(abytes(hexToBytes(answer.key_id), 32)),
         address,
@@ -78,38 +67,32 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin)
     },
     (why) => wrongAnswer(`wallet ${id}: ${why}`),
   );
-  // Ethereum addresses are often stored without their checksum capitalisation.
-  const spellings = address.startsWith("0x") ? [address, address.toLowerCase()] : [address];
-  if (pin === undefined) return { ...wallet, pinned: false, childrenPinned: false };
-  const childrenPinned = typeof pin !== "string";
-  const pinned = childrenPinned ? pin.address : pin;
-  if (!spellings.includes(pinned)) {
-    throw new StopError(
-      "wrong_key",
-      `wallet ${id} is pinned to ${pinned}, and the service shows the key of ${address}`,
-    );
-  }
-  if (childrenPinned && (pin.publicKey !== key.public_key || pin.chainCode !== key.chain_code)) {
-    throw new StopError(
-      "wrong_key",
-      `wallet ${id} is pinned to another public key or chain code than the service shows`,
-    );
-  }
-  if (childrenPinned) return { ...wallet, pinned: true, childrenPinned };
-  // An address does not cover the chain code. A false one would yield addresses that nobody can spend from.
-  const { depositKey: _, ...withoutChildren } = wallet;
-  return { ...withoutChildren, pinned: true, childrenPinned };
 }
 
-function readDepositKey(own: WalletKey, { key, path, children }: WalletAnswer): { depositKey?: DepositKey } {
-  if (!key || !children) return {};
+function checkPin(answer: WalletAnswer, pin: WalletPin): void {
+  const shown = { ...answer, ...answer.key };
+  const changed: string[] = PINNED.filter((name) => JSON.stringify(shown[name]) !== JSON.stringify(pin[name]));
+  const [shownPath, pinnedPath] = [answer, pin].map(({ children }) => JSON.stringify(children?.parent_path));
+  if (answer.children && pin.children && shownPath !== pinnedPath) changed.push("children");
+  if (changed.length > 0) {
+    const advice = `if the policy has changed it, run \`${COMMAND}\`; otherwise investigate the coordinator`;
+    throw new StopError("wrong_key", `wallet ${answer.id} differs from its pin in ${changed.join(", ")}; ${advice}`);
+  }
+}
+
+function readDepositKey(own: WalletKey, answer: WalletAnswer, pin?: WalletPin): { depositKey?: DepositKey } {
+  const { key, path, children } = answer;
+  if (!key || !children || (pin && !pin.children)) return {};
   const { chain, scheme } = own;
   const root = { publicKey: hexToBytes(key.root_public_key), chainCode: abytes(hexToBytes(key.root_chain_code), 32) };
   // This extends a pin on the wallet's key to the root key, and so to a range beside the wallet's path.
   const { publicKey, chainCode } = deriveChild(scheme, root, path);
   ensure(equalBytes(publicKey, own.publicKey) && equalBytes(chainCode, own.chainCode), "its root key is another key");
-  const { parent_path: parentPath, first, last } = children;
-  return { depositKey: { chain, scheme, ...deriveChild(scheme, root, parentPath), first, last } };
+  // The coordinator can narrow the pinned range, as a later policy may have done, but not widen it.
+  const bounds = pin?.children ?? children;
+  const first = Math.max(children.first, bounds.first);
+  const last = Math.min(children.last, bounds.last);
+  return { depositKey: { chain, scheme, ...deriveChild(scheme, root, children.parent_path), first, last } };
 }
 
 function depositChild(key: DepositKey, index: number): WalletKey & { address: string } {
@@ -134,9 +117,6 @@ export function selectWallet(wallet: Wallet, selector: string): Wallet {
   const { child, toChild } = parseSelector(selector);
   if (child === undefined && toChild === undefined) return wallet;
   const { depositKey } = wallet;
-  if (wallet.pinned && !wallet.childrenPinned) {
-    throw malformed("pins", `need the public key and chain code of wallet ${wallet.id} for its deposit addresses`);
-  }
   if (!depositKey) throw new FixError("unknown", `wallet ${wallet.id} has no deposit addresses`);
   if (toChild !== undefined) checkChild(depositKey, toChild);
   return { ...wallet, ...(child === undefined ? {} : depositChild(depositKey, child)), id: selector };

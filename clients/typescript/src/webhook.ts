@@ -21,7 +21,7 @@ export interface WebhookReceiver {
 export interface WebhookEvent {
   /** The same in every delivery of the event. */
   id: string;
-  /** Such as `transfer.final`. */
+  /** Such as `transfer.final`. `transfer.unverified` stands for `transfer.void` and `transfer.failed`. */
   type: string;
   timestamp: string | null;
   data: Record<string, unknown>;
@@ -62,10 +62,25 @@ export function verifyWebhook(
       );
       const { type, timestamp, data } = JSON.parse(utf8(bytes));
       ensure(typeof type === "string" && data && typeof data === "object", "it is not an event");
-      return { id, type, timestamp, data };
+      return withoutClosing({ id, type, timestamp, data });
     },
     (why) => new StopError("bad_signature", `webhook refused: ${why}`),
   );
+}
+
+/** Replaces a report of `void` or `failed`. Only the coordinator signs an event, so it justifies no refund. */
+function withoutClosing(event: WebhookEvent): WebhookEvent {
+  const isClosing = ["void", "failed"].some(
+    (state) => event.type === `transfer.${state}` || event.data.state === state,
+  );
+  if (!isClosing) return event;
+  const changes = {
+    state: "unknown",
+    vouched_by: "coordinator",
+    unknown_reason: "closing_unverified",
+    detail: "The coordinator reports that it has ended. Get it by its idempotency key to verify that.",
+  };
+  return { ...event, type: "transfer.unverified", data: { ...event.data, ...changes } };
 }
 
 function readKeys(texts: readonly string[]): Uint8Array[] {

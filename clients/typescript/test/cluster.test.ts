@@ -9,7 +9,8 @@ import { bytesToHex, concatBytes, numberToBytesLE } from "@noble/curves/utils.js
 import { base58 } from "@scure/base";
 import * as btc from "@scure/btc-signer";
 import { Transaction, weieth } from "micro-eth-signer";
-import { localKey, type Order, type Pin, Prepared } from "../src/index.js";
+import { localKey, type Order, type Pins, Prepared } from "../src/index.js";
+import { loadPins } from "../src/node.js";
 import { connect, demo, FILE } from "./demo.js";
 import { serve } from "./serve.js";
 
@@ -37,6 +38,11 @@ async function through(
   return connect({ url: `http://${await serve(t, proxy)}` });
 }
 
+function withChangedPin(id: string, changes: object): Pins {
+  const pins = loadPins(demo("pins"));
+  return { ...pins, wallets: { [id]: { ...(pins.wallets[id] ?? assert.fail(id)), ...changes } } };
+}
+
 function orderOf(wallet: string, rawTx: Uint8Array): Order {
   return { wallet, rawTx, idempotencyKey: `a "b" & ${randomUUID()}`, note: "Pru\u0308fung 房租" };
 }
@@ -54,7 +60,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     const client = await through(t, (answer, body) => (body && sent.push(body) < 3 ? undefined : answer));
     const { signedTx, wallet } = await client.sign(payment());
     assert.deepEqual(sent, Array(3).fill(sent[0]));
-    assert.equal(Transaction.fromBytes(signedTx).sender, wallet.address);
+    assert.equal(Transaction.fromBytes(signedTx).sender, wallet?.address);
   });
 
   test("a caller that restarts without a response gets the same payment", async (t) => {
@@ -102,15 +108,19 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     }
   });
 
-  test("only a full pin covers child addresses", async () => {
-    const { id, address, publicKey, chainCode } = await (await connect()).wallet(demo("bitcoin_wallet"));
-    const whole = { address, publicKey: bytesToHex(publicKey), chainCode: bytesToHex(chainCode) };
-    const vouches = async (pin: string | Pin) =>
-      (await (await connect({ pins: { [id]: pin } })).wallet(id)).childrenPinned;
-    assert.deepEqual([await vouches(address), await vouches(whole)], [false, true]);
-    const negated = (publicKey[0] === 2 ? "03" : "02") + whole.publicKey.slice(2);
-    for (const other of [{ chainCode: "0".repeat(64) }, { publicKey: negated }, { address: demo("bitcoin_to") }]) {
-      await assert.rejects(vouches({ ...whole, ...other }), { code: "wrong_key" });
+  test("a wallet must equal its pin", async () => {
+    const { id, publicKey } = await (await connect()).wallet(demo("bitcoin_wallet"));
+    const negated = (publicKey[0] === 2 ? "03" : "02") + bytesToHex(publicKey).slice(2);
+    for (const other of [{ chain_code: "0".repeat(64) }, { public_key: negated }, { address: demo("bitcoin_to") }]) {
+      await assert.rejects((await connect({ pins: withChangedPin(id, other) })).wallet(id), { code: "wrong_key" });
+    }
+  });
+
+  test("a wallet without a pin signs and has no address", async () => {
+    for (const pins of [undefined, { ...loadPins(demo("pins")), wallets: {} }]) {
+      const client = await connect({ pins, clusterId: demo("cluster_id") });
+      assert.equal((await client.sign(payment())).wallet, undefined);
+      await assert.rejects(client.wallet(demo("ethereum_wallet")), { code: "not_pinned" });
     }
   });
 
@@ -152,10 +162,11 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     const witnessUtxo = { script: btc.p2tr(publicKey.subarray(1)).script, amount: 11_000n };
     tx.addInput({ txid: randomBytes(32), index: 0, witnessUtxo });
     tx.addOutputAddress(demo("bitcoin_to"), 10_000n, { ...btc.TEST_NETWORK, bech32: "bcrt" });
-    const sign = async (pin: string) => (await connect({ pins: { [id]: pin } })).sign(orderOf(id, tx.toPSBT(2)));
+    const sign = async (address: string) =>
+      (await connect({ pins: withChangedPin(id, { address }) })).sign(orderOf(id, tx.toPSBT(2)));
     await assert.rejects(sign(demo("bitcoin_to")), { name: "StopError", code: "wrong_key" });
     const { signedTx, wallet } = await sign(address);
-    assert.deepEqual([btc.Transaction.fromRaw(signedTx).unsignedTx, wallet.pinned], [tx.unsignedTx, true]);
+    assert.deepEqual([btc.Transaction.fromRaw(signedTx).unsignedTx, wallet?.address], [tx.unsignedTx, address]);
   });
 
   test("a changed transaction does not reach the caller", async (t) => {

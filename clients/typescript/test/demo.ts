@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Client, localKey, type Options } from "../src/index.js";
+import { loadPins } from "../src/node.js";
 
 export const FILE = process.env.QUORATE_DEMO;
 
@@ -20,7 +21,7 @@ export async function connect(options: Partial<Options> = {}): Promise<Client> {
   const key = await localKey(readFileSync(demo("initiator_key"), "utf8"));
   return new Client({
     url: demo("http"),
-    clusterId: demo("cluster_id"),
+    pins: loadPins(demo("pins")),
     initiator: demo("initiator"),
     key,
     ...options,

@@ -58,15 +58,25 @@ test("a signature verifies under the sending child's key only", () => {
   }
 });
 
-test("deposit addresses need a full pin and the root of the pinned key", () => {
-  for (const { wallet } of cases) {
-    const { address, key } = wallet;
-    const pin = { address, publicKey: key.public_key, chainCode: key.chain_code };
-    assert.ok(selectWallet(readWallet("deposits", wallet, pin), "deposits/7").pinned);
-    assert.throws(() => selectWallet(readWallet("deposits", wallet, address), "deposits/7"), { field: "pins" });
-    assert.ok(readWallet("deposits", wallet, pin).depositKey);
-    assert.equal(readWallet("deposits", wallet, address).depositKey, undefined);
-    const otherRoot = { ...wallet, key: { ...key, root_chain_code: "00".repeat(32) } };
-    assert.throws(() => readWallet("deposits", otherRoot, pin), { name: "StopError" });
+test("a pin covers the key, the chain, the path and the range", () => {
+  for (const { wallet, addresses } of cases) {
+    const { key, children } = wallet;
+    const pin = { ...wallet, ...key };
+    const read = (changes: Partial<WalletAnswer> = {}) => readWallet("deposits", { ...wallet, ...changes }, pin);
+    assert.equal(selectWallet(read(), "deposits/7").address, addresses[7]);
+    for (const changes of [
+      { chain: `${wallet.chain}0` },
+      { key_id: "00".repeat(32) },
+      { path: [...wallet.path, 0] },
+      { key: { ...key, chain_code: "00".repeat(32) } },
+      { children: { ...children, parent_path: [...children.parent_path, 9] } },
+    ]) {
+      assert.throws(() => read(changes), { code: "wrong_key", message: /quorate wallet pins/ });
+    }
+    assert.throws(() => read({ key: { ...key, root_chain_code: "00".repeat(32) } }), { name: "StopError" });
+
+    assert.deepEqual(read({ children: { ...children, first: 0, last: 2 ** 31 - 1 } }).depositKey, read().depositKey);
+    assert.throws(() => selectWallet(read({ children: { ...children, last: 6 } }), "deposits/7"), { field: "child" });
+    assert.equal(readWallet("deposits", wallet, { ...pin, children: null }).depositKey, undefined);
   }
 });

@@ -59,7 +59,7 @@ test("pagination stops when it makes no progress", async (t) => {
 });
 
 test("bad input is named, and nothing is sent", async (t) => {
-  const { client, calls } = await answering(t, (response) => response.end(), { pins: {} });
+  const { client, calls } = await answering(t, (response) => response.end());
   for (const url of ["", "localhost:1", "http://localhost.invalid", "https://a:b@localhost", "https://localhost?a"]) {
     assert.throws(() => new Client({ ...who, url }), { field: "url" });
   }

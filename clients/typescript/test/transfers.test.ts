@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { Client, localKey, type NodePins, type Options, Prepared, type TransferOrder } from "../src/index.js";
+import { Client, localKey, type Options, type Pins, Prepared, type TransferOrder } from "../src/index.js";
 import { decodeTransfer, encodeRetry, encodeTransfer } from "../src/transfers/payload.js";
 import { connect, demo, NEEDS_CHAIN } from "./demo.js";
 
@@ -35,6 +35,17 @@ const STATUS = {
   round: 1,
   attempts: retry.earlier_hashes.map((hash: string) => ({ transaction_hash: hash })),
 };
+const closings = vectors("closings").cases;
+const { identities, commitments } = closings[0];
+const PINS: Pins = {
+  format: 1,
+  cluster_id: "c-01",
+  threshold: 2,
+  nodes: identities,
+  wallets: { hot: { ...WALLET, ...WALLET.key } },
+  watcher_keys: [],
+};
+const NOT_PINNED = { name: "FixError", code: "not_pinned", message: /quorate wallet pins/ };
 const problem = (code: string, action = "fix") => Response.json({ code, action, detail: code }, { status: 400 });
 
 /** A client whose coordinator converts and reports as told. A function gives the whole response. */
@@ -44,18 +55,19 @@ async function mocked(
   submission = status,
   closing: object = {},
   options: Partial<Options> = {},
+  wallet: object = {},
 ) {
   const submitted: { idempotency_key: string; raw_tx: string; expires_ms: number }[] = [];
   const answer = (usual: object, change: object) =>
     typeof change === "function" ? change() : Response.json({ ...usual, ...change });
   const client = new Client({
     url: "http://localhost",
-    clusterId: "c-01",
+    pins: PINS,
     initiator: "svc.payout",
     key: await localKey(seed),
     ...options,
     async fetch(url, { body }) {
-      if (url.endsWith("/wallets/hot")) return Response.json(WALLET);
+      if (url.endsWith("/wallets/hot")) return answer(WALLET, wallet);
       if (url.endsWith("/prepare")) return answer(CONVERSION, conversion);
       if (url.endsWith(`/${ID}/closing`)) return answer({}, closing);
       if (url.endsWith("/transfers") && !body) return Response.json({ items: [{ ...STATUS, ...status }] });
@@ -127,14 +139,14 @@ test("a refused repetition never looks unpaid", async () => {
   for (const refusal of [() => problem("denied"), () => problem("frozen", "ask")]) {
     assert.equal((await (await mocked({}, {}, refusal)).transfers.send(ORDER)).id, ID);
     const { transfers } = await mocked({}, () => problem("unknown"), refusal);
-    await assert.rejects(transfers.send(ORDER), { message: /^(denied|frozen)$/ });
+    await assert.rejects(transfers.send(ORDER), { message: /(may still be paid: denied|^frozen)$/ });
   }
   const { transfers } = await mocked({}, () => problem("not_authorised"));
   await assert.rejects(transfers.send(ORDER), { code: "not_authorised", message: /may have paid/ });
 });
 
 test("a state that allows a refund must be consistent, and the amount shown is the signed one", async () => {
-  const get = async (status: object) => (await mocked({}, status)).transfers.get(ID);
+  const get = async (status: object) => (await mocked({}, status, status, { commitments })).transfers.get(ID);
   assert.equal((await get({ state: "failed" })).state, "unknown");
   assert.equal((await get({ state: "failed", vouched_by: "observers" })).state, "failed");
   await assert.rejects(get({ state: "void", attempts: [{ state: "released" }] }), { code: "wrong_answer" });
@@ -158,17 +170,34 @@ test("a retry names the conflict key if the coordinator serves one", async (t) =
   await assert.rejects((await serving({ conflict_key: "a b" })).transfers.retry(ID), { code: "wrong_answer" });
 });
 
-describe("with node pins", () => {
-  const closings = vectors("closings").cases;
-  const { identities, commitments } = closings[0];
+test("a default lifetime includes the initiator's longest delay", async () => {
+  const hour = 3_600_000;
+  const delays = [
+    { delay_ms: 2 * hour },
+    { delay_ms: 30 * hour, initiators: ["svc.payout"] },
+    { delay_ms: 99 * hour, initiators: ["other"] },
+  ];
+  const { client, transfers } = await mocked({}, {}, {}, {}, {}, { delays });
+  const rawTx = hexToBytes(vectors("ethereum").cases[0].order.raw_tx);
+  const request = { wallet: "hot", rawTx, idempotencyKey: "payout-7" };
+  for (const [{ intent }, hours] of [
+    [await transfers.prepare(ORDER), 24 + 30],
+    [await client.prepare(request), 1 + 30],
+    [await client.prepare({ ...request, lifetimeMs: hour }), 1],
+  ] as const) {
+    assert.equal(intent.expires_ms - intent.created_ms, hours * hour);
+  }
+});
+
+describe("pins", () => {
   const VOID = { state: "void", vouched_by: "nodes", next_step: "Pay again.", closing_verified: true };
   const pinned = (status: object, closing: object, options: Partial<Options> = {}) =>
-    mocked({}, status, status, closing, { nodePins: { identities }, ...options });
+    mocked({}, status, status, closing, options);
 
   test("closings match the vectors", async () => {
     for (const { name, identities, needed, commitments, closed } of closings) {
-      const nodePins = { identities, needed: needed ?? undefined };
-      const status = await (await pinned(VOID, { commitments }, { nodePins })).transfers.get(ID);
+      const pins = { ...PINS, nodes: identities, threshold: needed ?? Math.floor(identities.length / 2) + 1 };
+      const status = await (await pinned(VOID, { commitments }, { pins })).transfers.get(ID);
       assert.deepEqual([status.state, status.closing_verified], [closed ? "void" : "unknown", closed], name);
     }
   });
@@ -188,13 +217,11 @@ describe("with node pins", () => {
         await assert.rejects(transfers.cancel(ID), { code: "conflict" });
       }
     }
-    const unpinned = await (await mocked({}, VOID)).transfers.get(ID);
-    assert.deepEqual([unpinned.state, unpinned.closing_verified], ["void", false]);
   });
 
   test("a closed transfer of another cluster, initiator or key is refused", async () => {
     for (const [options, idempotencyKey] of [
-      [{ clusterId: "c-02" }, "payout-7"],
+      [{ pins: { ...PINS, cluster_id: "c-02" } }, "payout-7"],
       [{ initiator: "other" }, "payout-7"],
       [{}, "payout-8"],
     ] as const) {
@@ -207,17 +234,37 @@ describe("with node pins", () => {
   test("a denied call has an unknown outcome", async () => {
     const unknown = { name: "RetryError", code: "outcome_unknown" };
     const [denied, missing] = [() => problem("denied"), () => problem("unknown")];
-    const { transfers } = await mocked({}, missing, denied, {}, { nodePins: { identities } });
+    const { transfers } = await mocked({}, missing, denied);
     await assert.rejects(transfers.send(ORDER), unknown);
     await assert.rejects(transfers.submit(await transfers.prepare(ORDER)), unknown);
     await assert.rejects((await pinned(denied, {})).transfers.get(ID), unknown);
   });
 
+  test("without pins there are no transfers", async () => {
+    for (const options of [{ clusterId: "c-01", pins: undefined }, { pins: undefined }, { clusterId: "c-02" }]) {
+      await assert.rejects(pinned({}, {}, options), NOT_PINNED);
+    }
+  });
+
+  test("a wallet that is newer than the pins pays but gives no address", async () => {
+    const children = { parent_path: [1], first: 0, last: 9 };
+    const { client, transfers } = await mocked({}, {}, {}, {}, { pins: { ...PINS, wallets: {} } }, { children });
+    assert.equal((await transfers.send(ORDER)).id, ID);
+    for (const selector of ["hot", "hot/7"]) await assert.rejects(client.wallet(selector), NOT_PINNED);
+    await assert.rejects(transfers.prepare({ ...ORDER, wallet: "hot/to/7", recipient: undefined }), NOT_PINNED);
+  });
+
   test("invalid pins are refused", async () => {
-    const lists = [[], ["00"], identities[0], [...identities, identities[0].toUpperCase()]];
-    const numbers = [1, 4, 2.5].map((needed) => ({ identities, needed }));
-    for (const pins of [null, ...lists.map((identities) => ({ identities })), ...numbers]) {
-      await assert.rejects(pinned({}, {}, { nodePins: pins as NodePins }), { field: "node_pins" });
+    const lists = [
+      [],
+      ["00"],
+      identities[0],
+      ...[identities[0], identities[0].toUpperCase()].map((key) => [...identities, key]),
+    ];
+    const thresholds = [1, 4, 2.5].map((threshold) => ({ threshold }));
+    const changes = [...lists.map((nodes) => ({ nodes })), ...thresholds, { format: 2 }, { wallets: { hot: {} } }];
+    for (const pins of [null, { hot: WALLET.address }, ...changes.map((change) => ({ ...PINS, ...change }))]) {
+      await assert.rejects(pinned({}, {}, { pins: pins as Pins }), NOT_PINNED);
     }
   });
 });
@@ -263,7 +310,7 @@ describe("a demo with a chain", { ...NEEDS_CHAIN, concurrency: true }, () => {
   });
 
   test("a waiting transfer can be cancelled, and a denied one is void", async () => {
-    const { transfers } = await connect({ nodePins: { identities: demo("node_identities").split(" ") } });
+    const { transfers } = await connect();
     const waiting = await transfers.send(order("1.5 ETH"), { until: "signed", patienceMs: 100 });
     assert.deepEqual([waiting.state, waiting.needs?.groups.length], ["waiting", 1]);
     const ended = transfers.wait(waiting.id);

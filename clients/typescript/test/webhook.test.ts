@@ -11,9 +11,9 @@ const other = new WebhookAsymmetricSigner(`whsk_${Buffer.alloc(32, 2).toString("
 const receiver = { publicKeys: [other.publicKey(), signer.publicKey()], endpointId: "shop" };
 const BODY = '{"type":"transfer.final","timestamp":"2003-10-11T22:14:15.003Z","data":{"note":"房租"}}';
 
-function delivery(ageSeconds = 0) {
+function delivery(ageSeconds = 0, body = BODY) {
   const time = Math.floor(Date.now() / 1000) - ageSeconds;
-  const signature = signer.sign("shop", "msg_1", new Date(time * 1000), BODY);
+  const signature = signer.sign("shop", "msg_1", new Date(time * 1000), body);
   return { "Webhook-Id": "msg_1", "webhook-timestamp": `${time}`, "webhook-signature": `v2a,! ${signature}` };
 }
 
@@ -26,6 +26,14 @@ test("a signed webhook is accepted", async () => {
   headers["webhook-signature"] = `v1a,${Buffer.from(await (await localKey(SEED)).sign(content)).toString("base64")}`;
   assert.deepEqual(verifyWebhook(BODY, headers, { publicKeys: receiver.publicKeys }), event);
   assert.throws(() => verifyWebhook(BODY, headers, receiver), { code: "bad_signature" });
+});
+
+test("no event reports a closing", () => {
+  for (const kind of ["transfer.void", "transfer.failed", "transfer.sent"]) {
+    const body = JSON.stringify({ type: kind, data: { idempotency_key: "wd-7", state: "void", vouched_by: "nodes" } });
+    const { type, data } = verifyWebhook(body, delivery(0, body), receiver);
+    assert.deepEqual([type, data.state, data.idempotency_key], ["transfer.unverified", "unknown", "wd-7"]);
+  }
 });
 
 test("a changed, stale or misdirected webhook is refused", () => {

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { Client, localKey } from "quorate-client";
+import { loadPins } from "quorate-client/node";
 import { parse } from "smol-toml";
 
 /** The scheme of each wallet. Each chain has its own key, as the README advises. */
@@ -49,35 +50,32 @@ require = [{ group = "treasury", min = 1 }]
 `;
 }
 
-/** Adds the wallets on new keys, and returns their pins, made from the keys that the nodes confirmed. */
-async function addWallets(): Promise<Record<string, string>> {
+/** Adds the wallets on new keys. */
+async function addWallets(): Promise<void> {
   const active = await quorate<{ document: string; version: number; hash: string }>("policy", "show");
   const head = `version = ${active.version + 1}\nprev_hash = "${active.hash}"`;
   let policy = active.document.replace(/^prev_hash = .*\n/m, "").replace(/^version = .*/m, head);
 
-  const pins: Record<string, string> = {};
   for (const [id, scheme] of Object.entries(WALLETS)) {
-    const key = await quorate<{ key_id: string; public_key: string }>("key", "create", id, "--scheme", scheme);
+    const key = await quorate<{ key_id: string }>("key", "create", id, "--scheme", scheme);
     policy += walletTables(id, key.key_id, scheme);
-    pins[id] = `opaque_${key.public_key}`;
   }
 
   writeFileSync(join(folder, "policy.toml"), policy);
   for (const person of ["alice", "bob"]) await quorate("policy", "sign", "policy.toml", ...as(person), "--out", person);
   await quorate("policy", "activate", "policy.toml", "--statement", "alice", "--statement", "bob");
-  return pins;
 }
 
 /** Starts the cluster, and returns its backend's client. */
 export async function startCluster(): Promise<Client> {
   await quorate("demo", "--keep-running", "--connection", CONNECTION_FILE, "--dir", join(folder, "demo"));
-  const pins = await addWallets();
+  await addWallets();
+  await quorate("wallet", "pins", "--out", "pins.json");
   return new Client({
     url: connection("http"),
-    clusterId: connection("cluster_id"),
     initiator: connection("initiator"),
     key: await localKey(readFileSync(connection("initiator_key"), "utf8")),
-    pins,
+    pins: loadPins(join(folder, "pins.json")),
   });
 }
 

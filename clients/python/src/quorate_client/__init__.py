@@ -6,15 +6,15 @@ from ._client import Client, Filter, Waiting
 from ._errors import AskError, FixError, QuorateError, RetryError, StopError
 from ._intent import Order, Prepared
 from ._key import InitiatorKey, LocalKey
+from ._pins import Pins
 from ._status import Status
 from ._sync import SyncClient, SyncTransfers
 from ._transfers.client import TransferFilter, Transfers, TransferWaiting
-from ._transfers.closing import NodePins
 from ._transfers.order import TransferOrder
 from ._transfers.payload import TransferIntent
 from ._transfers.status import TransferStatus
 from ._verify import Released
-from ._wallet import DepositKey, Pin, Wallet
+from ._wallet import DepositKey, Wallet
 from ._webhook import WebhookEvent, verify_webhook
 
 __all__ = [
@@ -26,9 +26,8 @@ __all__ = [
     "FixError",
     "InitiatorKey",
     "LocalKey",
-    "NodePins",
     "Order",
-    "Pin",
+    "Pins",
     "Prepared",
     "QuorateError",
     "Released",

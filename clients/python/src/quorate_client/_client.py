@@ -4,7 +4,8 @@ import asyncio
 import math
 import secrets
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from dataclasses import replace
 from typing import Literal, Self, TypedDict, Unpack
 
 from pydantic import BaseModel
@@ -15,17 +16,17 @@ from ._calls import MAX_POLL, deadline_of, notify, paginate, remaining, submissi
 from ._codec import matches, now_ms, request_id
 from ._errors import NOT_PROOF, FixError, RetryError, asking, decoding, malformed, outcome_unknown
 from ._http import Http, Model, get, pause, post
-from ._intent import Order, Prepared, sign_order
+from ._intent import USUAL_LIFETIME, Order, Prepared, sign_order
 from ._key import MACHINE_CREDENTIAL, Identity, InitiatorKey
+from ._pins import Pins, not_pinned
 from ._replacement import ACCOUNT, check_replacement
-from ._selector import parse_selector
 from ._statement import Matter, sign_statement
 from ._status import Status, obstacle, read_status
 from ._transfers.client import Transfers
-from ._transfers.closing import NodePins
 from ._transfers.payload import TRANSFER
 from ._verify import Released, verify
-from ._wallet import Pin, Wallet, read_wallet, select_wallet
+from ._wallet import Wallet
+from ._wallets import Wallets
 
 # Longer than a coordinator may delay its response to a submission.
 DEFAULT_TIMEOUT = 20
@@ -65,38 +66,32 @@ class Client:
 
     Args:
         url: Base URL of the API, without `/v1`. Plain `http` is accepted for loopback only.
-        cluster_id: Covered by every signature, so it is never read from the service.
+        pins: The result of `Pins.load`. Without pins the client only signs raw requests.
+        cluster_id: Needed only without pins. Every signature covers it, so it is never read from the service.
         initiator: The machine's or person's name in the policy.
         credential: For a person, the credential name of `key`.
-        pins: The address of each wallet, by its id. With pins, any other wallet or key is refused.
-        node_pins: With node pins, a transfer is `void` or `failed` only if the nodes' commitments prove it.
         tls: The CA to trust and the client certificate to present.
         token: `False` if a client certificate is used. Otherwise the key signs a token for each call.
         timeout: Timeout of one attempt, in seconds.
-
-    Attributes:
-        transfers: Payments that a relayer builds, broadcasts and tracks. The other methods sign raw transactions.
     """
 
     def __init__(
         self,
         url: str,
         *,
-        cluster_id: str,
+        pins: Pins | None = None,
+        cluster_id: str | None = None,
         initiator: str,
         key: InitiatorKey,
         credential: str = MACHINE_CREDENTIAL,
-        pins: Mapping[str, str | Pin] | None = None,
-        node_pins: NodePins | None = None,
         tls: ssl.SSLContext | None = None,
         token: bool = True,
         timeout: float = DEFAULT_TIMEOUT,
     ) -> None:
-        self._who = Identity(cluster_id, initiator, key, credential)
+        self._who = Identity(_cluster_id(cluster_id, pins), initiator, key, credential)
         self._http = Http(url, self._who if token else None, tls, timeout)
-        self._pins = pins
-        self._wallets: dict[str, Wallet] = {}
-        self.transfers = Transfers(self, self._http, self._who, node_pins)
+        self._wallets = Wallets(self._http, initiator, pins)
+        self._transfers = Transfers(self, self._http, self._who, self._wallets, pins) if pins else None
 
     async def __aenter__(self) -> Self:
         return self
@@ -108,21 +103,16 @@ class Client:
         """Closes the connections of the running event loop. A later call opens new ones."""
         await self._http.aclose()
 
+    @property
+    def transfers(self) -> Transfers:
+        """Payments that a relayer builds, broadcasts and tracks. The other methods sign raw transactions."""
+        if self._transfers is None:
+            raise not_pinned("transfers need pins, with which the client verifies `void` and `failed`")
+        return self._transfers
+
     async def wallet(self, name: str) -> Wallet:
-        """Returns a wallet, or for a selector such as `deposits/7` one of its deposit addresses.
-
-        The client keeps the first key and range that it sees for each wallet.
-        """
-        return select_wallet(await self._main_wallet(parse_selector(name).id), name)
-
-    async def _main_wallet(self, name: str) -> Wallet:
-        if name in self._wallets:
-            return self._wallets[name]
-        pin = self._pins.get(name) if self._pins else None
-        if self._pins is not None and pin is None:
-            raise malformed("pins", f"have no address for wallet {name}")
-        answer = await self._http.call(schema.Wallet, get(f"/v1/wallets/{name}"))
-        return self._wallets.setdefault(name, read_wallet(name, answer, pin))
+        """Returns a pinned wallet, or for a selector such as `deposits/7` one of its deposit addresses."""
+        return await self._wallets.pinned(name)
 
     async def sign(self, order: Order, **waiting: Unpack[Waiting]) -> Released:
         """Prepares, submits and waits.
@@ -149,11 +139,14 @@ class Client:
     async def check_replacement(self, prepared: Prepared, request: str) -> None:
         """Raises a `conflict` unless both use the same Ethereum nonce or spend a common Bitcoin output."""
         earlier = (await self.status(request)).intent
-        check_replacement(request, earlier, prepared.intent, await self.wallet(prepared.intent.wallet))
+        check_replacement(request, earlier, prepared.intent, await self._wallets.for_signing(prepared.intent.wallet))
 
     async def prepare(self, order: Order) -> Prepared:
         """Builds and signs the intent for a payment request."""
-        return await sign_order(order, await self.wallet(order.wallet), self._who, now_ms())
+        wallet = await self._wallets.for_signing(order.wallet)
+        if order.lifetime is None:
+            order = replace(order, lifetime=await self._wallets.default_lifetime(order.wallet, USUAL_LIFETIME))
+        return await sign_order(order, wallet, self._who, now_ms())
 
     async def submit(self, prepared: Prepared) -> Status:
         """Submits the intent, and resends the same bytes while the service does not respond."""
@@ -288,7 +281,7 @@ class Client:
                     if on_status:
                         notify(on_status, last)
                 if last.state == "released":
-                    return verify(request, answer, await self.wallet(last.intent.wallet))
+                    return await self._verify(request, answer, last.intent.wallet)
                 if recent and last.wants_blockhash:
                     await self._put_blockhash(request, recent)
                     recent = None
@@ -305,6 +298,10 @@ class Client:
             await asyncio.sleep(min(rest, remaining(deadline)))
             answer, idle = None, idle + 1
 
+    async def _verify(self, request: str, answer: schema.Request, selector: str) -> Released:
+        released = verify(request, answer, await self._wallets.for_signing(selector))
+        return released if self._wallets.is_pinned(selector) else replace(released, wallet=None)
+
     async def _put_blockhash(self, request: str, recent: Callable[[], Awaitable[str] | str]) -> None:
         with asking("a recent blockhash"):
             result = recent()
@@ -315,6 +312,18 @@ class Client:
             # The request already has a blockhash and accepts no other.
             if error.code != "conflict":
                 raise
+
+
+def _cluster_id(given: str | None, pins: Pins | None) -> str:
+    if pins is None:
+        if given is None:
+            raise not_pinned("the client has neither pins nor a cluster_id")
+        return given
+    if not isinstance(pins, Pins):
+        raise not_pinned("pins is not a Pins object")
+    if given not in (None, pins.cluster_id):
+        raise not_pinned(f"the pins are those of cluster {pins.cluster_id}, not {given}")
+    return pins.cluster_id
 
 
 def _path(request: str) -> str:

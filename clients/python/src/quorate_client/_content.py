@@ -17,7 +17,7 @@ MAX_REQUESTS = 64
 
 
 async def sign_content(
-    client: Client, wallet: Wallet, raw_tx: bytes, note: str, lifetime: timedelta, **waiting: Unpack[Waiting]
+    client: Client, wallet: Wallet, raw_tx: bytes, note: str, lifetime: timedelta | None, **waiting: Unpack[Waiting]
 ) -> Released:
     """Signs under an idempotency key derived from the bytes, so that a repeated call joins the earlier request.
 

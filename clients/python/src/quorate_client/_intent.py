@@ -15,6 +15,7 @@ from .schema import Intent
 VERSION = b"\x01"
 MAX_RAW_TX = 1 << 20
 MAX_NOTE = 256
+USUAL_LIFETIME = timedelta(hours=1)
 MAX_LIFETIME = timedelta(days=30)
 MILLISECOND = timedelta(milliseconds=1)
 
@@ -28,14 +29,14 @@ class Order:
         raw_tx: Solana: the serialised message. Ethereum: the signing payload, or typed data as JSON. Bitcoin: a PSBT.
         idempotency_key: The caller's unique identifier for the payment.
         note: One line for the approvers.
-        lifetime: How long the request may wait for approvals. Must exceed the policy's delay.
+        lifetime: The time until it expires, including any delay. By default an hour plus the policy's delay.
     """
 
     wallet: str
     raw_tx: bytes
     idempotency_key: str
     note: str = ""
-    lifetime: timedelta = timedelta(hours=1)
+    lifetime: timedelta | None = None
 
 
 class Prepared:

@@ -67,7 +67,10 @@ class SyncClient(_Wrapper[Client]):
     @_parameters_of(Client)
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(Client(*args, **kwargs))
-        self.transfers = SyncTransfers(self._inner.transfers)
+
+    @property
+    def transfers(self) -> SyncTransfers:
+        return SyncTransfers(self._inner.transfers)
 
     def __enter__(self) -> Self:
         return self

@@ -15,12 +15,12 @@ class Released:
     Attributes:
         signed_tx: Ready to broadcast. For a message, the signature in the format that the chain's programs accept.
         signatures: One signature, or one per input on Bitcoin. Each has 64 bytes, plus a recovery id for ECDSA.
-        wallet: The wallet under whose key they were verified.
+        wallet: The wallet under whose key they were verified; `None` if it has no pin.
     """
 
     signed_tx: bytes
     signatures: tuple[bytes, ...]
-    wallet: Wallet
+    wallet: Wallet | None
     status: Status
 
 

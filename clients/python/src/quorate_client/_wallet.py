@@ -7,22 +7,10 @@ from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, opaque, sola
 from ._codec import identifier
 from ._derive import derive_child
 from ._errors import FixError, StopError, decoding, ensure, malformed, wrong_answer
+from ._pins import COMMAND, WalletPin
 from ._selector import parse_selector
 
 CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "opaque": opaque, "solana": solana, "tron": tron}
-
-
-@dataclass(frozen=True)
-class Pin:
-    """A pin that also covers a wallet's child addresses.
-
-    The wallet's address covers neither the chain code nor, with taproot, the sign of the key. Both are in lower-case
-    hexadecimal.
-    """
-
-    address: str
-    public_key: str
-    chain_code: str
 
 
 @dataclass(frozen=True)
@@ -50,16 +38,12 @@ class Wallet(WalletKey):
 
     Attributes:
         address: Derived locally from the public key.
-        pinned: Whether the address matches the caller's pin. If not, the coordinator's key is unverified.
-        children_pinned: Whether a `Pin` covers the keys derived from `public_key` and `chain_code`.
-        deposit_key: Derives the wallet's deposit addresses, if it has any. `None` if only its address is pinned.
+        deposit_key: Derives the wallet's deposit addresses, if it has any.
     """
 
     id: str
     key_id: str
     address: str
-    pinned: bool
-    children_pinned: bool
     deposit_key: DepositKey | None = None
 
     def text_message(self, text: str) -> bytes:
@@ -81,12 +65,14 @@ def _chain_of(wallet: WalletKey) -> Chain:
     return CHAINS[family]
 
 
-def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) -> Wallet:
+def read_wallet(name: str, answer: schema.Wallet, pin: WalletPin | None = None) -> Wallet:
     key, address = answer.key, answer.address
     if answer.id != name:
         raise wrong_answer(f"it is about another wallet than {name}")
     if not key or not address:
         raise FixError("unknown", f"wallet {name} has no active key for its chain")
+    if pin:
+        _check_pin(answer, key, pin)
     with decoding(lambda why: wrong_answer(f"wallet {name}: {why}")):
         wallet = Wallet(
             chain=identifier("chain", answer.chain),
@@ -96,35 +82,35 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) 
             id=name,
             key_id=answer.key_id,
             address=address,
-            pinned=pin is not None,
-            children_pinned=isinstance(pin, Pin),
         )
         ensure(len(bytes.fromhex(wallet.key_id)) == len(wallet.chain_code) == 32, "key id and chain code take 32 bytes")
         ensure(_chain_of(wallet).address(wallet) == address, f"{address} is not the address of its key")
-        # An address does not cover the chain code. A false one would yield addresses that nobody can spend from.
-        if wallet.children_pinned or not wallet.pinned:
-            wallet = replace(wallet, deposit_key=_read_deposit_key(wallet, answer))
-    if isinstance(pin, Pin):
-        if (pin.public_key, pin.chain_code) != (key.public_key, key.chain_code):
-            message = f"wallet {name} is pinned to another public key or chain code than the service shows"
-            raise StopError("wrong_key", message)
-        pin = pin.address
-    # Ethereum addresses are often stored without their checksum capitalisation.
-    if pin not in (None, address, address.lower() if address.startswith("0x") else address):
-        raise StopError("wrong_key", f"wallet {name} is pinned to {pin}, and the service shows the key of {address}")
-    return wallet
+        return replace(wallet, deposit_key=_read_deposit_key(wallet, answer, pin))
 
 
-def _read_deposit_key(own: WalletKey, answer: schema.Wallet) -> DepositKey | None:
+def _check_pin(answer: schema.Wallet, key: schema.WalletKey, pin: WalletPin) -> None:
+    shown = {**dict(answer), **dict(key)}
+    changed = [name for name, value in pin if name != "children" and shown[name] != value]
+    if answer.children and pin.children and answer.children.parent_path != pin.children.parent_path:
+        changed.append("children")
+    if changed:
+        advice = f"if the policy has changed it, run `{COMMAND}`; otherwise investigate the coordinator"
+        raise StopError("wrong_key", f"wallet {answer.id} differs from its pin in {', '.join(changed)}; {advice}")
+
+
+def _read_deposit_key(own: WalletKey, answer: schema.Wallet, pin: WalletPin | None) -> DepositKey | None:
     key, children = answer.key, answer.children
-    if not key or not children:
+    if not key or not children or (pin and not pin.children):
         return None
     root = WalletKey(own.chain, own.scheme, bytes.fromhex(key.root_public_key), bytes.fromhex(key.root_chain_code))
     # This extends a pin on the wallet's key to the root key, and so to a range beside the wallet's path.
     derived = derive_child(root, answer.path)
     ensure((derived.public_key, derived.chain_code) == (own.public_key, own.chain_code), "its root key is another key")
     parent = derive_child(root, children.parent_path)
-    return DepositKey(own.chain, own.scheme, parent.public_key, parent.chain_code, children.first, children.last)
+    # The coordinator can narrow the pinned range, as a later policy may have done, but not widen it.
+    bounds = pin.children if pin and pin.children else children
+    first, last = max(children.first, bounds.first), min(children.last, bounds.last)
+    return DepositKey(own.chain, own.scheme, parent.public_key, parent.chain_code, first, last)
 
 
 def select_wallet(wallet: Wallet, selector: str) -> Wallet:
@@ -132,8 +118,6 @@ def select_wallet(wallet: Wallet, selector: str) -> Wallet:
     _, child, to_child = parse_selector(selector)
     if child is None and to_child is None:
         return wallet
-    if wallet.pinned and not wallet.children_pinned:
-        raise malformed("pins", f"need the public key and chain code of wallet {wallet.id} for its deposit addresses")
     if not (parent := wallet.deposit_key):
         raise FixError("unknown", f"wallet {wallet.id} has no deposit addresses")
     if to_child is not None:

@@ -3,7 +3,7 @@
 import time
 from base64 import b64decode
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Any
 
@@ -22,7 +22,7 @@ class WebhookEvent:
 
     Attributes:
         id: The same in every delivery of the event.
-        type: Such as `transfer.final`.
+        type: Such as `transfer.final`. `transfer.unverified` stands for `transfer.void` and `transfer.failed`.
     """
 
     id: str
@@ -60,7 +60,21 @@ def verify_webhook(
         ensure(is_signed, "no signature verifies; check the public keys and the endpoint ID")
         event = json_object(raw)
         ensure(isinstance(event.get("type"), str) and isinstance(event.get("data"), dict), "it is not an event")
-        return WebhookEvent(event_id, event["type"], event.get("timestamp"), event["data"])
+        return _without_closing(WebhookEvent(event_id, event["type"], event.get("timestamp"), event["data"]))
+
+
+def _without_closing(event: WebhookEvent) -> WebhookEvent:
+    """Replaces a report of `void` or `failed`. Only the coordinator signs an event, so it justifies no refund."""
+    is_closing = event.type in ("transfer.void", "transfer.failed") or event.data.get("state") in ("void", "failed")
+    if not is_closing:
+        return event
+    changes = {
+        "state": "unknown",
+        "vouched_by": "coordinator",
+        "unknown_reason": "closing_unverified",
+        "detail": "The coordinator reports that it has ended. Get it by its idempotency key to verify that.",
+    }
+    return replace(event, type="transfer.unverified", data={**event.data, **changes})
 
 
 def _verifies(key: bytes, message: bytes, signature: str) -> bool:

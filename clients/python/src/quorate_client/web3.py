@@ -36,7 +36,7 @@ def quorate_middleware(
     wallet: str,
     *,
     note: str = "",
-    lifetime: timedelta = timedelta(hours=1),
+    lifetime: timedelta | None = None,
     **waiting: Unpack[Waiting],
 ) -> Middleware:
     """Returns middleware for `Web3` or `AsyncWeb3`: `w3.middleware_onion.inject(middleware, layer=0)`.
@@ -47,7 +47,7 @@ def quorate_middleware(
     inner = client._inner if isinstance(client, SyncClient) else client
 
     async def load_wallet() -> Wallet:
-        found = await inner.wallet(wallet)
+        found = await inner._wallets.for_signing(wallet)
         if not found.chain.startswith("ethereum:"):
             raise malformed("wallet", f"{wallet} is on {found.chain}; this adapter needs a wallet on ethereum")
         return found

@@ -4,7 +4,8 @@ import { isBytes } from "@noble/hashes/utils.js";
 import { opaque } from "../chains/opaque.js";
 import type { Client } from "../client.js";
 import { malformed } from "../errors.js";
-import { type AdapterOptions, signContent, walletOn } from "./signer.js";
+import { WALLETS } from "../wallets.js";
+import { type AdapterOptions, checkFamily, signContent } from "./signer.js";
 
 /** Options of an opaque request. `note` is the description, which approvers see marked as unverified. */
 export interface OpaqueOptions extends AdapterOptions {
@@ -24,7 +25,7 @@ export async function signOpaque(
 ): Promise<Uint8Array> {
   if (!isBytes(message)) throw malformed("message", "must be a Uint8Array");
   const rawTx = opaque.message(message);
-  const wallet = await walletOn("opaque", client, walletId);
+  const wallet = checkFamily("opaque", await client[WALLETS].forSigning(walletId));
 
   const { idempotencyKey, note, lifetimeMs } = options;
   const released =

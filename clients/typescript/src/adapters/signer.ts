@@ -18,10 +18,14 @@ export interface AdapterOptions
   extends Pick<Order, "note" | "lifetimeMs">,
     Pick<Waiting, "patienceMs" | "signal" | "onStatus"> {}
 
+/** Returns a pinned wallet, for an adapter that exposes its address. */
 export async function walletOn(family: string, client: Client, selector: string): Promise<Wallet> {
-  const wallet = await client.wallet(selector);
+  return checkFamily(family, await client.wallet(selector));
+}
+
+export function checkFamily(family: string, wallet: Wallet): Wallet {
   if (!wallet.chain.startsWith(`${family}:`)) {
-    throw malformed("wallet", `${selector} is on ${wallet.chain}; this adapter needs a wallet on ${family}`);
+    throw malformed("wallet", `${wallet.id} is on ${wallet.chain}; this adapter needs a wallet on ${family}`);
   }
   return wallet;
 }

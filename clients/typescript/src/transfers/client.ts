@@ -20,9 +20,11 @@ import {
 import { get, type Http, pauseMs, post, sleep } from "../http.js";
 import { checkIdempotencyKey, type Prepared, signIntent } from "../intent.js";
 import type { Identity } from "../key.js";
+import type { Pins } from "../pins.js";
 import type { components, paths } from "../schema.js";
 import type { Call } from "../statement.js";
-import { checkNodePins, isClosed, type NodePins, type Quorum } from "./closing.js";
+import { WALLETS } from "../wallets.js";
+import { isClosed, type Quorum } from "./closing.js";
 import { checkOrder, isSameAddress, readConversion, recipientOf, type TransferOrder } from "./order.js";
 import { decodeTransfer, encodeKeyedRetry, encodeRetry, encodeTransfer } from "./payload.js";
 import { hasReached, PROGRESS, readTransfer, type TransferAnswer, type TransferStatus, unverified } from "./status.js";
@@ -53,13 +55,13 @@ export class Transfers {
   readonly #client: Client;
   readonly #http: Http;
   readonly #who: Identity;
-  readonly #pins: Quorum | undefined;
+  readonly #nodes: Quorum;
 
-  constructor(client: Client, http: Http, who: Identity, pins?: NodePins) {
+  constructor(client: Client, http: Http, who: Identity, pins: Pins) {
     this.#client = client;
     this.#http = http;
     this.#who = who;
-    this.#pins = pins === undefined ? undefined : checkNodePins(pins);
+    this.#nodes = { identities: pins.nodes, needed: pins.threshold };
   }
 
   /**
@@ -80,7 +82,11 @@ export class Transfers {
   /** Converts the amount under the active policy, and signs the transfer. */
   async prepare(order: TransferOrder, signal?: AbortSignal): Promise<Prepared> {
     checkOrder(order);
-    const wallet = await this.#client.wallet(order.wallet, signal);
+    const wallets = this.#client[WALLETS];
+    // A derived recipient is an address to fund, so it needs a pin.
+    const wallet = await (order.recipient === undefined
+      ? wallets.pinned(order.wallet, signal)
+      : wallets.forSigning(order.wallet, signal));
     const draft: components["schemas"]["TransferDraft"] = {
       wallet: order.wallet,
       amount: order.amount,
@@ -92,7 +98,8 @@ export class Transfers {
       signal,
     );
     const rawTx = encodeTransfer(readConversion(order, wallet, answer));
-    return signIntent({ ...order, rawTx, lifetimeMs: order.lifetimeMs ?? DAY_MS }, wallet, this.#who, Date.now());
+    const lifetimeMs = order.lifetimeMs ?? (await wallets.defaultLifetimeMs(order.wallet, DAY_MS, signal));
+    return signIntent({ ...order, rawTx, lifetimeMs }, wallet, this.#who, Date.now());
   }
 
   /** Submits a signed transfer. Returns the earlier transfer if it has the same idempotency key and payment. */
@@ -153,7 +160,7 @@ export class Transfers {
     await this.get(id);
     await this.#client.cancel(id).catch((error) => this.#distrustDenial(error, id));
     const status = await this.get(id);
-    if (this.#pins && !status.closing_verified) {
+    if (!status.closing_verified) {
       const message = `transfer ${id} is not closed and may still be paid; follow its state`;
       throw new FixError("conflict", message, { request: id });
     }
@@ -207,17 +214,16 @@ export class Transfers {
     return items;
   }
 
-  /** Checks a status against its ID. With pins, `void` and `failed` need the nodes' commitments for that ID. */
+  /** Checks a status against its ID. `void` and `failed` need the nodes' commitments for that ID. */
   async #verify(id: string, answer: TransferAnswer, signal?: AbortSignal): Promise<TransferStatus> {
     const status = readTransfer(id, answer);
-    if (!this.#pins) return status;
     if (status.intent.cluster_id !== this.#who.clusterId) throw wrongAnswer(`transfer ${id} is of another cluster`);
     if (answer.state !== "void" && answer.state !== "failed") return status;
     const closing = await this.#closing(id, signal).catch((error) => {
       if (error instanceof QuorateError && !(error instanceof RetryError)) return undefined;
       throw outcomeUnknown(id, error);
     });
-    const isProven = status.state !== "unknown" && isClosed(id, closing?.commitments, this.#pins);
+    const isProven = status.state !== "unknown" && isClosed(id, closing?.commitments, this.#nodes);
     return isProven ? { ...status, closing_verified: true } : unverified(status);
   }
 
@@ -226,9 +232,9 @@ export class Transfers {
     return this.#http.call<TransferClosing>(get(`${pathOf(id)}/closing`), signal);
   }
 
-  /** Rethrows an error. With pins, replaces one that reads as "unpaid", because the coordinator can invent it. */
+  /** Rethrows an error. Replaces one that reads as "unpaid", because the coordinator can invent it. */
   #distrustDenial(cause: unknown, request?: string): never {
-    if (!(this.#pins && cause instanceof QuorateError && ["denied", "ended"].includes(cause.code))) throw cause;
+    if (!(cause instanceof QuorateError && ["denied", "ended"].includes(cause.code))) throw cause;
     const message = `the coordinator refused the call, but the transfer may still be paid: ${cause.message}`;
     throw new RetryError("outcome_unknown", message, { request, cause });
   }

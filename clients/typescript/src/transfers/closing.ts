@@ -1,45 +1,24 @@
 // Closing commitments: the nodes' proof that nothing pays under a transfer's idempotency key.
 
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { matches, Reader, taggedHash } from "../codec.js";
-import { ensure, malformed } from "../errors.js";
+import { Reader, taggedHash } from "../codec.js";
+import { ensure } from "../errors.js";
+import { MAX_NODES } from "../pins.js";
 import { checkEd25519 } from "../signatures.js";
 
 const VERSION = 1;
-const MAX_NODES = 32;
 const MAX_HOLDER_SETS = 32;
 const MAX_COMMITMENTS = 64;
 
-/** The nodes whose commitments must prove that a transfer is `void` or `failed`. */
-export interface NodePins {
-  /** The `identity` of each quota holder in the cluster file, in hexadecimal. */
-  identities: readonly string[];
-  /** How many of them must commit: at least a majority, the default. Under a strict rule, at least the threshold. */
-  needed?: number;
-}
-
 /** A set of identity keys, and the number of them that must commit. */
-export type Quorum = Required<NodePins>;
+export interface Quorum {
+  identities: readonly string[];
+  needed: number;
+}
 
 interface Commitment {
   signer: string;
   quorums: Quorum[];
-}
-
-export function checkNodePins(pins: NodePins): Quorum {
-  const given: readonly string[] = Array.isArray(pins?.identities) ? pins.identities : [];
-  const valid = given.filter((key) => matches(key, /^[0-9a-f]{64}$/i));
-  const identities = [...new Set(valid.map((key) => key.toLowerCase()))];
-  const count = identities.length;
-  if (count !== given.length || count === 0 || count > MAX_NODES) {
-    throw malformed("node_pins", `must have 1 to ${MAX_NODES} distinct identities of 64 hexadecimal digits`);
-  }
-  const majority = Math.floor(count / 2) + 1;
-  const { needed = majority } = pins;
-  if (!Number.isInteger(needed) || needed < majority || needed > count) {
-    throw malformed("node_pins", `must need between ${majority} and ${count} commitments`);
-  }
-  return { identities, needed };
 }
 
 /** Returns whether enough pinned nodes have given a commitment whose own quorums are all reached. */

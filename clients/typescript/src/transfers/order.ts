@@ -31,7 +31,7 @@ export interface TransferOrder {
   feeCap?: string;
   /** One line for the approvers. */
   note?: string;
-  /** How long transactions may be signed for it; a day by default. Must exceed the policy's delay. */
+  /** How long transactions may be signed for it. By default a day plus the policy's delay. */
   lifetimeMs?: number;
 }
 

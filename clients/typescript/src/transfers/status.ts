@@ -3,12 +3,13 @@
 import { hexToBytes } from "@noble/hashes/utils.js";
 import { decoding, ensure, wrongAnswer } from "../errors.js";
 import { type Intent, Prepared } from "../intent.js";
+import { COMMAND } from "../pins.js";
 import type { components } from "../schema.js";
 import { decodeTransfer, type TransferIntent } from "./payload.js";
 
 export type TransferAnswer = components["schemas"]["TransferStatus"];
 
-/** With node pins, `void` and `failed` are proven unpaid. Without, they are the coordinator's claim. */
+/** `void` and `failed` are proven unpaid. */
 export type TransferState = components["schemas"]["TransferState"];
 
 /** The states on the way to payment, in order. */
@@ -62,8 +63,8 @@ export function unverified(status: TransferStatus): TransferStatus {
     reasons: status.reasons.map(({ remedy: _remedy, ...reason }) => reason),
     detail: "The coordinator reports that it has ended, but the pinned nodes' commitments do not prove that.",
     next_step:
-      "Do not refund it or send it under a new idempotency key. Check that the node pins are current and that the " +
-      "cluster is upgraded; otherwise have the operators check the chain and the nodes' audit logs.",
+      "Do not refund it or send it under a new idempotency key. If a node was added or replaced, run " +
+      `\`${COMMAND}\` and load the file; otherwise have the operators check the chain and the nodes' audit logs.`,
   };
 }
 

@@ -17,7 +17,7 @@ class WalletKey:
         chain: For example `solana:devnet`.
         scheme: `bip340`, `ecdsa` or `ed25519`.
         public_key: At the wallet's path: 32 bytes for Ed25519, 33 for secp256k1, before any taproot tweak.
-        chain_code: Not covered by the address: derive addresses only from a wallet with `children_pinned`.
+        chain_code: At the wallet's path, for deriving child keys.
     """
 
     chain: str

@@ -28,8 +28,10 @@ from .._errors import (
 from .._http import Http, get, pause, post
 from .._intent import Order, Prepared, check_idempotency_key, sign_intent
 from .._key import Identity
+from .._pins import Pins
 from .._statement import Call
-from .closing import NodePins, check_node_pins, is_closed
+from .._wallets import Wallets
+from .closing import Quorum, is_closed
 from .order import TransferOrder, check_order, is_same_address, read_conversion, recipient_of
 from .payload import TransferIntent, encode_keyed_retry, encode_retry
 from .status import PROGRESS, TransferStatus, has_reached, read_transfer, unverified
@@ -37,6 +39,7 @@ from .status import PROGRESS, TransferStatus, has_reached, read_transfer, unveri
 if TYPE_CHECKING:
     from .._client import Client
 
+USUAL_LIFETIME = timedelta(days=1)
 MAX_EARLIER_HASHES = 64
 # The fields of an intent that identify a transfer, together with its payment.
 IDENTITY = ("cluster_id", "wallet", "chain", "initiator", "idempotency_key")
@@ -68,11 +71,12 @@ class TransferFilter(TypedDict, total=False):
 class Transfers:
     """The transfer calls of a `Client`. A denied transfer is not an error: its state is `void`."""
 
-    def __init__(self, client: "Client", http: Http, who: Identity, pins: NodePins | None = None) -> None:
+    def __init__(self, client: "Client", http: Http, who: Identity, wallets: Wallets, pins: Pins) -> None:
         self._client = client
         self._http = http
         self._who = who
-        self._pins = None if pins is None else check_node_pins(pins)
+        self._wallets = wallets
+        self._nodes = Quorum(frozenset(map(bytes.fromhex, pins.nodes)), pins.threshold)
 
     async def send(self, order: TransferOrder, **waiting: Unpack[TransferWaiting]) -> TransferStatus:
         """Prepares and submits a transfer, and with `until` waits for it.
@@ -94,13 +98,18 @@ class Transfers:
     async def prepare(self, order: TransferOrder) -> Prepared:
         """Converts the amount under the active policy, and signs the transfer."""
         check_order(order)
-        wallet = await self._client.wallet(order.wallet)
+        # A derived recipient is an address to fund, so it needs a pin.
+        find = self._wallets.pinned if order.recipient is None else self._wallets.for_signing
+        wallet = await find(order.wallet)
         draft = schema.TransferDraft(
             wallet=order.wallet, amount=order.amount, recipient=recipient_of(order, wallet), fee_cap=order.fee_cap
         )
         answer = await self._http.call(schema.PreparedTransfer, post("/v1/transfers/prepare", draft))
         payload = read_conversion(order, wallet, answer).encode()
-        request = Order(order.wallet, payload, order.idempotency_key, order.note, order.lifetime)
+        lifetime = order.lifetime
+        if lifetime is None:
+            lifetime = await self._wallets.default_lifetime(order.wallet, USUAL_LIFETIME)
+        request = Order(order.wallet, payload, order.idempotency_key, order.note, lifetime)
         return await sign_intent(request, wallet.chain, wallet.key_id, self._who, now_ms())
 
     async def submit(self, prepared: Prepared) -> TransferStatus:
@@ -149,7 +158,7 @@ class Transfers:
         with self._distrusting_denial(transfer):
             await self._client.cancel(transfer)
         status = await self.get(transfer)
-        if self._pins and not status.closing_verified:
+        if not status.closing_verified:
             message = f"transfer {transfer} is not closed and may still be paid; follow its state"
             raise FixError("conflict", message, request=transfer)
         return status
@@ -184,10 +193,8 @@ class Transfers:
         return (await self._http.call(schema.BalanceList, get("/v1/balances", wallet=name))).items
 
     async def _verify(self, transfer: str, answer: schema.TransferStatus) -> TransferStatus:
-        """Checks a status against its ID. With pins, `void` and `failed` need the nodes' commitments for that ID."""
+        """Checks a status against its ID. `void` and `failed` need the nodes' commitments for that ID."""
         status = read_transfer(transfer, answer)
-        if self._pins is None:
-            return status
         if status.intent.cluster_id != self._who.cluster_id:
             raise wrong_answer(f"transfer {transfer} is of another cluster")
         if answer.state not in ("void", "failed"):
@@ -198,7 +205,7 @@ class Transfers:
             raise outcome_unknown(transfer, error) from error
         except QuorateError:
             closing = None
-        if status.state != "unknown" and closing and is_closed(transfer, closing.commitments, self._pins):
+        if status.state != "unknown" and closing and is_closed(transfer, closing.commitments, self._nodes):
             return status.model_copy(update={"closing_verified": True})
         return unverified(status)
 
@@ -208,11 +215,11 @@ class Transfers:
 
     @contextmanager
     def _distrusting_denial(self, transfer: str | None = None) -> Iterator[None]:
-        """With pins, replaces an error that reads as "unpaid", because the coordinator can invent it."""
+        """Replaces an error that reads as "unpaid", because the coordinator can invent it."""
         try:
             yield
         except QuorateError as error:
-            if self._pins is None or error.code not in ("denied", "ended"):
+            if error.code not in ("denied", "ended"):
                 raise
             message = f"the coordinator refused the call, but the transfer may still be paid: {error}"
             raise RetryError("outcome_unknown", message, request=transfer) from error

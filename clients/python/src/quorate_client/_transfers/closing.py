@@ -6,27 +6,14 @@ from dataclasses import dataclass
 
 from nacl.exceptions import BadSignatureError
 
-from .._codec import Reader, matches, tagged_hash
-from .._errors import ensure, malformed
+from .._codec import Reader, tagged_hash
+from .._errors import ensure
+from .._pins import MAX_NODES
 from .._signatures import check_ed25519
 
 VERSION = 1
-MAX_NODES = 32
 MAX_HOLDER_SETS = 32
 MAX_COMMITMENTS = 64
-
-
-@dataclass(frozen=True)
-class NodePins:
-    """The nodes whose commitments must prove that a transfer is `void` or `failed`.
-
-    Attributes:
-        identities: The `identity` of each quota holder in the cluster file, in hexadecimal.
-        needed: How many must commit: at least a majority, the default. Under a strict rule, at least the threshold.
-    """
-
-    identities: Sequence[str]
-    needed: int | None = None
 
 
 @dataclass(frozen=True)
@@ -38,20 +25,6 @@ class Quorum:
 
     def is_reached_by(self, signers: Iterable[bytes]) -> bool:
         return len(self.identities.intersection(signers)) >= self.needed
-
-
-def check_node_pins(pins: NodePins) -> Quorum:
-    if not (isinstance(pins, NodePins) and isinstance(pins.identities, Sequence)):
-        raise malformed("node_pins", "must be a NodePins with a list of identities")
-    identities = frozenset(bytes.fromhex(key) for key in pins.identities if matches(key, r"[0-9a-fA-F]{64}"))
-    count = len(identities)
-    if count != len(pins.identities) or not 1 <= count <= MAX_NODES:
-        raise malformed("node_pins", f"must have 1 to {MAX_NODES} distinct identities of 64 hexadecimal digits")
-    majority = count // 2 + 1
-    needed = majority if pins.needed is None else pins.needed
-    if not (isinstance(needed, int) and majority <= needed <= count):
-        raise malformed("node_pins", f"must need between {majority} and {count} commitments")
-    return Quorum(identities, needed)
 
 
 def is_closed(transfer: str, commitments: Sequence[str], pins: Quorum) -> bool:

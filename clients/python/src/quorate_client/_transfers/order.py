@@ -33,7 +33,7 @@ class TransferOrder:
         memo: A memo that goes on the chain, where the chain supports one.
         fee_cap: The highest fee, such as `0.002 ETH`; the wallet's limit by default.
         note: One line for the approvers.
-        lifetime: How long transactions may be signed for it. Must exceed the policy's delay.
+        lifetime: How long transactions may be signed for it. By default a day plus the policy's delay.
     """
 
     wallet: str
@@ -44,7 +44,7 @@ class TransferOrder:
     memo: str = ""
     fee_cap: str | None = None
     note: str = ""
-    lifetime: timedelta = timedelta(days=1)
+    lifetime: timedelta | None = None
 
 
 def check_order(order: TransferOrder) -> None:

@@ -3,6 +3,7 @@
 from .. import schema
 from .._errors import decoding, ensure, wrong_answer
 from .._intent import Prepared
+from .._pins import COMMAND
 from .payload import TransferIntent
 
 # The states on the way to payment, in order.
@@ -14,7 +15,7 @@ class TransferStatus(schema.TransferStatus):
     """A transfer. The payment is verified against `id`; the state is a claim of the party in `vouched_by`.
 
     Attributes:
-        state: With node pins, `void` and `failed` are proven unpaid. Without, they are the coordinator's claim.
+        state: `void` and `failed` are proven unpaid.
         closing_verified: Whether the pinned nodes' commitments prove that nothing pays under the idempotency key.
         intent: Decoded locally from the bytes that hash to `id`.
         payment: Decoded locally from `intent`.
@@ -62,8 +63,8 @@ def unverified(status: TransferStatus) -> TransferStatus:
         "reasons": [reason.model_copy(update={"remedy": None}) for reason in status.reasons],
         "detail": "The coordinator reports that it has ended, but the pinned nodes' commitments do not prove that.",
         "next_step": (
-            "Do not refund it or send it under a new idempotency key. Check that the node pins are current and that "
-            "the cluster is upgraded; otherwise have the operators check the chain and the nodes' audit logs."
+            "Do not refund it or send it under a new idempotency key. If a node was added or replaced, run "
+            f"`{COMMAND}` and load the file; otherwise have the operators check the chain and the nodes' audit logs."
         ),
     }
     return status.model_copy(update=changes)

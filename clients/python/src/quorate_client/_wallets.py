@@ -1,0 +1,67 @@
+"""A client's wallets: fetched once, checked against the pins, and selected by name."""
+
+import time
+from datetime import timedelta
+
+from . import schema
+from ._errors import RetryError
+from ._http import Http, get
+from ._intent import MAX_LIFETIME, MILLISECOND
+from ._pins import Pins, not_pinned
+from ._selector import parse_selector
+from ._wallet import Wallet, read_wallet, select_wallet
+
+# How long the delays of a wallet are reused, in seconds.
+MAX_DELAYS_AGE = 30
+
+
+class Wallets:
+    """Keeps the first key and range that it sees for each wallet."""
+
+    def __init__(self, http: Http, initiator: str, pins: Pins | None) -> None:
+        self._http = http
+        self._initiator = initiator
+        self._pins = pins.wallets if pins else {}
+        self._known: dict[str, Wallet] = {}
+        # The initiator's longest delay for each wallet, and the time at which it was fetched.
+        self._delays: dict[str, tuple[timedelta, float]] = {}
+
+    def is_pinned(self, selector: str) -> bool:
+        return parse_selector(selector).id in self._pins
+
+    async def pinned(self, selector: str) -> Wallet:
+        """Returns a wallet whose addresses can be funded."""
+        if not self.is_pinned(selector):
+            raise not_pinned(f"wallet {selector} has no pin")
+        return await self.for_signing(selector)
+
+    async def for_signing(self, selector: str) -> Wallet:
+        """Returns a wallet that may lack a pin. Its key and addresses must not reach the caller then."""
+        name, child, to_child = parse_selector(selector)
+        pin = self._pins.get(name)
+        if pin and not all(index is None or pin.covers(index) for index in (child, to_child)):
+            raise not_pinned(f"{selector} is outside the pinned range of deposit addresses")
+        if name not in self._known:
+            self._known.setdefault(name, read_wallet(name, await self._fetch(name), pin))
+        return select_wallet(self._known[name], selector)
+
+    async def default_lifetime(self, selector: str, usual: timedelta) -> timedelta:
+        """Adds the longest delay that the policy can impose to the usual lifetime."""
+        name = parse_selector(selector).id
+        last = self._delays.get(name)
+        if last is None or time.monotonic() - last[1] > MAX_DELAYS_AGE:
+            try:
+                await self._fetch(name)
+            except RetryError:
+                # A request can be prepared during an outage, with the last known delay.
+                if last is None:
+                    raise
+        delay, _ = self._delays[name]
+        return min(usual + delay, MAX_LIFETIME)
+
+    async def _fetch(self, name: str) -> schema.Wallet:
+        answer = await self._http.call(schema.Wallet, get(f"/v1/wallets/{name}"))
+        own = (it.delay_ms for it in answer.delays or () if it.initiators is None or self._initiator in it.initiators)
+        longest_ms = min(max(own, default=0), MAX_LIFETIME // MILLISECOND)
+        self._delays[name] = (longest_ms * MILLISECOND, time.monotonic())
+        return answer
