@@ -275,7 +275,7 @@ fn public(info: &KeyInfo) -> Result<Option<PublicKey>, Fail> {
 
 /// The key of a wallet whose addresses are safe to fund.
 pub(super) struct WalletKey {
-    key: PublicKey,
+    pub(super) key: PublicKey,
     pub(super) main_address: String,
 }
 

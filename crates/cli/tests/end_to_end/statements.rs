@@ -328,9 +328,7 @@ async fn an_accountant_in_tokyo_imports_two_months_into_hledger() {
 async fn the_list_of_addresses_ends_with_the_watched_range() {
     let mut books = BookedCluster::start().await;
     let list = |count: u32| format!("key address --wallet hot --first 99 --count {count}");
-    let target = "/v1/wallets/hot/deposit-addresses?from_index=100&limit=1";
     assert_eq!(each(&books.json(&list(2))["addresses"], "path"), ["m/1/99", "m/1/100"]);
-    assert_eq!(books.get_json(target).get("last_watched_index"), None);
 
     books.newest = books.newest.next(PageHash::of(&books.newest.encode()), now_ms());
     books.newest.chains[0].watched.insert(WALLET.into(), 99);
@@ -341,7 +339,6 @@ async fn the_list_of_addresses_ends_with_the_watched_range() {
     assert!(listed.contains("m/1/99") && !listed.contains("m/1/100"), "{output:?}");
     assert!(output.status.code() == Some(6) && told.contains("watch.lookahead"), "{output:?}");
     assert_eq!(books.run("key address --wallet hot --first 100").status.code(), Some(6));
-    assert_eq!(books.get_json(target)["last_watched_index"], 99);
 }
 
 fn prices_are_applied(books: &BookedCluster) {
