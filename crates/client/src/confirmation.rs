@@ -112,8 +112,8 @@ impl Client {
         let evidence = self.fitness_evidence(&challenge).await?;
 
         let hash = PolicyHash::of(&document);
-        let signed = Assessment::new(self.cluster(), None, &challenge, &evidence).policy_hashes;
-        let count = signed.iter().filter(|signed| signed[..] == hash.as_bytes()[..]).count();
+        let reports = Assessment::new(self.cluster(), None, &challenge, &evidence).reports;
+        let count = reports.iter().filter(|it| it.policy_hash[..] == hash.as_bytes()[..]).count();
         self.require_threshold(count, "the policy")?;
         Ok(document.to_vec())
     }

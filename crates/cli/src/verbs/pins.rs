@@ -1,11 +1,14 @@
 //! `quorate wallet pins`: writes what a threshold of nodes confirm into a file for backends.
 
-use quorate_client::Client;
 use quorate_policy::document::{Document, Wallet, children::children_of};
 use quorate_proto::{keys::DerivationPath, v1::KeyInfo};
 use serde_json::{Map, Value, json};
 
-use super::{cluster::fitness::check_funding, key::WalletKey, transfer::active_policy_and_hash};
+use super::{
+    cluster::funding::{FundingCheck, check_funding},
+    key::WalletKey,
+    transfer::active_policy_and_hash,
+};
 use crate::{
     args::pins::WalletPinsArgs,
     context::Context,
@@ -21,13 +24,11 @@ pub(super) async fn run(context: &Context, args: &WalletPinsArgs) -> Result<Repl
     let client = context.connect("operator").await?;
     let (policy, hash) = active_policy_and_hash(&client).await?;
     let listed = client.keys().await?;
-    if !check_funding(context, &client, Some(hash)).await?.is_policy_confirmed {
-        return Err(unconfirmed("the policy"));
-    }
+    let funding = check_funding(context, &client, Some(hash)).await?;
 
     let mut wallets = Map::new();
     for (id, wallet) in policy.wallets() {
-        wallets.insert(id.to_string(), wallet_pin(context, &client, &policy, &listed, wallet)?);
+        wallets.insert(id.to_string(), wallet_pin(&funding, &policy, &listed, wallet)?);
     }
     let cluster = policy.without_retired_nodes(client.cluster());
     let nodes = Vec::from_iter(cluster.nodes.iter().map(|node| hex::encode(node.identity)));
@@ -51,17 +52,12 @@ pub(super) async fn run(context: &Context, args: &WalletPinsArgs) -> Result<Repl
 }
 
 fn wallet_pin(
-    context: &Context,
-    client: &Client,
+    funding: &FundingCheck,
     policy: &Document,
     listed: &[KeyInfo],
     wallet: &Wallet,
 ) -> Result<Value, Fail> {
-    let found = WalletKey::find(context, client, listed, wallet)?;
-    if !found.is_confirmed || found.key.id() != wallet.key_id {
-        return Err(unconfirmed(&format!("the key of wallet {}", wallet.id)));
-    }
-
+    let found = WalletKey::find(funding, listed, wallet)?;
     let own = found.key.child(&DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?)?;
     let children = children_of(policy, &wallet.id).map(|range| {
         let (first, last) = range.indices().into_inner();
@@ -96,9 +92,4 @@ fn watcher_keys(policy: &Document, names: &[String]) -> Result<Vec<String>, Fail
         })
     };
     chosen.into_iter().map(key_of).collect()
-}
-
-fn unconfirmed(subject: &str) -> Fail {
-    Fail::new(Exit::Unavailable, format!("too few nodes confirm {subject}; no pins were written"))
-        .hint("see `quorate status`, then repeat the command")
 }
