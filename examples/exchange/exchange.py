@@ -38,7 +38,7 @@ def credit_deposits() -> int:
     credited = 0
     [cursor] = db.execute("SELECT cursor FROM books").fetchone()
     try:
-        for batch in client.read_books(pins.watcher_keys, cursor):
+        for batch in client.read_books(pins.watcher_keys, cursor, accept_own_payments=True):
             # One transaction stores the credits and the cursor. A row can come again, so its id is the primary key.
             with db:
                 for row in batch.rows:

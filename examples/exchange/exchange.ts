@@ -34,7 +34,8 @@ const db: { cursor?: string; credits: Record<string, object> } = existsSync(path
 async function creditDeposits(): Promise<number> {
   let credited = 0;
   try {
-    for await (const batch of client.readBooks({ watcherKeys: pins.watcher_keys, cursor: db.cursor })) {
+    const options = { watcherKeys: pins.watcher_keys, cursor: db.cursor, acceptOwnPayments: true };
+    for await (const batch of client.readBooks(options)) {
       for (const { id, creditable, address, asset, amount, block, block_hash } of batch.rows) {
         const customer = customers.find((it) => it.address === address)?.id;
         // A row can come again, so credits are stored by its id.

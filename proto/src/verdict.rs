@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::cluster::{ClusterFile, MAX_NODES};
+use quorate_policy::document::CURRENT_SCHEMA;
 
 use crate::link::backups::backup_digest;
 use crate::v1::{BackupReport, FailedCheck, FitnessEvidence, NodeStatement, ShareBackup};
@@ -78,6 +79,7 @@ impl Assessment {
         let mut assessment = Self::default();
         assessment.check_backups(&reports);
         assessment.check_recovery_keys(&reports, recovery_key);
+        assessment.check_schema(&reports);
         if let Some(nodes) = name_nodes(silent_nodes(cluster, &reports)) {
             assessment.add(
                 Verdict::Unknown,
@@ -203,6 +205,18 @@ impl Assessment {
         };
         let hint = "compare backup.recipients in each node.toml with the printed recovery key, and correct it";
         self.add_alarm(Verdict::NotFit, "recovery_key", message, hint, true);
+    }
+
+    fn check_schema(&mut self, reports: &Reports) {
+        let is_old = |report: &BackupReport| {
+            !report.policy_hash.is_empty() && report.policy_schema < u32::from(CURRENT_SCHEMA)
+        };
+        if reports.values().any(is_old) {
+            let message =
+                format!("the policy has unsafe meanings: its schema is below {CURRENT_SCHEMA}");
+            let hint = "once every host is upgraded, run `quorate policy upgrade`";
+            self.add(Verdict::NotFit, "old_schema", message, hint);
+        }
     }
 
     fn check_policy(&mut self, reports: &Reports, evidence: &FitnessEvidence) {

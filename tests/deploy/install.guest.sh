@@ -240,7 +240,7 @@ mkdir -p founding/{north,south} /var/backups/quorate
 second=(quorate-{coordinator,node,relayer}@second)
 same "$(findmnt -N "$(property quorate-node@second MainPID)" -n -o VFS-OPTIONS /var/backups/quorate/node-second | cut -d, -f1)" rw
 same "$(stat -c '%U %a' /var/backups/quorate/node-second)" "quorate-node 700"
-patiently sh -c "journalctl -u quorate-relayer@second | grep 'without a policy; waiting'"
+patiently sh -c "journalctl -u quorate-relayer@second | grep 'policy is unavailable; waiting'"
 for unit in "${second[@]}"; do same "$(property "$unit" SubState) $(property "$unit" NRestarts)" "running 0"; done
 quietly systemctl disable --now "${second[@]}"
 rm -r /{etc,var/lib,var/backups}/quorate/*-second

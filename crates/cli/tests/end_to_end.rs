@@ -99,4 +99,5 @@ mod verbs;
 mod verdicts;
 mod voting;
 mod watched;
+mod watcher_policy;
 mod world;

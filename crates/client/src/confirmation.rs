@@ -102,8 +102,34 @@ impl Client {
         })
     }
 
+    /// Returns each wallet of a [confirmed policy](Self::confirmed_policy) by its id, or the reason
+    /// why the nodes do not confirm it. A service can then go on with the others.
+    ///
+    /// # Errors
+    /// As [`wallets`](Self::wallets), for the coordinator's whole answer.
+    #[doc(hidden)]
+    pub async fn wallets_of(
+        &self,
+        policy: &[u8],
+    ) -> Result<BTreeMap<String, Result<Wallet, Error>>, Error> {
+        let reported = self.call_wallets().await?.into_iter();
+        let mut reported: BTreeMap<_, _> = reported.map(|info| (info.id.clone(), info)).collect();
+
+        let mut wallets = BTreeMap::new();
+        for (id, expected) in read_wallets(policy)? {
+            let info = reported.remove(&id).ok_or_else(|| unknown_wallet(&id));
+            let checked = info.and_then(|info| self.check_wallet(info, expected));
+            wallets.insert(id, checked.map(|confirmed| confirmed.wallet));
+        }
+        Ok(wallets)
+    }
+
     /// Returns the text of the policy that a threshold of nodes have in force.
-    async fn confirmed_policy(&self) -> Result<Vec<u8>, Error> {
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if too few nodes confirm the coordinator's policy.
+    #[doc(hidden)]
+    pub async fn confirmed_policy(&self) -> Result<Vec<u8>, Error> {
         let document = self.policy(0).await?.document;
         let mut challenge = [0; 32];
         getrandom::fill(&mut challenge).map_err(|error| Retry::Unavailable {
@@ -151,7 +177,7 @@ impl Client {
             return Ok(());
         }
         let message = format!(
-            "only {count} of the {threshold} required nodes confirm {subject}, so its addresses are withheld; check with `quorate status` that the nodes are connected, the coordinator is upgraded and the cluster file is current"
+            "only {count} of the {threshold} required nodes confirm {subject}, so it is not used; check with `quorate status` that the nodes are connected, the coordinator is upgraded and the cluster file is current"
         );
         Err(Retry::Unavailable { message }.into())
     }

@@ -27,8 +27,6 @@ def upgrade(world: World) -> None:
         for host in (*cluster.coordinators, *cluster.nodes.values()):
             cluster.operator.retry("cluster", "upgrade-check")
             _upgrade_host(world, host, sent)
-        if left := cluster.operator.retry("cluster", "upgrade-check")["left"]:
-            raise Fault("liveness", f"every host is upgraded, but `cluster upgrade-check` lists {left}")
         _upgrade_host(world, cluster.relayer, sent)
         for party in cluster.parties:
             if not party.is_running:
@@ -37,6 +35,8 @@ def upgrade(world: World) -> None:
         transfers.approve(half_approved, str(half_approved.request_id), second)
         load.wait_until_final(world, half_approved)
         policies.install(world, replace(world.decisions.policy, limit_coins=world.decisions.policy.limit_coins + 1))
+        if left := cluster.operator.retry("cluster", "upgrade-check")["left"]:
+            raise Fault("liveness", f"every host is upgraded, but `cluster upgrade-check` lists {left}")
         load.wait_for_payments(world, sent)
 
     for payment in sent:

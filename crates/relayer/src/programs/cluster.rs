@@ -39,6 +39,7 @@ pub(crate) struct Cluster {
     pub(crate) key: Box<dyn InitiatorKey>,
     pub(crate) metrics: Arc<Metrics>,
     policy: Mutex<(Vec<u8>, Arc<Document>)>,
+    is_watcher: bool,
     last_report_ms: AtomicU64,
     /// Admits attempts in order, and few at a time: a burst would make every signature time out.
     signing: Semaphore,
@@ -85,9 +86,15 @@ impl From<&Error> for AttemptRefusal {
 }
 
 /// Connects and fetches the active policy.
+///
+/// A watcher's policy must be confirmed by the nodes: it decides which payments are deposits. The
+/// nodes themselves check all that a relayer or an observer does with its copy.
 pub(crate) async fn connect(config: &Config) -> Result<(Client, Vec<u8>), Error> {
     let client = Client::connect(&Options::new(&config.cluster, config.tls.clone())).await?;
-    let policy = client.policy(0).await?.document.to_vec();
+    let policy = match config.watch {
+        Some(_) => client.confirmed_policy().await?,
+        None => client.policy(0).await?.document.to_vec(),
+    };
     Ok((client, policy))
 }
 
@@ -118,7 +125,7 @@ impl Cluster {
                         tracing::warn!(
                             target: LOG_TARGET,
                             %error,
-                            "coordinator unavailable or without a policy; waiting"
+                            "the active policy is unavailable; waiting"
                         );
                     }
                     tokio::time::sleep(RETRY_PAUSE).await;
@@ -134,6 +141,7 @@ impl Cluster {
             key,
             metrics,
             policy: Mutex::new((text, document)),
+            is_watcher: config.watch.is_some(),
             last_report_ms: AtomicU64::new(0),
             signing: Semaphore::new(config.max_concurrent_attempts),
         })
@@ -143,9 +151,17 @@ impl Cluster {
         Arc::clone(&self.policy.lock().unwrap_or_else(PoisonError::into_inner).1)
     }
 
+    pub(crate) fn policy_text(&self) -> Vec<u8> {
+        self.policy.lock().unwrap_or_else(PoisonError::into_inner).0.clone()
+    }
+
     /// Fetches the active policy, and returns whether it has changed.
     pub(crate) async fn refresh_policy(&self) -> Result<bool, Error> {
-        let text = self.client.policy(0).await?.document.to_vec();
+        let mut text = self.client.policy(0).await?.document.to_vec();
+        if self.is_watcher && text != self.policy_text() {
+            text = self.client.confirmed_policy().await?;
+        }
+
         let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
         if policy.0 == text {
             return Ok(false);

@@ -46,6 +46,7 @@ pub(crate) fn sign(
         report.wallet_keys =
             BTreeSet::from_iter(keys).iter().map(|key| key.to_vec().into()).collect();
         report.policy_hash = policy.hash().as_bytes().to_vec().into();
+        report.policy_schema = policy.document().schema().into();
         report.policy_age_ms = now.wall_ms.saturating_sub(policy.effective_ms());
         report.is_policy_saved = verified.policy == Some(*policy.hash());
     }

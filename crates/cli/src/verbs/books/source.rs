@@ -6,11 +6,7 @@ use quorate_client::{
     Client, Error,
     books::{BooksError, BooksReader, ChainProgress, Row},
 };
-use quorate_policy::{
-    document::{Document, PolicyHash},
-    time::format_utc,
-};
-use quorate_proto::verdict::Assessment;
+use quorate_policy::{document::Document, time::format_utc};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -20,7 +16,7 @@ use crate::{
     enrollment::PolicyFragment,
     fail::{Exit, Fail},
     output::Progress,
-    verbs::transfer::active_policy_and_hash,
+    verbs::transfer::active_policy,
 };
 
 /// The number of times that a reading from the first page starts, if the chain keeps forking.
@@ -51,10 +47,13 @@ impl BooksSource {
         let keys = args.watcher_keys.iter().map(|text| read_key(text));
         let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
         let client = context.connect("client").await?;
-        let (policy, hash) = active_policy_and_hash(&client).await?;
         let is_pinned = !keys.is_empty();
+        let policy = if is_pinned {
+            active_policy(&client).await?
+        } else {
+            confirmed_policy(&client).await?
+        };
         if !is_pinned {
-            confirm_policy(&client, &hash).await?;
             keys.extend(policy.guardians().filter_map(|it| policy.guardian_key(it.id.as_str())));
             if keys.is_empty() {
                 let fail = Fail::invalid("the policy has no active guardian that could sign books");
@@ -105,25 +104,13 @@ impl BooksSource {
     }
 }
 
-/// Fails unless a threshold of nodes, and so an honest one, have this policy in force. The
+/// Returns the policy that a threshold of nodes, and so an honest one, have in force. The
 /// coordinator could otherwise name its own key as a guardian, and forge the books.
-async fn confirm_policy(client: &Client, hash: &PolicyHash) -> Result<(), Fail> {
-    let mut challenge = [0; 32];
-    getrandom::fill(&mut challenge)
-        .map_err(|error| Fail::failed(format_args!("no random numbers: {error}")))?;
-    let evidence = client.fitness_evidence(&challenge).await?;
-    let signed = Assessment::new(client.cluster(), None, &challenge, &evidence).policy_hashes;
-
-    let confirming = signed.iter().filter(|signed| signed[..] == hash.as_bytes()[..]).count();
-    let threshold = usize::from(client.cluster().threshold);
-    if confirming >= threshold {
-        return Ok(());
-    }
-    let message = format!(
-        "only {confirming} of the {threshold} required nodes confirm the policy that names the watcher's key"
-    );
-    Err(Fail::new(Exit::Unavailable, message)
-        .hint("pass that key with --watcher-key, or repeat the command once the nodes answer"))
+async fn confirmed_policy(client: &Client) -> Result<Document, Fail> {
+    let text = client.confirmed_policy().await.map_err(|error| {
+        Fail::from(error).hint("repeat the command, or pass the watcher's key with --watcher-key")
+    })?;
+    Document::parse(&text).map_err(Fail::invalid)
 }
 
 /// Converts an error of the reader. Its message has the next step; the client's hints are about

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::{document::CURRENT_SCHEMA, evaluate::MAX_SKEW_MS};
 use quorate_proto::{
     states::{KeyStatus, OperationState, PairSetupState, Stateful as _},
     v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus},
@@ -20,6 +20,7 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
+    verbs::transfer::active_policy,
 };
 
 /// The number of orders to fetch; no more are ever in progress.
@@ -33,6 +34,8 @@ struct ClusterSnapshot {
     info: ClusterInfo,
     keys: Vec<KeyInfo>,
     orders: Vec<OrderStatus>,
+    /// The schema of the active policy, if there is one.
+    schema: Option<u8>,
 }
 
 /// The plan for upgrading the cluster to this program's build.
@@ -58,6 +61,7 @@ pub(super) async fn check(context: &Context) -> Result<Reply, Fail> {
         info: client.cluster_info().await?,
         keys: client.keys().await?,
         orders: client.orders(false, ORDERS).await?,
+        schema: active_policy(&client).await.ok().map(|policy| policy.schema()),
     };
     let unlisted = unlisted_certificates::find(context, &client, &facts.info).await;
     Ok(unlisted_certificates::add_to(reply(&plan_upgrade(&facts)), unlisted))
@@ -112,6 +116,13 @@ fn plan_upgrade(facts: &ClusterSnapshot) -> UpgradePlan {
     let too_old = versions::of_coordinator(&facts.info);
     outlook.obstacles.extend(too_old.map(|problem| format!("the coordinator {problem}")));
     outlook.obstacles.extend(nodes.iter().flat_map(node_problems));
+    if outlook.left.is_empty()
+        && let Some(schema) = facts.schema.filter(|schema| *schema < CURRENT_SCHEMA)
+    {
+        outlook.obstacles.push(format!(
+            "the policy still has schema {schema}: upgrade the other programs, then run `quorate policy upgrade`"
+        ));
+    }
     if !outlook.obstacles.is_empty() {
         return outlook;
     }

@@ -357,6 +357,10 @@ fn the_cluster_of_a2c778e9_upgrades_its_policy_pays_and_verifies_its_old_receipt
     let said = refusal(&format!("proposal open looser.toml --yes {ALICE}"), 8);
     assert!(said.contains("quorate policy upgrade"), "{said}");
 
+    let is_unfit = |status: &Value| status["unfit"].to_string().contains("old_schema");
+    assert!(is_unfit(&cluster.run("cluster status")));
+    assert!(refusal("cluster upgrade-check", 11).contains("quorate policy upgrade"));
+
     let upgrade = format!("policy upgrade --yes {ALICE}");
     assert!(refusal(&upgrade, 2).contains("--highest-change-index tap=N"));
     let proposed = cluster.run(&format!("{upgrade} --highest-change-index tap=19"));
@@ -367,6 +371,7 @@ fn the_cluster_of_a2c778e9_upgrades_its_policy_pays_and_verifies_its_old_receipt
     cluster.await_ready();
     cluster.until("policy show", |policy| policy["hash"] == id);
     assert_eq!(cluster.run(&upgrade)["changed"], false);
+    cluster.until("cluster status", |status| !is_unfit(status));
 
     cluster.await_archived_decisions();
     cluster.sign_with_every_key(31337);

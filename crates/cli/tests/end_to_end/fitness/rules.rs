@@ -59,6 +59,7 @@ impl Verifier {
             is_policy_saved: true,
             check_age_ms: 2 * HOUR_MS,
             is_beside_store: false,
+            policy_schema: 4,
         };
         let mut reports = vec![report; 3];
         change(&mut reports);
@@ -140,6 +141,15 @@ fn every_wallet_has_a_confirmed_key_and_every_member_its_current_share() {
         it[1].shares.clear();
         it[2].shares.clear();
     });
+}
+
+#[test]
+fn a_policy_with_an_earlier_schema_is_not_fit() {
+    let verifier = Verifier::new();
+    // Nodes of earlier releases report no schema.
+    for schema in 0..4 {
+        verifier.expect_of_all(NotFit, "old_schema", |report| report.policy_schema = schema);
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use quorate_policy::{
     chain::{Address, Asset, Chain, Kind, implementation, kind_class},
     context::SummaryVersion,
     decode::request::decode_request,
-    document::{self, Document, Effect, units::format::format_amount},
+    document::{self, Document, Effect, PolicyHash, units::format::format_amount},
     evaluate::explanation::outflow_of,
     intent::SignedIntent,
     payload::PayloadKind,
@@ -65,15 +65,25 @@ pub(super) struct Undecodable;
 #[derive(Debug)]
 pub(super) struct Decoder {
     pub(super) policy: Document,
+    hash: PolicyHash,
     keys: BTreeMap<String, Wallet>,
 }
 
 impl Decoder {
     pub(super) async fn fetch(client: &Client) -> Result<Self, Error> {
-        let policy = parse_policy(&client.policy(0).await?.document)?;
-        let keys =
-            client.reported_wallets().await?.into_iter().map(|it| (it.id.clone(), it)).collect();
-        Ok(Self { policy, keys })
+        // A forged policy or key would change the amounts and recipients that the gate sees.
+        let text = client.confirmed_policy().await?;
+        let policy = parse_policy(&text)?;
+        let wallets = client.wallets_of(&text).await?.into_iter();
+        let keys = wallets.filter_map(|(id, wallet)| Some((id, wallet.ok()?))).collect();
+        Ok(Self { policy, hash: PolicyHash::of(&text), keys })
+    }
+
+    /// Returns whether this is still the active policy, with the key of every wallet.
+    pub(super) async fn is_current(&self, client: &Client) -> Result<bool, Error> {
+        let known_keys = self.keys.values().filter(|wallet| wallet.key.is_some()).count();
+        let hash = PolicyHash::of(&client.policy(0).await?.document);
+        Ok(hash == self.hash && known_keys == self.policy.wallets().len())
     }
 
     pub(super) fn wallet(&self, id: &str) -> Option<&document::Wallet> {

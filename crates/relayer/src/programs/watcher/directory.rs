@@ -192,8 +192,8 @@ impl AddressRange {
     }
 }
 
-/// Removes the key of each wallet that was first seen with another one. A coordinator could
-/// otherwise substitute its own key, and have payments to itself reported as deposits.
+/// Removes the key of each wallet that was first seen with another one. Its deposit addresses have
+/// all changed, which the operator must expect.
 async fn with_pinned_keys(
     watcher: &Watcher,
     mut wallets: Vec<Wallet>,
@@ -221,6 +221,8 @@ async fn with_pinned_keys(
 pub(super) struct Refresher {
     quorums: BTreeMap<Chain, usize>,
     wallets: Vec<Wallet>,
+    /// The wallets of the policy whose key or path the nodes do not confirm.
+    unconfirmed: Vec<String>,
     change_bounds: ChangeBounds,
     blocked: Arc<HashSet<Address>>,
     blocked_at: Option<Instant>,
@@ -232,6 +234,7 @@ impl Refresher {
         Self {
             quorums,
             wallets: Vec::new(),
+            unconfirmed: Vec::new(),
             change_bounds: ChangeBounds::default(),
             blocked: Arc::default(),
             blocked_at: None,
@@ -243,12 +246,10 @@ impl Refresher {
         if cluster.refresh_policy().await? {
             self.wallets.clear();
         }
-        if self.wallets.is_empty() || self.wallets.iter().any(|wallet| wallet.key.is_none()) {
-            let mut wallets = cluster.client.reported_wallets().await?;
-            wallets.retain(|wallet| !watcher.settings.ignored_wallets.contains(&wallet.id));
-            // An id such as `hot/7` would pass for a deposit address of another wallet.
-            wallets.retain(|wallet| WalletId::parse(&wallet.id).is_ok());
-            self.wallets = with_pinned_keys(watcher, wallets).await?;
+        let is_incomplete =
+            !self.unconfirmed.is_empty() || self.wallets.iter().any(|wallet| wallet.key.is_none());
+        if self.wallets.is_empty() || is_incomplete {
+            self.fetch_wallets(watcher).await?;
         }
         // No block is read until `blocked_at` is set, so a new watcher knows every earlier bound
         // first. It would otherwise report change up to that bound as a withdrawal.
@@ -261,6 +262,29 @@ impl Refresher {
             self.blocked = Arc::new(lists.flat_map(|list| &list.addresses).copied().collect());
             self.blocked_at = Some(Instant::now());
         }
+        Ok(())
+    }
+
+    /// Fetches the wallets that the nodes confirm. A coordinator could otherwise substitute its own
+    /// key, and have payments to itself reported as deposits.
+    async fn fetch_wallets(&mut self, watcher: &Watcher) -> Result<(), StepError> {
+        let cluster = &watcher.cluster;
+        let mut all = cluster.client.wallets_of(&cluster.policy_text()).await?;
+        all.retain(|id, _| !watcher.settings.ignored_wallets.contains(id));
+
+        let mut wallets = Vec::new();
+        let mut unconfirmed = Vec::new();
+        for (id, wallet) in all {
+            match wallet {
+                Ok(wallet) => wallets.push(wallet),
+                Err(error) => {
+                    tracing::warn!(target: LOG_TARGET, wallet = id, %error, "cannot learn the wallet");
+                    unconfirmed.push(id);
+                }
+            }
+        }
+        self.wallets = with_pinned_keys(watcher, wallets).await?;
+        self.unconfirmed = unconfirmed;
         Ok(())
     }
 
@@ -325,7 +349,8 @@ impl Task for Refresher {
                 && Chain::parse(&wallet.chain).is_ok_and(|it| self.quorums.contains_key(&it))
         };
         let unwatched = self.wallets.iter().filter(|wallet| !is_watched(wallet));
-        watcher.metrics.set_unwatched(unwatched.map(|wallet| wallet.id.clone()).collect());
+        let unwatched = unwatched.map(|wallet| &wallet.id).chain(&self.unconfirmed);
+        watcher.metrics.set_unwatched(unwatched.cloned().collect());
         Ok(Wait::For(REFRESH_INTERVAL))
     }
 }

@@ -180,6 +180,12 @@ impl Tracker {
     }
 
     async fn refresh_policy(&self) -> Result<(), Error> {
+        // Each fetch has every node sign a report.
+        let known = Arc::clone(&self.decoder.lock().unwrap_or_else(PoisonError::into_inner));
+        if known.is_current(&self.client).await? {
+            return Ok(());
+        }
+
         let decoder = Arc::new(Decoder::fetch(&self.client).await?);
         *self.decoder.lock().unwrap_or_else(PoisonError::into_inner) = decoder;
         Ok(())
