@@ -9,14 +9,14 @@ use serde_json::Value;
 use crate::end_to_end::{
     verbs::run_json,
     watched::Watched,
-    world::{WALLET, World, poll, until_confirmed},
+    world::{TestCluster, WALLET, poll, until_confirmed},
 };
 
 const UNCONFIRMED: &str = "only 1 of the 2 required nodes confirm the policy";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_takes_no_wallet_from_the_coordinator_alone() {
-    let mut world = World::new(1_000, 1_000).await;
+    let mut world = TestCluster::new(1_000, 1_000).await;
     let mut watcher = Watched::create(&world.cluster).await.process;
     let closed_port = free_address().expect("a port");
     let tables = format!(
