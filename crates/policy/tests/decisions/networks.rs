@@ -170,7 +170,7 @@ fn only_a_test_wallet_whose_key_has_served_the_main_network_is_refused() {
     for key in [KEY, TWIN, CHILD, UNRELATED] {
         let test = wallet_on("solana:devnet", key, "path = 'm/7'\nchildren = 'm/1/*'");
         let both = format!("{main}{test}");
-        for wallet in ["solana-devnet", "solana-devnet@m/1/3"] {
+        for wallet in ["solana-devnet", "solana-devnet/3"] {
             assert!(signs(&[&test], wallet));
             assert_eq!(signs(&[&both], wallet), key == UNRELATED, "{both}");
             assert_eq!(signs(&[&main, &test], wallet), key == UNRELATED, "{both}");
