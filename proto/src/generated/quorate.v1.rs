@@ -1258,6 +1258,9 @@ pub struct BackupReport {
     /// the folder is on the store's file system
     #[prost(bool, tag = "9")]
     pub is_beside_store: bool,
+    /// 0 without a policy, and from nodes that cannot read schema 4
+    #[prost(uint32, tag = "10")]
+    pub policy_schema: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ShareBackup {

@@ -323,6 +323,7 @@ mod tests {
             },
             keys: vec![key("ed25519", 2, &[1, 2, 3])],
             orders: Vec::new(),
+            schema: Some(CURRENT_SCHEMA),
         }
     }
 
