@@ -26,7 +26,7 @@ pub(crate) enum AuditCommand {
     /// Prove and verify that the wallets hold their assets; this says nothing about liabilities
     #[command(
         subcommand,
-        after_help = "Examples:\n  quorate audit reserves prove --challenge audit-2026-q4 --endpoints relayer.toml --out reserves.json\n  quorate audit reserves verify reserves.json --signatures-only"
+        after_help = "Examples:\n  quorate audit reserves prove --challenge audit-2026-q4 --endpoints relayer.toml --out reserves.json\n  quorate audit reserves verify reserves.json --challenge audit-2026-q4 --signatures-only"
     )]
     Reserves(ReservesCommand),
     /// Generate compliance reports

@@ -62,7 +62,12 @@ pub(super) fn start(
     let text = fs::read_to_string(&config).expect("a configuration");
     assert!(text.contains(old_url), "{text}");
     let text = text.replace(old_url, chain.url());
-    fs::write(config, text.replace(&format!("clients/{role}/"), "")).expect("written");
+    // The changelog's upgrade step for a service that has used the shared certificate.
+    if !cluster.root.join("clients").join(role).exists() {
+        cluster.run(&format!("cert issue --client {role}"));
+    }
+    let text = text.replace("custody/client/", &format!("custody/clients/{role}/client/"));
+    fs::write(config, text).expect("written");
 
     let log = File::create(cluster.root.join(format!("../{role}.log"))).expect("a log");
     let mut command = cluster.command(&format!("{role} run --config ../{role}.toml --stop-on-eof"));
