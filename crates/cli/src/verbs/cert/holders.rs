@@ -206,7 +206,7 @@ pub(in crate::verbs) fn issue(context: &Context, args: &CertIssueArgs) -> Result
         Some(same) if !same.valid.is_empty() => {
             let message = format!("{name} has a certificate until {}", day(same.present.not_after));
             return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
-                "`quorate cert rotate {name}` writes the directory again; give a second machine its own name"
+                "`quorate cert rotate {name}` writes the directory again; replicas of one backend or relayer share it"
             )));
         }
         _ => {}
