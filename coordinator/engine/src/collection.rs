@@ -258,9 +258,10 @@ impl Collection {
     }
 
     /// Returns the policy in force and the clause, if the safe meanings of schema 4 apply to this
-    /// change: it is a loosening or an unfreeze.
+    /// change: it is a loosening, an addition or an unfreeze.
     fn safe_clause(&self) -> Option<(&Document, &Clause)> {
-        let Signers::Clause(policy, clause) = &self.signers else {
+        let (Signers::Clause(policy, clause) | Signers::List(policy, clause)) = &self.signers
+        else {
             return None;
         };
         let is_tightening = self.proposal().is_some_and(|proposal| !proposal.loosens);

@@ -77,6 +77,13 @@ test("the address book", async (t) => {
     await form.getByLabel("Label").fill(label);
   }
 
+  /** Completes an addition that only passkeys have signed, and opens its list. @param {Person} who On its page. @param {string} name */
+  async function signInTerminal(who, name) {
+    const id = who.page.url().slice(-64);
+    await who.sees(`quorate proposal sign ${id}`);
+    await Promise.all([who.page.waitForURL(/console\/addresses/), cluster.as(name, `proposal sign ${id} --yes`)]);
+  }
+
   /** @param {string} text */
   async function upload(text) {
     await alice.page.locator("#import").getByLabel("Address list").selectOption("exchanges");
@@ -97,7 +104,9 @@ test("the address book", async (t) => {
     await bob.open("Addresses");
     await bob.open(/suppliers/);
     await bob.sees(LABEL);
-    await bob.open("Sign with", "button");
+    await bob.press("Sign with");
+    await bob.sees("2 of 2 signatures");
+    await signInTerminal(bob, "bob");
     const [{ state, effective_ms }] = (await cluster.run("address list")).entries;
     // On a slow machine the wait may be over already.
     assert.ok((state === "waiting" && !(await isPayable())) || Date.now() >= effective_ms);
@@ -185,7 +194,9 @@ test("the address book", async (t) => {
     await alice.sees('line 1: skipped "Exchanges;"');
     await alice.inspect("addresses-import");
     await alice.open(/19 .* exchanges/);
-    await alice.open("Sign with", "button");
+    await alice.press("Sign with");
+    await alice.sees("1 of 1 signatures");
+    await signInTerminal(alice, "alice");
     await alice.sees("30 recipients");
     await alice.open("Older");
     assert.equal(await alice.page.locator(".entry").count(), 5);

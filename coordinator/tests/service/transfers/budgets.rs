@@ -4,7 +4,7 @@ use prost::bytes::Bytes;
 use quorate_proto::v1::{
     self, BudgetQuery, BudgetStatus, FailureCode, RequestState, budgets_client::BudgetsClient,
 };
-use quorate_testkit::{edit::EditText as _, wait::Deadline};
+use quorate_testkit::wait::Deadline;
 
 use super::{Client, policy};
 use crate::service::{

@@ -217,6 +217,30 @@ impl Rogue {
         Ok((receipts, refusals))
     }
 
+    /// Shows nodes the approvals of an announced intent, which starts its delay. Nodes ignore an
+    /// invalid approval.
+    ///
+    /// # Errors
+    /// A node does not answer.
+    pub async fn forward_approvals(
+        &self,
+        nodes: &[u32],
+        intent: &[u8],
+        approvals: &[SignedStatement],
+    ) -> Result<(), Fail> {
+        for approval in approvals {
+            let announce = Announce {
+                signed_intent: intent.to_vec().into(),
+                approvals: vec![approval.encode().into()],
+                ..Announce::default()
+            };
+            for node in nodes {
+                self.ask(*node, Ask::Announce(announce.clone())).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Asks nodes for their shares of one signature, using fresh, unmodified commitments from them.
     ///
     /// # Errors

@@ -79,6 +79,10 @@ async fn a85_a_compromised_coordinator_gets_no_share_outside_the_policy() {
         let (own, refusals) = rogue.announce(&NODES, prepared.as_bytes()).await.expect("answers");
         assert!(refusals.is_empty(), "{refusals:?}");
         receipts.insert(prepared.id(), own);
+        // The delay must not be the reason for a refusal.
+        for approvals in [&good, &for_other] {
+            rogue.forward_approvals(&NODES, prepared.as_bytes(), approvals).await.expect("answers");
+        }
     }
     tokio::time::sleep(Duration::from_millis(1500)).await;
     let of = |prepared: &Prepared| receipts.get(&prepared.id()).cloned().unwrap_or_default();

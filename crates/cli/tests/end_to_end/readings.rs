@@ -4,6 +4,8 @@
 pub(crate) mod faulty;
 mod saved;
 
+use std::time::Duration;
+
 use std::fs;
 
 use cli::{fail::Exit, people, sample};
@@ -248,6 +250,9 @@ async fn approvals_of_a_false_summary_are_refused(
             }
         }
     }
+
+    rogue.forward_approvals(&[1, 2], bytes, &truth).await.expect("answers");
+    tokio::time::sleep(Duration::from_millis(1500)).await;
     let reactions = rogue.sign(&[1, 2], key, bytes, &truth, &[]).await;
     for reaction in reactions.expect("answers").values() {
         assert!(!reaction.is_refusal(), "{}", reaction.why());

@@ -82,7 +82,7 @@ impl SimulatedApprover {
         Ok(deeds)
     }
 
-    /// Signs as the CLI does, because passkeys alone neither loosen the policy nor lift a freeze.
+    /// Signs as the CLI does, because passkeys alone complete no change that allows more.
     async fn sign_with_key(&mut self, cluster: &LocalCluster, quorum: &Quorum) -> Result<(), Fail> {
         let text = self.statement(&quorum.action, &quorum.subject).await?;
         let common = people::common(cluster.id(), self.name, sample::CREDENTIAL)?;

@@ -43,6 +43,7 @@ impl Story<'_> {
         let mut receipts = Vec::new();
         for prepared in [&plain, &approved, &flipped, &resigned] {
             receipts.push(rogue.announce(&nodes, prepared.as_bytes()).await?.0);
+            rogue.forward_approvals(&nodes, prepared.as_bytes(), &approvals).await?;
         }
         // Wait out the delay, so that it is not the reason for the refusals.
         tokio::time::sleep(APPROVAL_DELAY.saturating_add(Duration::from_millis(500))).await;

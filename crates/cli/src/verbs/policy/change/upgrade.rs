@@ -37,7 +37,10 @@ const MEANINGS: [(u8, &str); 4] = [
         3,
         "changes that look stricter but can allow more, such as a change of the quota holders, count as loosenings",
     ),
-    (4, "a loosening, an unfreeze or a key operation needs one signature that is not a passkey's"),
+    (
+        4,
+        "a loosening, an addition to an address list, an unfreeze or a key operation needs one signature that is not a passkey's",
+    ),
     (
         4,
         "the longest delay of a payment's rules runs from its last approval, so a payment that is approved late still waits",
