@@ -172,7 +172,8 @@ async fn default_lifetimes_outlast_the_delay_and_stated_ones_are_kept() {
     backend.run(&format!("approve {id} {alice} --yes --out vote"), 0);
     let vote = cli::people::read_statement(&backend.dir.path().join("c/vote")).expect("a vote");
     let header = vote.statement().common();
-    assert_eq!((header.expires_ms - header.issued_ms).div_ceil(HOUR_MS), 24 + 48);
+    // The delay starts with the last approval, so a vote lasts a day longer than the request.
+    assert_eq!((header.expires_ms - header.issued_ms).div_ceil(HOUR_MS), (24 + 48) + 24);
 
     let lifetime_of = |wallet: &str, file: &str| {
         let request = "request submit --message hello --idempotency-key text";
