@@ -13,7 +13,8 @@ use quorate_proto::books::{Row, RowKind};
 use super::{
     Stored, Tx,
     entries::{self, Announcement, UNSIGNED},
-    execute, exists, ledger, named, outbox, outflows, query_all, retries, row_ids,
+    execute, exists, ledger, named, outbox, outflows, query_all, query_value, retries, row_ids,
+    unsigned,
     verdicts::VerdictCache,
 };
 use crate::{
@@ -30,6 +31,18 @@ pub(super) fn has_undecided_outflow(tx: &Tx<'_>, chain: Chain, height: u64) -> S
         AND id IN (SELECT movement FROM sighting \
             WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height = :height)";
     exists(tx, select, named![chain, height])
+}
+
+/// Returns the lowest block with a row that is held back although its anchor is final.
+pub(super) fn lowest_waiting_block(
+    tx: &Tx<'_>,
+    chain: Chain,
+    final_height: u64,
+) -> Stored<Option<u64>> {
+    let select = "SELECT block FROM entry INDEXED BY provisional_entries \
+        WHERE chain = :chain AND state = 'provisional' AND anchor <= :final_height \
+        ORDER BY block LIMIT 1";
+    Ok(query_value(tx, select, named![chain, final_height])?.map(unsigned))
 }
 
 /// Finishes the provisional rows that depend on final blocks only.

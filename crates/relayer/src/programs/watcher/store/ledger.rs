@@ -6,7 +6,7 @@
 
 use quorate_policy::chain::Chain;
 
-use super::{Stored, Tx, execute, named, query_one, unsigned};
+use super::{Stored, Tx, execute, named, query_one, query_value, unsigned};
 
 /// The end of the year 9999. A later time could make the coordinator refuse the page.
 pub(super) const MAX_TIME_MS: u64 = 253_402_300_799_999;
@@ -74,6 +74,13 @@ pub(crate) fn block_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Optio
     let Some((height, hash, time_ms)) = stored else { return Ok(None) };
 
     Ok(Some(LedgerBlock { height: unsigned(height), hash, time_ms: unsigned(time_ms) }))
+}
+
+/// Returns the height of the last retained block below this height.
+pub(super) fn height_before(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Option<u64>> {
+    let select = "SELECT height FROM ledger_block \
+        WHERE chain = :chain AND height < :height ORDER BY height DESC LIMIT 1";
+    Ok(query_value(tx, select, named![chain, height])?.map(unsigned))
 }
 
 /// Returns the hash of the retained block at exactly this height.

@@ -12,7 +12,7 @@ use quorate_proto::books::{
 };
 
 use super::{
-    NO_VALUES, Stored, Tx, addresses, entries, execute, exists,
+    NO_VALUES, Stored, Tx, addresses, entries, execute, exists, finality,
     ledger::{self, LedgerExtent, UNKNOWN_HASH},
     named, passes, prepare, query_all, query_one, query_value, query_values, unsigned,
 };
@@ -173,8 +173,11 @@ fn update_progress(tx: &Tx<'_>, page: &mut BooksPage) -> Stored<()> {
         progress.opened_ms = extent.opened_ms;
 
         if has_all_rows {
-            set_booked_block(tx, chain, &mut progress, extent.final_height)?;
-            raise_reconciled_block(tx, chain, &mut progress, extent)?;
+            let complete = last_complete_block(tx, chain, extent)?;
+            if stated_at.is_none() || complete > progress.block {
+                set_booked_block(tx, chain, &mut progress, complete)?;
+            }
+            raise_reconciled_block(tx, chain, &mut progress)?;
         } else {
             set_booked_block(tx, chain, &mut progress, extent.opened)?;
         }
@@ -184,6 +187,15 @@ fn update_progress(tx: &Tx<'_>, page: &mut BooksPage) -> Stored<()> {
 
     page.chains.sort_by(|left, right| left.chain.cmp(&right.chain));
     Ok(())
+}
+
+/// Returns the last final block up to which no row is held back. A recovery must read the block of
+/// such a row again; the later rows that pages have keep their ids, and are not booked twice.
+fn last_complete_block(tx: &Tx<'_>, chain: Chain, extent: LedgerExtent) -> Stored<u64> {
+    let Some(waiting) = finality::lowest_waiting_block(tx, chain, extent.final_height)? else {
+        return Ok(extent.final_height);
+    };
+    Ok(ledger::height_before(tx, chain, waiting)?.unwrap_or(extent.opened))
 }
 
 /// States the block through which the pages have all rows. A skipped one has no hash or time.
@@ -203,13 +215,8 @@ fn set_booked_block(
 }
 
 /// States the block through which the books are reconciled, unless an earlier page stated more.
-fn raise_reconciled_block(
-    tx: &Tx<'_>,
-    chain: Chain,
-    progress: &mut ChainProgress,
-    extent: LedgerExtent,
-) -> Stored<()> {
-    if let Some(height) = passes::advance_reconciled(tx, chain, extent.final_height)?
+fn raise_reconciled_block(tx: &Tx<'_>, chain: Chain, progress: &mut ChainProgress) -> Stored<()> {
+    if let Some(height) = passes::advance_reconciled(tx, chain, progress.block)?
         && progress.reconciled_block.is_none_or(|stated| height > stated)
     {
         progress.reconciled_block = Some(height);

@@ -140,6 +140,33 @@ fn a_payment_waits_for_the_nodes_logs_without_holding_up_other_deposits() {
 }
 
 #[test]
+fn a_waiting_payment_is_credited_once_after_a_lost_journal() {
+    let mut first = Connection::open_in_memory().unwrap();
+    let lost = open(&mut first, CHAIN);
+    let payment = transfer(&lost, 11, OWN, &[CHILD], TOKEN);
+    let later_deposit = paid(12, &deposit("outside", CUSTOMER));
+    lost.mine(&ALL, 10..=10);
+    lost.report(&ALL, &payment);
+    find(&lost, MovementState::New, Finding::Overdue);
+    lost.report(&ALL, &later_deposit);
+    lost.mine(&ALL, 13..=14);
+    let page = lost.seal();
+    assert_eq!(summary(&page.rows), ["deposit 5 in 12"]);
+    assert_eq!((page.chains[0].block, page.chains[0].block_hash.as_str()), (10, "10"));
+
+    let mut second = Connection::open_in_memory().unwrap();
+    let books = open(&mut second, CHAIN);
+    books.import(&page);
+    books.report(&ALL, &payment);
+    verify(&books, "hot");
+    books.report(&ALL, &later_deposit);
+    books.mine(&ALL, 13..=14);
+    let page = books.seal();
+    assert_eq!(summary(&page.rows), ["withdrawal -5 in 11", "deposit 5 in 11"]);
+    assert_eq!(page.chains[0].block, 12);
+}
+
+#[test]
 fn a_thief_is_not_credited() {
     for finding in [Finding::Unsigned, Finding::Opaque] {
         let mut connection = Connection::open_in_memory().unwrap();
