@@ -85,8 +85,7 @@ while pending := pending - credit_deposits():
 settle(sweeps)
 assert all(usdc.balanceOf(address).call() == 0 for address in customers)
 
-# A transfer to a customer's address would be no deposit. A real exchange moves that amount in its database.
-assert demo["ethereum_to"].lower() not in map(str.lower, customers)
+# A withdrawal to a customer's address is credited from the books like any deposit. Never credit it by hand.
 # The key is the withdrawal's ID in your database. Sending each order twice pays it once.
 withdrawals = [
     TransferOrder(hot.id, "25 USDC", demo["ethereum_to"], idempotency_key=f"withdrawal-{secrets.token_hex(8)}")

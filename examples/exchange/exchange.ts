@@ -86,8 +86,7 @@ for (let pending = 4; pending !== 0; pending -= await creditDeposits()) {
 await Promise.all(sweeps.map(settle));
 for (const { address } of customers) assert.equal(await usdc.balanceOf(address), 0n);
 
-// A transfer to a customer's address would be no deposit. A real exchange moves that amount in its database.
-assert.ok(customers.every((it) => it.address.toLowerCase() !== demo.ethereum_to.toLowerCase()));
+// A withdrawal to a customer's address is credited from the books like any deposit. Never credit it by hand.
 // The key is the withdrawal's ID in your database. Sending each order twice pays it once.
 const withdrawals = customers.map(() => ({
   wallet: hot.id,
