@@ -40,9 +40,14 @@ def connect(wallet: str, patience: float = 60) -> Web3:
 
 def funded_payment() -> tuple[str, Any]:
     """Funds a new deposit address, whose nonces no other test or relayer uses."""
-    sender = CLIENT.wallet(f"{DEMO['deposit_wallet']}/{50_000 + secrets.randbelow(50_000)}")
-    Web3.HTTPProvider(DEMO["rpc_url"]).make_request(RPCEndpoint("anvil_setBalance"), [sender.address, hex(10**18)])
-    return sender.id, {"from": sender.address, "to": CLIENT.wallet(HOT).address, "value": 1 + secrets.randbits(40)}
+    wallet = CLIENT.wallet(DEMO["deposit_wallet"])
+    assert wallet.deposit_key
+    # It is beyond the watched range, which must not prevent signing.
+    index = 50_000 + secrets.randbelow(50_000)
+    sender = wallet.deposit_key.address(index)
+    Web3.HTTPProvider(DEMO["rpc_url"]).make_request(RPCEndpoint("anvil_setBalance"), [sender, hex(10**18)])
+    payment = {"from": sender, "to": CLIENT.wallet(HOT).address, "value": 1 + secrets.randbits(40)}
+    return f"{wallet.id}/{index}", payment
 
 
 async def test_concurrent_and_repeated_calls_make_one_transfer() -> None:

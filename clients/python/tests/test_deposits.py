@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import pin_of
-from quorate_client import FixError, StopError, Wallet, schema
+from conftest import Servers, pin_of
+from quorate_client import FixError, LocalKey, Order, Pins, StopError, SyncClient, Wallet, schema
 from quorate_client._selector import parse_selector
 from quorate_client._wallet import plan, read_wallet, select_wallet
 
@@ -45,6 +45,23 @@ def test_a_signature_verifies_under_the_sending_childs_key_only(case: dict[str, 
             plan(select_wallet(wallet, other), raw)([signature], signed)
 
 
+def test_an_address_beyond_the_watched_range_is_not_handed_out_but_can_sign(servers: Servers) -> None:
+    case = next(case for case in VECTORS["cases"] if "sweep_from_7" in case)
+    answer = dict(case["wallet"])
+    url = servers.start(lambda _: (200, {}, json.dumps(answer).encode()))
+    nodes, wallets = ["01" * 32, "02" * 32], {"deposits": pin_of(answer)}
+    pins = Pins(format=1, cluster_id="c-01", threshold=2, nodes=nodes, wallets=wallets, watcher_keys=[])
+
+    with SyncClient(url, initiator="backend", key=LocalKey("11" * 32), pins=pins) as client:
+        assert client.wallet("deposits/7").address == case["addresses"]["7"]
+        answer["last_watched_index"] = 6
+        with pytest.raises(FixError, match=r"^child .*watch\.lookahead"):
+            client.wallet("deposits/7")
+        client.prepare(Order("deposits/7", bytes.fromhex(case["sweep_from_7"]["raw_tx"]), idempotency_key="sweep-7"))
+        answer["last_watched_index"] = 7
+        assert client.wallet("deposits/7").address == case["addresses"]["7"]
+
+
 @pytest.mark.parametrize("case", VECTORS["cases"])
 def test_a_pin_covers_the_key_the_chain_the_path_and_the_range(case: dict[str, Any]) -> None:
     given, key, children = case["wallet"], case["wallet"]["key"], case["wallet"]["children"]
@@ -57,6 +74,8 @@ def test_a_pin_covers_the_key_the_chain_the_path_and_the_range(case: dict[str, A
         {"chain": given["chain"] + "0"},
         {"key_id": "00" * 32},
         {"path": [*given["path"], 0]},
+        # The pinned values are repeated where they are not used.
+        {"path": [*given["path"], 0], "key": {**given, **key}},
         {"key": {**key, "chain_code": "00" * 32}},
         {"children": {**children, "parent_path": [*children["parent_path"], 9]}},
     ]:

@@ -78,9 +78,9 @@ export class Client {
     return this.#transfers;
   }
 
-  /** Returns a pinned wallet, or for a selector such as `deposits/7` one of its deposit addresses. */
+  /** Returns a pinned wallet, or for a selector such as `deposits/7` one of its watched deposit addresses. */
   async wallet(selector: string, signal?: AbortSignal): Promise<Wallet> {
-    return this[WALLETS].pinned(selector, signal);
+    return this[WALLETS].forFunding(selector, signal);
   }
 
   /**

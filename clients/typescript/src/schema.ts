@@ -1807,6 +1807,11 @@ export interface components {
             id: string;
             key?: components["schemas"]["WalletKey"];
             key_id: components["schemas"]["Hex"];
+            /**
+             * Format: int32
+             * @description The highest deposit index that the watcher follows. Left out in a list, and without books.
+             */
+            last_watched_index?: number;
             /** @description The derivation path from the root key to the wallet's key. */
             path: number[];
             /** @description Whether enough nodes are connected to sign. */

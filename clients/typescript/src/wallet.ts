@@ -16,8 +16,6 @@ import type { components } from "./schema.js";
 import { checkChild, parseSelector } from "./selector.js";
 
 const CHAINS = new Map(Object.entries({ bitcoin, ethereum, opaque, solana, tron }));
-/** The fields of a pin that the coordinator's answer must equal. */
-const PINNED = ["chain", "key_id", "scheme", "path", "address", "public_key", "chain_code"] as const;
 
 export type WalletAnswer = components["schemas"]["Wallet"];
 
@@ -47,7 +45,7 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: WalletPin): W
   const { key, address } = answer;
   if (answer.id !== id) throw wrongAnswer(`it is about another wallet than ${id}`);
   if (!key || !address) throw new FixError("unknown", `wallet ${id} has no active key for its chain`);
-  if (pin) checkPin(answer, pin);
+  if (pin) checkPin(answer, key, pin);
   return decoding(
     () => {
       const own = {
@@ -69,9 +67,19 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: WalletPin): W
   );
 }
 
-function checkPin(answer: WalletAnswer, pin: WalletPin): void {
-  const shown = { ...answer, ...answer.key };
-  const changed: string[] = PINNED.filter((name) => JSON.stringify(shown[name]) !== JSON.stringify(pin[name]));
+function checkPin(answer: WalletAnswer, key: components["schemas"]["WalletKey"], pin: WalletPin): void {
+  // Each value comes from the place where it is used, because the answer can repeat a name elsewhere.
+  const shown: Omit<WalletPin, "children"> = {
+    chain: answer.chain,
+    key_id: answer.key_id,
+    scheme: key.scheme,
+    path: answer.path,
+    address: answer.address ?? "",
+    public_key: key.public_key,
+    chain_code: key.chain_code,
+  };
+  const names = Object.keys(shown) as (keyof typeof shown)[];
+  const changed: string[] = names.filter((name) => JSON.stringify(shown[name]) !== JSON.stringify(pin[name]));
   const [shownPath, pinnedPath] = [answer, pin].map(({ children }) => JSON.stringify(children?.parent_path));
   if (answer.children && pin.children && shownPath !== pinnedPath) changed.push("children");
   if (changed.length > 0) {

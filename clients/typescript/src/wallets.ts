@@ -1,6 +1,6 @@
 // A client's wallets: fetched once, checked against the pins, and selected by name.
 
-import { decoding, RetryError, wrongAnswer } from "./errors.js";
+import { decoding, malformed, RetryError, wrongAnswer } from "./errors.js";
 import { get, type Http } from "./http.js";
 import { MAX_LIFETIME_MS } from "./intent.js";
 import { notPinned, type Pins, type WalletPin } from "./pins.js";
@@ -21,6 +21,8 @@ export class Wallets {
   readonly #known = new Map<string, Wallet>();
   /** The initiator's longest delay for each wallet. */
   readonly #delays = new Map<string, { longestMs: number; fetchedMs: number }>();
+  /** The highest watched deposit index of each wallet, as last reported. */
+  readonly #lastWatched = new Map<string, number | undefined>();
 
   constructor(http: Http, initiator: string, pins?: Pins) {
     this.#http = http;
@@ -32,7 +34,23 @@ export class Wallets {
     return this.#pins.has(parseSelector(selector).id);
   }
 
-  /** Returns a wallet whose addresses can be funded. */
+  /** Returns a wallet whose address can be handed out for deposits. */
+  async forFunding(selector: string, signal?: AbortSignal): Promise<Wallet> {
+    const { id, child } = parseSelector(selector);
+    const isCached = this.#known.has(id);
+    const wallet = await this.pinned(selector, signal);
+    if (child === undefined) return wallet;
+    // The range grows with deposits.
+    if (isCached && child > (this.#lastWatched.get(id) ?? -1)) await this.#fetch(id, signal);
+    const last = this.#lastWatched.get(id);
+    if (last !== undefined && child > last) {
+      const cause = `${child} is beyond the watched range, which ends at ${last}, so a deposit would not be credited`;
+      throw malformed("child", `${cause}; hand out consecutive indices, or raise the watcher's watch.lookahead`);
+    }
+    return wallet;
+  }
+
+  /** Returns a wallet whose key and addresses match its pin. */
   async pinned(selector: string, signal?: AbortSignal): Promise<Wallet> {
     if (!this.isPinned(selector)) throw notPinned(`wallet ${selector} has no pin`);
     return this.forSigning(selector, signal);
@@ -74,6 +92,7 @@ export class Wallets {
       return Math.max(0, ...own.map((delay) => delay.delay_ms));
     }, wrongAnswer);
     this.#delays.set(id, { longestMs, fetchedMs: performance.now() });
+    this.#lastWatched.set(id, answer.last_watched_index);
     return answer;
   }
 }

@@ -10,6 +10,7 @@ import { QuorateSigner } from "../src/adapters/ethers.js";
 import { quorateLateBlockhashSigner, quorateSigner } from "../src/adapters/solana-kit.js";
 import { quorateAccount } from "../src/adapters/viem.js";
 import { AskError, type Client, FixError } from "../src/index.js";
+import { WALLETS } from "../src/wallets.js";
 import { connect, demo, NEEDS_CHAIN } from "./demo.js";
 
 const DOMAIN = { name: "Shop", chainId: 31337, verifyingContract: `0x${"11".repeat(20)}` } as const;
@@ -19,7 +20,8 @@ const TYPES = { Order: [{ name: "amount", type: "uint256" }] };
 async function fundedSender(client: Client) {
   const selector = `${demo("deposit_wallet")}/${randomInt(50_000, 100_000)}`;
   const node = viem.createTestClient({ mode: "anvil", transport: viem.http(demo("rpc_url")) });
-  const address = viem.getAddress((await client.wallet(selector)).address);
+  // It is beyond the watched range, which must not prevent signing.
+  const address = viem.getAddress((await client[WALLETS].pinned(selector)).address);
   await node.setBalance({ address, value: viem.parseEther("1") });
   const to = viem.getAddress((await client.wallet(demo("ethereum_wallet"))).address);
   return { selector, address, to, value: BigInt(randomInt(1, 2 ** 40)) };

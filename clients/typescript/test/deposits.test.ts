@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { depositAddress } from "../src/index.js";
+import { Client, depositAddress, localKey } from "../src/index.js";
 import { parseChildRange, parseSelector } from "../src/selector.js";
 import { plan, readWallet, selectWallet, type WalletAnswer } from "../src/wallet.js";
+import { WALLETS } from "../src/wallets.js";
 
 interface Case {
   range: string;
@@ -58,6 +59,33 @@ test("a signature verifies under the sending child's key only", () => {
   }
 });
 
+test("an address beyond the watched range is not handed out, but can sign", async () => {
+  const [{ wallet, addresses }] = cases as [Case];
+  const pins = {
+    format: 1,
+    cluster_id: "c-01",
+    threshold: 2,
+    nodes: ["01".repeat(32), "02".repeat(32)],
+    wallets: { deposits: { ...wallet, ...wallet.key } },
+    watcher_keys: [],
+  };
+  let lastWatched: number | undefined;
+  const client = new Client({
+    url: "http://127.0.0.1:1",
+    initiator: "backend",
+    key: await localKey("11".repeat(32)),
+    pins,
+    fetch: async () => Response.json({ ...wallet, last_watched_index: lastWatched }),
+  });
+
+  assert.equal((await client.wallet("deposits/7")).address, addresses[7]);
+  lastWatched = 6;
+  await assert.rejects(client.wallet("deposits/7"), { field: "child", message: /watch\.lookahead/ });
+  assert.equal((await client[WALLETS].pinned("deposits/7")).address, addresses[7]);
+  lastWatched = 7;
+  assert.equal((await client.wallet("deposits/7")).address, addresses[7]);
+});
+
 test("a pin covers the key, the chain, the path and the range", () => {
   for (const { wallet, addresses } of cases) {
     const { key, children } = wallet;
@@ -68,6 +96,9 @@ test("a pin covers the key, the chain, the path and the range", () => {
       { chain: `${wallet.chain}0` },
       { key_id: "00".repeat(32) },
       { path: [...wallet.path, 0] },
+      // The pinned values are repeated where they are not used.
+      { path: [...wallet.path, 0], key: { ...wallet, ...key } },
+      { chain: `${wallet.chain}0`, key: { ...wallet, ...key } },
       { key: { ...key, chain_code: "00".repeat(32) } },
       { children: { ...children, parent_path: [...children.parent_path, 9] } },
     ]) {

@@ -25,6 +25,8 @@ use crate::{
 pub(crate) struct ConfirmedWallet {
     pub(crate) wallet: Wallet,
     pub(crate) range: Option<ChildRange>,
+    /// The highest watched deposit index that the coordinator last reported.
+    pub(crate) last_watched: Option<u32>,
 }
 
 /// The keys of a policy's `[[wallet]]` table on which addresses depend.
@@ -52,8 +54,21 @@ impl Client {
     ///
     /// # Errors
     /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the
-    /// feature of its chain; otherwise as [`wallets`](Self::wallets).
+    /// feature of its chain, or for a deposit address beyond the range that the watcher follows;
+    /// otherwise as [`wallets`](Self::wallets).
     pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
+        let wallet = self.confirmed_wallet(id).await?;
+        self.require_watched(id).await?;
+        Ok(wallet)
+    }
+
+    /// Like [`wallet`](Self::wallet), but also beyond the watched range, so that funds there can be
+    /// spent. Never hand out its address for deposits.
+    ///
+    /// # Errors
+    /// As [`wallet`](Self::wallet).
+    #[doc(hidden)]
+    pub async fn confirmed_wallet(&self, id: &str) -> Result<Wallet, Error> {
         if id.contains('/') {
             return self.confirmed_child(id).await;
         }
@@ -167,7 +182,7 @@ impl Client {
         if wallet.key.is_some() {
             self.require_threshold(confirmations, &format!("the key of wallet {}", wallet.id))?;
         }
-        Ok(ConfirmedWallet { wallet, range: expected.range })
+        Ok(ConfirmedWallet { wallet, range: expected.range, last_watched: None })
     }
 
     /// A threshold of nodes includes an honest one.

@@ -11,7 +11,7 @@
 //!
 //! Limits count what a child receives, and only the fee of a sweep to the main address.
 
-use std::{fmt, ops::RangeInclusive};
+use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use quorate_policy::{
     child_range::ChildRange,
@@ -19,13 +19,14 @@ use quorate_policy::{
     id::WalletId,
     wallet_selector::WalletSelector,
 };
-use quorate_proto::keys::DerivationPath;
+use quorate_proto::{keys::DerivationPath, v1::WalletTotalsQuery};
 
 use crate::{
     admin::Wallet,
     connect::Client,
     error::{Error, Fix},
     keys::{Child, PublicKey},
+    requests::with_retries,
 };
 
 /// The deposit addresses of one wallet. They are derived locally, without a connection.
@@ -34,6 +35,8 @@ pub struct DepositAddresses {
     key: PublicKey,
     chain: String,
     range: ChildRange,
+    /// The highest index that the watcher follows, if it is known.
+    last_watched: Option<u32>,
 }
 
 impl DepositAddresses {
@@ -46,6 +49,7 @@ impl DepositAddresses {
             key,
             chain: chain.to_owned(),
             range: ChildRange::parse(range).map_err(malformed)?,
+            last_watched: None,
         })
     }
 
@@ -59,8 +63,12 @@ impl DepositAddresses {
     ///
     /// # Errors
     /// [`Fix::Malformed`] if the index is outside the range, or the chain does not support the key.
+    /// Also if it is beyond the watched range as of [`Client::deposit_addresses`]; that range grows,
+    /// so call that method again.
     pub fn address(&self, index: u32) -> Result<String, Error> {
-        self.child(index)?.address(&self.chain)
+        let child = self.child(index)?;
+        check_watched(index, self.last_watched)?;
+        child.address(&self.chain)
     }
 
     fn child(&self, index: u32) -> Result<Child, Error> {
@@ -74,14 +82,55 @@ impl DepositAddresses {
 
 impl Client {
     /// Returns the deposit addresses of a wallet, from the key and the range that a threshold of
-    /// nodes confirm.
+    /// nodes confirm. They end with the range that the watcher follows now.
     ///
     /// # Errors
     /// [`Fix::Unknown`] if the wallet has no deposit addresses or no active key; otherwise as
     /// [`wallet`](Self::wallet).
     pub async fn deposit_addresses(&self, wallet: &str) -> Result<DepositAddresses, Error> {
         let confirmed = self.confirm_wallet(wallet).await?;
-        addresses_of(&confirmed.wallet, confirmed.range.ok_or_else(|| no_range(wallet))?)
+        let range = confirmed.range.ok_or_else(|| no_range(wallet))?;
+        let addresses = addresses_of(&confirmed.wallet, range)?;
+        Ok(DepositAddresses { last_watched: self.last_watched_index(wallet).await?, ..addresses })
+    }
+
+    /// Returns the highest deposit index that the watcher follows, as the coordinator reports it.
+    /// It is `None` without books, and in an offline client.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] when the service is not there.
+    #[doc(hidden)]
+    pub async fn last_watched_index(&self, wallet: &str) -> Result<Option<u32>, Error> {
+        if self.saved().is_some() {
+            return Ok(None);
+        }
+        let fetch = || async {
+            let mut books = self.books_api();
+            let query = WalletTotalsQuery { wallet: wallet.to_owned() };
+            self.with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query)).await
+        };
+        let last = Box::pin(with_retries(fetch)).await?.last_watched_index;
+
+        if let Ok(mut cache) = self.confirmed_wallets.lock()
+            && let Some(confirmed) = cache.get_mut(wallet)
+        {
+            confirmed.last_watched = last;
+        }
+        Ok(last)
+    }
+
+    /// Fails if a selector's address is a deposit address beyond the watched range.
+    pub(crate) async fn require_watched(&self, text: &str) -> Result<(), Error> {
+        let Ok(WalletSelector { wallet, child: Some(index), .. }) = WalletSelector::parse(text)
+        else {
+            return Ok(());
+        };
+        let cached = self.cached_confirmation(wallet).and_then(|it| it.last_watched);
+        if cached.is_some_and(|last| index <= last) {
+            return Ok(());
+        }
+        // The range grows with deposits.
+        check_watched(index, self.last_watched_index(wallet).await?)
     }
 
     /// Returns the confirmed wallet that a selector names.
@@ -120,6 +169,15 @@ impl Client {
     }
 }
 
+fn check_watched(index: u32, last_watched: Option<u32>) -> Result<(), Error> {
+    match last_watched {
+        Some(last) if index > last => Err(malformed(format_args!(
+            "child {index} is beyond the watched range, which ends at {last}, so a deposit would not be credited; hand out consecutive indices, or raise the watcher's watch.lookahead"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Returns whether a range has every child that a selector names.
 fn covers(range: &ChildRange, selector: &WalletSelector<'_>) -> bool {
     let mut indices = selector.child.into_iter().chain(selector.to_child);
@@ -152,7 +210,7 @@ fn addresses_of(wallet: &Wallet, range: ChildRange) -> Result<DepositAddresses, 
     let key = wallet.key.clone().ok_or_else(|| Fix::Unknown {
         message: format!("the key of wallet {} is not active", wallet.id),
     })?;
-    Ok(DepositAddresses { key, chain: wallet.chain.clone(), range })
+    Ok(DepositAddresses { key, chain: wallet.chain.clone(), range, last_watched: None })
 }
 
 fn malformed(error: impl fmt::Display) -> Error {

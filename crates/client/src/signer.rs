@@ -80,7 +80,7 @@ impl Signer {
         initiator: impl Into<String>,
         key: Arc<dyn InitiatorKey>,
     ) -> Result<Self, Error> {
-        let wallet = client.wallet(wallet).await?;
+        let wallet = client.confirmed_wallet(wallet).await?;
         Ok(Self {
             client,
             wallet,

@@ -306,7 +306,7 @@ impl Client {
         let selector = WalletSelector::parse(&transfer.wallet).map_err(malformed)?;
         let text = match (transfer.recipient.as_str(), selector.child, selector.to_child) {
             ("", _, Some(child)) => {
-                self.wallet(&format!("{}/{child}", selector.wallet)).await?.address
+                self.confirmed_wallet(&format!("{}/{child}", selector.wallet)).await?.address
             }
             ("", Some(_), None) => self.wallet(selector.wallet).await?.address,
             ("", None, None) => return Err(malformed("the recipient is empty")),

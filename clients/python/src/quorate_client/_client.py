@@ -111,8 +111,8 @@ class Client:
         return self._transfers
 
     async def wallet(self, name: str) -> Wallet:
-        """Returns a pinned wallet, or for a selector such as `deposits/7` one of its deposit addresses."""
-        return await self._wallets.pinned(name)
+        """Returns a pinned wallet, or for a selector such as `deposits/7` one of its watched deposit addresses."""
+        return await self._wallets.for_funding(name)
 
     async def sign(self, order: Order, **waiting: Unpack[Waiting]) -> Released:
         """Prepares, submits and waits.

@@ -89,7 +89,16 @@ def read_wallet(name: str, answer: schema.Wallet, pin: WalletPin | None = None) 
 
 
 def _check_pin(answer: schema.Wallet, key: schema.WalletKey, pin: WalletPin) -> None:
-    shown = {**dict(answer), **dict(key)}
+    # Each value comes from the place where it is used, because the answer can repeat a name elsewhere.
+    shown = {
+        "chain": answer.chain,
+        "key_id": answer.key_id,
+        "scheme": key.scheme,
+        "path": answer.path,
+        "address": answer.address,
+        "public_key": key.public_key,
+        "chain_code": key.chain_code,
+    }
     changed = [name for name, value in pin if name != "children" and shown[name] != value]
     if answer.children and pin.children and answer.children.parent_path != pin.children.parent_path:
         changed.append("children")

@@ -4,7 +4,7 @@ import time
 from datetime import timedelta
 
 from . import schema
-from ._errors import RetryError
+from ._errors import RetryError, malformed
 from ._http import Http, get
 from ._intent import MAX_LIFETIME, MILLISECOND
 from ._pins import Pins, not_pinned
@@ -25,12 +25,30 @@ class Wallets:
         self._known: dict[str, Wallet] = {}
         # The initiator's longest delay for each wallet, and the time at which it was fetched.
         self._delays: dict[str, tuple[timedelta, float]] = {}
+        # The highest watched deposit index of each wallet, as last reported.
+        self._last_watched: dict[str, int | None] = {}
 
     def is_pinned(self, selector: str) -> bool:
         return parse_selector(selector).id in self._pins
 
+    async def for_funding(self, selector: str) -> Wallet:
+        """Returns a wallet whose address can be handed out for deposits."""
+        name, child, _ = parse_selector(selector)
+        is_cached = name in self._known
+        wallet = await self.pinned(selector)
+        if child is None:
+            return wallet
+        last = self._last_watched[name]
+        if is_cached and (last is None or child > last):
+            # The range grows with deposits.
+            last = (await self._fetch(name)).last_watched_index
+        if last is not None and child > last:
+            cause = f"{child} is beyond the watched range, which ends at {last}, so a deposit would not be credited"
+            raise malformed("child", f"{cause}; hand out consecutive indices, or raise the watcher's watch.lookahead")
+        return wallet
+
     async def pinned(self, selector: str) -> Wallet:
-        """Returns a wallet whose addresses can be funded."""
+        """Returns a wallet whose key and addresses match its pin."""
         if not self.is_pinned(selector):
             raise not_pinned(f"wallet {selector} has no pin")
         return await self.for_signing(selector)
@@ -64,4 +82,5 @@ class Wallets:
         own = (it.delay_ms for it in answer.delays or () if it.initiators is None or self._initiator in it.initiators)
         longest_ms = min(max(own, default=0), MAX_LIFETIME // MILLISECOND)
         self._delays[name] = (longest_ms * MILLISECOND, time.monotonic())
+        self._last_watched[name] = answer.last_watched_index
         return answer

@@ -1355,6 +1355,13 @@ class Wallet(BaseModel):
     id: str
     key: WalletKey | None = None
     key_id: Hex
+    last_watched_index: Annotated[
+        int | None,
+        Field(
+            description="The highest deposit index that the watcher follows. Left out in a list, and without books.",
+            ge=0,
+        ),
+    ] = None
     path: Annotated[List[PathItem], Field(description="The derivation path from the root key to the wallet's key.")]
     ready: Annotated[bool, Field(description="Whether enough nodes are connected to sign.")]
 

@@ -9,6 +9,7 @@ import type { Order } from "../intent.js";
 import { hasEnded } from "../status.js";
 import type { Released } from "../verify.js";
 import type { Wallet } from "../wallet.js";
+import { WALLETS } from "../wallets.js";
 
 /** The most requests for the same bytes that can end unsigned. */
 const MAX_REQUESTS = 64;
@@ -20,7 +21,7 @@ export interface AdapterOptions
 
 /** Returns a pinned wallet, for an adapter that exposes its address. */
 export async function walletOn(family: string, client: Client, selector: string): Promise<Wallet> {
-  return checkFamily(family, await client.wallet(selector));
+  return checkFamily(family, await client[WALLETS].pinned(selector));
 }
 
 export function checkFamily(family: string, wallet: Wallet): Wallet {

@@ -105,7 +105,7 @@ impl Calls {
 
     /// Returns a wallet's highest watched deposit address, if the newest page has it.
     #[must_use]
-    pub(super) fn last_watched_index<'a>(
+    pub fn last_watched_index<'a>(
         &'a self,
         wallet: &'a str,
     ) -> BoxFuture<'a, Result<Option<u32>, Failure>> {

@@ -90,10 +90,10 @@ async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail
     let client = context.connect("client").await?;
     let (policy, mut wallets) = (active_policy(&client).await?, Vec::new());
     for id in &args.wallets {
-        wallets.push(client.reported_wallet(id).await?);
+        wallets.push(client.confirmed_wallet(id).await?);
     }
     if wallets.is_empty() {
-        wallets = client.reported_wallets().await?;
+        wallets = client.wallets().await?;
         wallets.retain(|wallet| evm_chain(wallet).is_ok() && !wallet.address.is_empty());
     }
 

@@ -26,7 +26,7 @@ use crate::{
     output::Reply,
     verbs::{
         cluster::funding::check_funding,
-        request::{self, address, address_of},
+        request::{self, address, address_of, solana_address},
         transfer::active_policy_and_hash,
     },
 };
@@ -65,17 +65,18 @@ async fn wallet(context: &Context, id: &str) -> Result<Address, Fail> {
     address_of(&context.connect("client").await?, id).await
 }
 
-/// Like [`wallet`], for an address that is printed.
+/// Like [`wallet`], for an address that is printed: the nodes must confirm it.
 async fn wallet_to_fund(context: &Context, id: &str) -> Result<Address, Fail> {
     let client = context.connect("client").await?;
-    let address = address_of(&client, id).await?;
-
     let (policy, hash) = active_policy_and_hash(&client).await?;
     let wallet = policy.wallets().values().find(|it| it.id.as_str() == wallet_id(id));
     let wallet = wallet
         .ok_or_else(|| Fail::invalid(format_args!("the active policy has no wallet {id}")))?;
     let funding = check_funding(context, &client, Some(hash)).await?;
-    funding.check_shares(&wallet.key_id, client.cluster().threshold, wallet.chain)?;
+
+    let confirmed = client.confirmed_wallet(id).await?;
+    let address = solana_address(&confirmed)?;
+    funding.check_shares(&confirmed.key_id, client.cluster().threshold, wallet.chain)?;
     Ok(address)
 }
 

@@ -32,15 +32,16 @@ pub(super) async fn run(context: &Context, args: &WalletPinsArgs) -> Result<Repl
     }
     let cluster = policy.without_retired_nodes(client.cluster());
     let nodes = Vec::from_iter(cluster.nodes.iter().map(|node| hex::encode(node.identity)));
-    let watcher_keys = watcher_keys(&policy, &args.watchers)?;
+    let (watchers, watcher_keys): (Vec<_>, Vec<_>) =
+        watchers(&policy, &args.watchers)?.into_iter().unzip();
 
     let summary = format!(
-        "wrote {} from policy version {}\nnodes: {}, wallets: {}, watcher keys: {}\nRepeat this command when the policy's wallets, nodes or watcher change.",
+        "wrote {} from policy version {}\nnodes: {}, wallets: {}, guardians trusted to sign deposits: {}\nRepeat this command when the policy's wallets, nodes or watcher change.",
         args.out.display(),
         policy.version(),
         nodes.len(),
         wallets.len(),
-        watcher_keys.len(),
+        if watchers.is_empty() { "none".to_owned() } else { watchers.join(", ") },
     );
     let pins = json!({
         "format": FORMAT, "cluster_id": client.cluster_id(), "policy_version": policy.version(),
@@ -48,7 +49,8 @@ pub(super) async fn run(context: &Context, args: &WalletPinsArgs) -> Result<Repl
         "watcher_keys": watcher_keys,
     });
     disk::replace(&args.out, format!("{pins:#}\n").as_bytes())?;
-    Ok(Reply::new(summary, json!({"file": args.out.display().to_string(), "pins": pins})))
+    let file = args.out.display().to_string();
+    Ok(Reply::new(summary, json!({"file": file, "watchers": watchers, "pins": pins})))
 }
 
 fn wallet_pin(
@@ -71,9 +73,9 @@ fn wallet_pin(
     }))
 }
 
-/// Returns the keys of the named guardians, or of the only one. The policy does not say which
-/// guardian is a watcher, and any pinned key can sign deposits.
-fn watcher_keys(policy: &Document, names: &[String]) -> Result<Vec<String>, Fail> {
+/// Returns the name and key of each named guardian, or of the only one. The policy does not say
+/// which guardian is a watcher, and any pinned key can sign deposits.
+fn watchers(policy: &Document, names: &[String]) -> Result<Vec<(String, String)>, Fail> {
     let guardians = policy.guardians().map(|guardian| guardian.id.as_str());
     let active = Vec::from_iter(guardians.filter(|name| policy.guardian_key(name).is_some()));
     let hint = format!("name the watcher with --watcher; the guardians are: {}", active.join(", "));
@@ -86,10 +88,10 @@ fn watcher_keys(policy: &Document, names: &[String]) -> Result<Vec<String>, Fail
     } else {
         names.iter().map(String::as_str).collect()
     };
-    let key_of = |name: &str| {
-        policy.guardian_key(name).map(hex::encode).ok_or_else(|| {
+    let with_key = |name: &str| {
+        policy.guardian_key(name).map(|key| (name.to_owned(), hex::encode(key))).ok_or_else(|| {
             Fail::invalid(format_args!("the policy has no active guardian {name}")).hint(&hint)
         })
     };
-    chosen.into_iter().map(key_of).collect()
+    chosen.into_iter().map(with_key).collect()
 }

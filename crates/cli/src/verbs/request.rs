@@ -10,6 +10,7 @@ use std::{path::Path, time::Duration};
 
 use quorate_client::{
     Client, Error, Fix, Order, Prepared, Released, RequestId, State, Status,
+    admin::Wallet,
     error::NOT_PROOF,
     input,
     status::{Needs, Reason},
@@ -195,11 +196,15 @@ pub(super) async fn prepared(
     Ok(client.prepare_with(&order, &*crate::device_key::initiator(seed)?).await?)
 }
 
-/// The address of a Solana wallet.
+/// The address of a Solana wallet, as the coordinator reports it. Use it only in a message that this
+/// wallet signs, which the nodes refuse if the address is false.
 pub(super) async fn address_of(client: &Client, id: &str) -> Result<Address, Fail> {
-    let key = client.reported_wallet(id).await?.ed25519();
-    key.map(Address::from_bytes)
-        .ok_or_else(|| Fail::invalid(format_args!("wallet {id} has no ed25519 key")))
+    solana_address(&client.reported_wallet(id).await?)
+}
+
+pub(super) fn solana_address(wallet: &Wallet) -> Result<Address, Fail> {
+    let address = wallet.ed25519().map(Address::from_bytes);
+    address.ok_or_else(|| Fail::invalid(format_args!("wallet {} has no ed25519 key", wallet.id)))
 }
 
 /// Returns the message that another subcommand built, or builds a transfer with a durable nonce.

@@ -26,7 +26,7 @@ use quorate_proto::{
     channel::{acceptor, dial, identity::SpkiPin},
     link::backups::backup_digest,
     v1::{
-        BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo,
+        BackupReport, FitnessEvidence, FitnessQuery, NodeStatement, PolicyInfo, WalletList,
         fitness_client::FitnessClient,
         fitness_server::{Fitness, FitnessServer},
         members_server::MembersServer,
@@ -169,6 +169,7 @@ struct LyingCoordinator {
     real: Channel,
     lie: Arc<Mutex<Lie>>,
     policy: Arc<Mutex<Option<PolicyInfo>>>,
+    wallets: Arc<Mutex<Option<WalletList>>>,
 }
 
 #[tonic::async_trait]
@@ -206,6 +207,11 @@ impl Service<http::Request<Body>> for LyingCoordinator {
         {
             return Box::pin(std::future::ready(Ok(grpc_response(policy))));
         }
+        if request.uri().path().ends_with("/ListWallets")
+            && let Some(wallets) = &*self.wallets.lock().expect("a lock")
+        {
+            return Box::pin(std::future::ready(Ok(grpc_response(wallets))));
+        }
 
         let mut real = self.real.clone();
         Box::pin(async move {
@@ -238,8 +244,8 @@ impl<S> Service<http::Request<Body>> for Forwarded<S> {
 }
 
 /// Frames one uncompressed message as a successful gRPC response.
-fn grpc_response(policy: &PolicyInfo) -> http::Response<Body> {
-    let message = policy.encode_to_vec();
+fn grpc_response(answer: &impl prost::Message) -> http::Response<Body> {
+    let message = answer.encode_to_vec();
     let length = u32::try_from(message.len()).expect("a short message").to_be_bytes();
     let frame = Bytes::from([&[0][..], &length[..], &message[..]].concat());
     let trailers = http::HeaderMap::from_iter([(
@@ -263,7 +269,12 @@ impl LyingCoordinator {
         let target = dial::Target::new(client, id.clone(), &entry.addr, &entry.server_name, pins);
         let real = dial::connect(target).await.expect("the real coordinator");
         let lie: Lie = Box::new(|_, _| ());
-        let coordinator = Self { real, lie: Arc::new(Mutex::new(lie)), policy: Arc::default() };
+        let coordinator = Self {
+            real,
+            lie: Arc::new(Mutex::new(lie)),
+            policy: Arc::default(),
+            wallets: Arc::default(),
+        };
 
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();

@@ -70,7 +70,7 @@ impl Backend {
     }
 
     async fn address(&self, wallet: &str) -> String {
-        self.client.wallet(wallet).await.expect("a wallet").address
+        self.client.confirmed_wallet(wallet).await.expect("a wallet").address
     }
 
     async fn send(&self, transfer: &Transfer) -> TransferStatus {

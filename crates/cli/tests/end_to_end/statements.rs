@@ -10,7 +10,7 @@ use std::{
 
 use cli::{local::free_address, sample};
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_client::Order;
+use quorate_client::{Order, Signer};
 use quorate_cluster_testkit::cluster::now_ms;
 use quorate_policy::{
     chain::Address,
@@ -125,6 +125,12 @@ impl BookedCluster {
     async fn append(&mut self, rows: Vec<Row>, issued_ms: u64) {
         self.newest = self.newest.next(PageHash::of(&self.newest.encode()), issued_ms);
         self.newest.rows = rows;
+        self.send_newest().await;
+    }
+
+    async fn watch_up_to(&mut self, index: u32) {
+        self.newest = self.newest.next(PageHash::of(&self.newest.encode()), now_ms());
+        self.newest.chains[0].watched.insert(WALLET.into(), index);
         self.send_newest().await;
     }
 
@@ -330,15 +336,33 @@ async fn the_list_of_addresses_ends_with_the_watched_range() {
     let list = |count: u32| format!("key address --wallet hot --first 99 --count {count}");
     assert_eq!(each(&books.json(&list(2))["addresses"], "path"), ["m/1/99", "m/1/100"]);
 
-    books.newest = books.newest.next(PageHash::of(&books.newest.encode()), now_ms());
-    books.newest.chains[0].watched.insert(WALLET.into(), 99);
-    books.send_newest().await;
+    books.watch_up_to(99).await;
     assert_eq!(each(&books.json(&list(1))["addresses"], "path"), ["m/1/99"]);
     let output = books.run(&list(2));
     let [listed, told] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     assert!(listed.contains("m/1/99") && !listed.contains("m/1/100"), "{output:?}");
     assert!(output.status.code() == Some(6) && told.contains("watch.lookahead"), "{output:?}");
     assert_eq!(books.run("key address --wallet hot --first 100").status.code(), Some(6));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_hand_out_only_watched_addresses() {
+    let mut books = BookedCluster::start().await;
+    // A new client has not cached the wallet without its deposit addresses.
+    let client = books.world.cluster.client("client").await.expect("a client");
+    let address = client.wallet("hot/100").await.expect("no range is known").address;
+    let is_refusal = |error: quorate_client::Error| error.to_string().contains("watch.lookahead");
+
+    books.watch_up_to(99).await;
+    client.wallet("hot/99").await.expect("a watched address");
+    assert!(client.wallet("hot/100").await.is_err_and(is_refusal));
+    let deposits = client.deposit_addresses(WALLET).await.expect("the range");
+    assert!(deposits.address(99).is_ok() && deposits.address(100).is_err_and(is_refusal));
+    let signer = Signer::new(client.clone(), "hot/100", "backend", watcher_key()).await;
+    assert_eq!(signer.expect("its funds can be spent").wallet().address, address);
+
+    books.watch_up_to(100).await;
+    assert_eq!(client.wallet("hot/100").await.expect("the range has grown").address, address);
 }
 
 fn prices_are_applied(books: &BookedCluster) {

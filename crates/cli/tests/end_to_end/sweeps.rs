@@ -104,7 +104,7 @@ impl Fixture {
     }
 
     async fn address(&self, child: u32) -> String {
-        self.client.wallet(&format!("deposits/{child}")).await.expect("a child").address
+        self.client.confirmed_wallet(&format!("deposits/{child}")).await.expect("a child").address
     }
 
     fn relayer_log(&self) -> String {

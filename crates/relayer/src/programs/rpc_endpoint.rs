@@ -163,7 +163,7 @@ async fn accounts(
 ) -> Result<(u64, Vec<Account>), RpcServerError> {
     let (mut chain_id, mut accounts) = (None, Vec::<Account>::new());
     for id in ids {
-        let wallet = client.wallet(id).await?;
+        let wallet = client.confirmed_wallet(id).await?;
         let refuse = |why: &str| RpcServerError::Settings(format!("wallet {id} {why}"));
         let Ok(Chain::Ethereum(own)) = Chain::parse(&wallet.chain) else {
             return Err(refuse(&format!("is on {}, which is not an EVM chain", wallet.chain)));

@@ -49,6 +49,9 @@ struct Wallet {
     address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     children: Option<WalletChildren>,
+    /// The highest deposit index that the watcher follows. Left out in a list, and without books.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_watched_index: Option<u32>,
     /// The delays that can apply to its requests. Left out if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     delays: Option<Vec<WalletDelay>>,
@@ -143,6 +146,7 @@ impl Wallet {
             key,
             address: present(wire.address),
             children,
+            last_watched_index: None,
         }
     }
 }
@@ -209,7 +213,11 @@ fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
 }
 
 async fn one(call: Call) -> Result<Wallet, Problem> {
-    Ok(Wallet::new(find(&call)?, call.calls.active_policy()?.document()))
+    let mut wallet = Wallet::new(find(&call)?, call.calls.active_policy()?.document());
+    if wallet.children.is_some() {
+        wallet.last_watched_index = call.calls.last_watched_index(&wallet.id).await?;
+    }
+    Ok(wallet)
 }
 
 async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {

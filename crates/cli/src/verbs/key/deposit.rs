@@ -1,10 +1,10 @@
 //! `quorate key address --wallet`: prints the main address and the deposit addresses of a wallet.
 
-use std::{num::NonZero, thread, time::Duration};
+use std::{num::NonZero, thread};
 
-use quorate_client::{Client, DepositAddresses};
+use quorate_client::DepositAddresses;
 use quorate_policy::document::children::children_of;
-use quorate_proto::{keys::DerivationPath, v1::WalletTotalsQuery};
+use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 
 use super::{WalletKey, addresses::check_source};
@@ -60,7 +60,7 @@ pub(in crate::verbs) async fn list(
     let mut indices: Vec<u32> =
         (first..first.saturating_add(count)).filter(|it| *it <= end).collect();
 
-    let last_watched = last_watched_index(&client, id.as_str()).await;
+    let last_watched = client.last_watched_index(id.as_str()).await?;
     let mut exit = Exit::Done;
     if let Some(last) = last_watched
         && indices.last().is_some_and(|index| *index > last)
@@ -105,18 +105,6 @@ pub(in crate::verbs) async fn list(
         rows.map(|(_, address, path)| format!("{address}  {path}  {chain}\n")).collect()
     };
     Ok(Reply::new(text, Value::Null).exit(exit))
-}
-
-/// Returns the highest watched index, if the books have it. Listing addresses needs no books and
-/// no connection, so a failure is no error.
-async fn last_watched_index(client: &Client, wallet: &str) -> Option<u32> {
-    let mut books = client.books_api();
-    let query = WalletTotalsQuery { wallet: wallet.to_owned() };
-    client
-        .with_extended_timeout(Duration::ZERO, books.list_wallet_totals(query))
-        .await
-        .ok()?
-        .last_watched_index
 }
 
 /// Derives the addresses in order, on all processors.

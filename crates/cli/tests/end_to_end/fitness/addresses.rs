@@ -2,13 +2,15 @@
 
 use std::fs;
 
-use quorate_proto::v1::PolicyInfo;
+use cli::sample::SampleWallet;
+use quorate_proto::v1::{ListWalletsQuery, PolicyInfo, quorate_client::QuorateClient};
 use serde_json::{Value, json};
 
 use super::{LyingCoordinator, backup_table, long_lived_cluster, start_with_wallet, until_verdict};
 use crate::end_to_end::{
-    verbs::{run_ok, text_of},
-    world::{reconfigure_nodes, until_confirmed},
+    verbs::{run, run_ok, text_of},
+    watched::Watched,
+    world::{PAYEE, reconfigure_nodes, until_confirmed},
 };
 
 const BY_WALLET: [&str; 2] = ["key address --wallet hot", "wallet list"];
@@ -74,6 +76,43 @@ async fn a_lying_coordinator_cannot_confirm_an_address_of_another_policy() {
     assert!(text_of(root, "key address hot --cluster lying.toml", 6).contains(REFUSED[0]));
     let shown = text_of(root, "key show hot --cluster lying.toml", 0);
     assert!(shown.contains(REFUSED[0]) && !shown.contains("opaque:"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_false_wallet_or_a_withheld_watched_range_gives_no_address() {
+    let (mut cluster, _dir) = long_lived_cluster();
+    let root = &cluster.layout().root().to_owned();
+    cluster.start().await.expect("all services come up");
+    let mut sample = cluster.made().sample.clone();
+    for (id, payee) in [("hot", PAYEE), ("other", [0x42; 32])] {
+        let key = cluster.create_key(id).await.expect("a key");
+        sample.wallets.push(SampleWallet::solana(id, key.id, (id, payee), (1_000, 1), "1s"));
+    }
+    let text = sample.render().replacen("path = \"m\"", "path = \"m\"\nchildren = \"m/1/*\"", 1);
+    let guardian = Watched::create(&cluster).await.guardian();
+    cluster.install_text(&sample, &format!("{text}{guardian}")).await.expect("the policy");
+    until_confirmed(&cluster, "hot", 2).await;
+    until_confirmed(&cluster, "other", 2).await;
+    let pins = text_of(root, "wallet pins --out pins.json", 0);
+    assert!(pins.contains("trusted to sign deposits: watcher"), "{pins}");
+
+    // The lying coordinator does not serve the books.
+    let coordinator = LyingCoordinator::start(&cluster).await;
+    let listed = run_ok(root, "key address --wallet hot");
+    assert!(listed["addresses"][0]["address"].is_string(), "{listed}");
+    let refused = run(root, "key address --wallet hot --cluster lying.toml");
+    assert!(!refused.status.success() && refused.stdout.is_empty(), "{refused:?}");
+
+    let show = "wallet nonce-account show --wallet hot --cluster lying.toml";
+    assert_eq!(run_ok(root, show)["address"], listed["main_address"]);
+    let mut real = QuorateClient::new(coordinator.real.clone());
+    let mut list =
+        real.list_wallets(ListWalletsQuery::default()).await.expect("the wallets").into_inner();
+    list.wallets.retain(|wallet| wallet.id == "other");
+    "hot".clone_into(&mut list.wallets[0].id);
+    *coordinator.wallets.lock().expect("a lock") = Some(list);
+    let refused = run(root, show);
+    assert!(!refused.status.success() && refused.stdout.is_empty(), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -190,7 +190,7 @@ impl Deployment {
     }
 
     pub(crate) async fn address(&self, wallet: &str) -> String {
-        self.client.wallet(wallet).await.expect("a wallet").address
+        self.client.confirmed_wallet(wallet).await.expect("a wallet").address
     }
 
     /// Lets later transfers pay the wallet's `max_fee`. A sweep's default cap follows the fee that

@@ -6,7 +6,9 @@ use std::{
 };
 
 use futures_util::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
-use quorate_client::{Ask, Client, Error, Fix, Released, RequestId, Retry, State, admin::Wallet};
+use quorate_client::{
+    Ask, Client, DepositAddresses, Error, Fix, Released, RequestId, Retry, State, admin::Wallet,
+};
 use quorate_policy::{
     chain::{Address, Chain},
     document::{Document, children::children_of},
@@ -103,15 +105,12 @@ impl FundedAddresses {
                 let own = candidates.entry(chain).or_default();
                 // Wallets may share an address, which must be counted once.
                 own.entry(parse_address(&wallet.address)?).or_insert_with(|| wallet.id.clone());
-                if WalletId::parse(&wallet.id)
-                    .ok()
-                    .and_then(|id| children_of(policy, &id))
-                    .is_none()
-                {
-                    continue;
-                }
+                let id = WalletId::parse(&wallet.id).ok();
+                let Some(children) = id.and_then(|id| children_of(policy, &id)) else { continue };
+                let Some(key) = client.wallet(&wallet.id).await?.key else { continue };
 
-                let range = client.deposit_addresses(&wallet.id).await?;
+                // Funds beyond the watched range are reserves too.
+                let range = DepositAddresses::new(key, &wallet.chain, &children.to_string())?;
                 for index in range.indices().take(deposits) {
                     let address = parse_address(&range.address(index)?)?;
                     own.entry(address).or_insert_with(|| format!("{}/{index}", wallet.id));
