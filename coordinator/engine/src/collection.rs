@@ -12,7 +12,7 @@ use quorate_policy::{
     credential::CredentialKey,
     document::{Clause, Document, Requirement, address_book::record::Addition},
     governance::{Installed, REACTION_TIME_MS},
-    records::{RecordId, addresses::AddressRecord},
+    records::{ActiveFreeze, RecordId, addresses::AddressRecord},
     statement::{MAX_LIFTED, NamedUnfreeze, SignedStatement, Statement, StatementHeader, Unfreeze},
     time::Period,
 };
@@ -192,6 +192,15 @@ impl Signers {
             if policy.document().credential(signed.person(), signed.credential()).is_none())
     }
 
+    /// Returns whether a group of the quorum rejects a security key that did not ask for its PIN.
+    pub(crate) fn require_user_verification(&self) -> bool {
+        let (Self::Clause(policy, clause) | Self::List(policy, clause)) = self else {
+            return false;
+        };
+        let mut groups = clause.quorum.iter().map(|asked| &asked.group);
+        groups.any(|group| policy.document().group_options(group).user_verification)
+    }
+
     #[must_use]
     pub const fn clause(&self) -> Option<&Clause> {
         match self {
@@ -234,8 +243,8 @@ pub struct Collection {
     pub statements: Vec<SignedStatement>,
     /// Everybody who has signed, even if the signature no longer counts.
     signed_by: BTreeSet<String>,
-    /// The people and guardians whose freezes an unfreeze lifts.
-    freezers: BTreeSet<String>,
+    /// The freezes that an unfreeze lifts.
+    freezes: Vec<ActiveFreeze>,
 }
 
 impl Collection {
@@ -250,11 +259,11 @@ impl Collection {
         let decoded = own.iter().filter_map(|it| SignedStatement::decode(&it.statement).ok());
         let statements = decoded.filter(counts).collect();
         let signed_by = own.iter().map(|consent| consent.person.clone()).collect();
-        Self { id, subject, signers, statements, signed_by, freezers: BTreeSet::new() }
+        Self { id, subject, signers, statements, signed_by, freezes: Vec::new() }
     }
 
-    pub(crate) fn with_freezers(self, freezers: BTreeSet<String>) -> Self {
-        Self { freezers, ..self }
+    pub(crate) fn with_freezes(self, freezes: Vec<ActiveFreeze>) -> Self {
+        Self { freezes, ..self }
     }
 
     /// Returns the policy in force and the clause, if the safe meanings of schema 4 apply to this
@@ -278,8 +287,7 @@ impl Collection {
         let (document, clause) = self.safe_clause()?;
         let holders = document.key_holders(&clause.quorum);
         let is_key_signature = |signed: &SignedStatement| {
-            signed.assertion().is_none()
-                && (holders.is_empty() || !self.signers.is_suspended(signed))
+            signed.assertion().is_none() && !self.signers.is_suspended(signed)
         };
         if self.statements.iter().any(is_key_signature) {
             return None;
@@ -297,10 +305,17 @@ impl Collection {
             return Vec::new();
         }
 
-        let has_signed =
-            |name: &str| self.statement_of(name).is_some_and(|it| !self.signers.is_suspended(it));
-        let people = self.freezers.iter().filter(|name| document.guardian(name).is_none());
-        people.filter(|name| !has_signed(name)).cloned().collect()
+        let is_overruled = |freeze: &&ActiveFreeze| {
+            let agrees = |signed: &SignedStatement| {
+                !self.signers.is_suspended(signed)
+                    && (freeze.by_passkey || signed.assertion().is_none())
+            };
+            document.guardian(&freeze.by).is_none()
+                && !self.statement_of(&freeze.by).is_some_and(agrees)
+        };
+        let overruled = self.freezes.iter().filter(is_overruled);
+        let names: BTreeSet<String> = overruled.map(|freeze| freeze.by.clone()).collect();
+        names.into_iter().collect()
     }
 
     /// Returns the stored proposal; an unfreeze has none.
@@ -391,7 +406,11 @@ impl Collection {
             && !self.statements.is_empty()
         {
             let mut item = "1 signature that is not a passkey's".to_owned();
-            if !holders.is_empty() {
+            if holders.is_empty() {
+                item.push_str(
+                    ", but all such keys are suspended; see docs/runbooks/governance-disagreement.md",
+                );
+            } else {
                 item.push_str(&format!(" ({})", names_in_line(&holders)));
             }
             missing.push(item);

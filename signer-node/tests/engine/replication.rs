@@ -66,7 +66,7 @@ async fn a_node_refuses_a_new_tightening_that_lifts_a_limit_from_wrapped_sol() {
     let three = next(3, &two, &[tokens]);
     let submit = |text: &str| Call::InstallPolicy(cluster.signed_policy(text, &["erin"]));
     let refusal = format!("{:?}", cluster.call(0, submit(&three)).await.unwrap_err());
-    assert!(refusal.contains("set schema = 2"), "{refusal}");
+    assert!(refusal.contains("quorate policy upgrade"), "{refusal}");
     let three = three.edit("schema = 1", "schema = 2");
     cluster.call(0, submit(&three)).await.unwrap_err();
     cluster.install(&three, &["erin", "frank"]).await;

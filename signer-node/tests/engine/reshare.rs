@@ -432,6 +432,18 @@ async fn a_retired_key_signs_no_more() {
     let few = sign(&cluster, &["erin"]);
     assert_eq!(code(cluster.call(0, few).await), FailureCode::NotAuthorised);
     cluster.every_quorum_signs(&policy, &[0, 1], 2).await;
+
+    // Its wallet is removed first, and the key outlives it by the delay of a loosening.
+    let early = sign(&cluster, &["erin", "frank"]);
+    assert_eq!(code(cluster.call(0, early.clone()).await), FailureCode::Denied);
+    let keys = std::mem::take(&mut cluster.keys);
+    let without_wallet = cluster.document_version(2, Some(&policy), &[]);
+    cluster.keys = keys;
+    cluster.install(&without_wallet, &["erin", "frank"]).await;
+    cluster.wait_and_certify(0).await;
+    assert_eq!(code(cluster.call(0, early).await), FailureCode::Denied);
+    cluster.advance(48 * 3_600_000);
+
     let enough = sign(&cluster, &["erin", "frank"]);
     for _ in 0..2 {
         let Ok(Answer::KeyState(state)) = cluster.call(0, enough.clone()).await else {

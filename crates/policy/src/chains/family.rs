@@ -111,6 +111,12 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
         true
     }
 
+    /// Returns whether a chain that shares no transactions with the main network is known to be a
+    /// test network.
+    fn is_known_test_network(&self, _chain: Chain) -> bool {
+        false
+    }
+
     /// Returns whether a signature of another family's wallet can move funds on this family's
     /// chains. If so, a policy may not use one key in both.
     fn accepts_signatures_of(&self, _other: Family) -> bool {

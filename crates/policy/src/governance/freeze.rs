@@ -3,12 +3,9 @@
 //! This file checks only the signers. An unfreeze is either a `Statement::Lift`, which names its
 //! freezes, or a `Statement::Unfreeze`, which lifts all freezes from before its signatures.
 
-use std::collections::BTreeSet;
-
 use super::error::FreezeError;
 use super::quorum::{Consent, SignatureCheck};
 use crate::base::credential::CredentialKey;
-use crate::base::id::PersonId;
 use crate::base::time::format_utc;
 use crate::rules::document::Document;
 use crate::rules::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement};
@@ -103,28 +100,17 @@ pub(crate) struct UnfreezeQuorum {
     /// The latest time such that the statements issued from then on still form a quorum, in Unix
     /// milliseconds. That quorum knew of every earlier freeze.
     pub(crate) signed_ms: u64,
-    /// Everybody who signed with an unsuspended credential, also outside the quorum's groups.
-    signers: BTreeSet<PersonId>,
+    consent: Consent,
 }
 
 impl UnfreezeQuorum {
-    /// Returns the wait of an unfreeze that lifts the freezes of `freezers`, in milliseconds.
+    /// Returns whether the signer of a freeze has agreed to lift it.
     ///
-    /// Whoever froze and has not signed gets time to freeze again and to suspend stolen keys. A
-    /// guardian gets none: its freeze follows a theft, and also stops the rescue of the funds.
-    pub(crate) fn delay_ms<'a>(
-        &self,
-        document: &Document,
-        mut freezers: impl Iterator<Item = &'a str>,
-    ) -> u64 {
-        let delay_ms = document.authority().unfreeze.delay.as_ms();
-        let has_signed = |name: &str| self.signers.iter().any(|id| id.as_str() == name);
-        let is_overruled = |name: &str| !has_signed(name) && document.guardian(name).is_none();
-        if document.has_safe_meanings() && freezers.any(is_overruled) {
-            delay_ms.max(REACTION_TIME_MS)
-        } else {
-            delay_ms
-        }
+    /// The coordinator chooses what a passkey signs, so a passkey agrees only for a freeze that
+    /// was itself made through the coordinator's console, with a passkey.
+    pub(crate) fn includes(&self, freezer: &str, froze_with_passkey: bool) -> bool {
+        self.consent.has_signed_with_key(freezer)
+            || (froze_with_passkey && self.consent.has_signed(freezer))
     }
 }
 
@@ -155,9 +141,8 @@ pub(crate) fn check_unfreeze_quorum(
     };
 
     let clause = &document.authority().unfreeze.quorum;
-    let all = Consent::count(document, signatures, signature_check, check_subject);
-    let signers = all.people.keys().cloned().collect();
-    let all = all.for_quorum(document, clause);
+    let all = Consent::count(document, signatures, signature_check, check_subject)
+        .for_quorum(document, clause);
     let missing = all.missing_with_key(document, clause);
     if !missing.is_empty() {
         return Err(FreezeError::Quorum { missing, ignored: all.ignored_by(document, clause) });
@@ -179,5 +164,5 @@ pub(crate) fn check_unfreeze_quorum(
     };
     // The search always succeeds: the check above showed that the earliest time suffices.
     let signed_ms = issued.into_iter().rev().find(is_quorum_from).unwrap_or_default();
-    Ok(UnfreezeQuorum { signed_ms, signers })
+    Ok(UnfreezeQuorum { signed_ms, consent: all })
 }

@@ -239,14 +239,11 @@ fn check_first(
         signature_check,
         consents(document, hash),
     );
-    let IncompleteQuorum { missing, ignored } = match outcome {
-        Ok(consent) if document.has_safe_meanings() && consent.is_only_passkeys() => {
-            IncompleteQuorum { missing: vec![KEY_SIGNATURE.to_owned()], ignored: consent.ignored }
-        }
-        Ok(_) => return Ok(()),
-        Err(incomplete) => incomplete,
-    };
-    Err(GovernanceError::Quorum { change: Change::Loosen, missing, ignored })
+    outcome.map_err(|IncompleteQuorum { missing, ignored }| GovernanceError::Quorum {
+        change: Change::Loosen,
+        missing,
+        ignored,
+    })
 }
 
 /// Checks that enough governors of the cluster file signed statements that `check_subject` accepts.
@@ -258,7 +255,7 @@ pub(super) fn check_first_governors(
     signatures: &[SignedStatement],
     signature_check: SignatureCheck,
     check_subject: impl Fn(&Statement) -> Result<(), String>,
-) -> Result<Consent, IncompleteQuorum> {
+) -> Result<(), IncompleteQuorum> {
     let governors = &cluster.genesis.governors;
     let mut consent = Consent::default();
     for statement in signatures {
@@ -281,7 +278,14 @@ pub(super) fn check_first_governors(
     // A cluster file with a minimum of zero would let anybody write the first policy.
     let min = cluster.genesis.min.max(1);
     if signed_count >= min {
-        return Ok(consent);
+        // No policy is in force whose schema could decide, and earlier releases stored records that
+        // only passkeys had signed.
+        let is_new = matches!(signature_check, SignatureCheck::Fresh(_));
+        if is_new && consent.is_only_passkeys() {
+            let missing = vec![KEY_SIGNATURE.to_owned()];
+            return Err(IncompleteQuorum { missing, ignored: consent.ignored });
+        }
+        return Ok(());
     }
 
     let candidates: BTreeSet<&str> = governors

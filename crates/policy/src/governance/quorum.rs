@@ -56,6 +56,11 @@ pub(super) const KEY_SIGNATURE: &str = "1 signature that is not a passkey's";
 
 /// Returns [`KEY_SIGNATURE`] with the people who can give it.
 pub(super) fn key_signature_of(holders: &BTreeSet<PersonId>) -> String {
+    if holders.is_empty() {
+        return format!(
+            "{KEY_SIGNATURE}, but all such keys are suspended; see docs/runbooks/governance-disagreement.md"
+        );
+    }
     let names: Vec<&str> = holders.iter().map(PersonId::as_str).collect();
     format!("{KEY_SIGNATURE} ({})", names.join(", "))
 }
@@ -173,24 +178,38 @@ impl Consent {
     }
 
     /// Like [`Self::missing`], for a loosening, an unfreeze or a key operation.
+    ///
+    /// A suspended key never gives the signature that is not a passkey's: with passkeys, a
+    /// coordinator could suspend all other keys to revive a stolen one. A key that its group
+    /// rejects does give it, or a quorum with only such keys could never change the policy again.
     pub(super) fn missing_with_key(
         &self,
         document: &Document,
         quorum: &[Requirement],
     ) -> Vec<String> {
         let mut missing = self.missing(document, quorum);
-        if !document.has_safe_meanings() || has_key_signature(document, quorum, &self.people) {
-            return missing;
-        }
-
-        let holders = document.key_holders(quorum);
-        if !holders.is_empty() {
-            missing.push(key_signature_of(&holders));
-        } else if !has_key_signature(document, quorum, &self.suspended) {
-            // All keys are suspended, so one of them counts: suspensions cannot block governance.
-            missing.push(KEY_SIGNATURE.to_owned());
+        if document.has_safe_meanings() {
+            let holders = document.key_holders(quorum);
+            if !holders.iter().any(|id| self.has_signed_with_key(id.as_str())) {
+                missing.push(key_signature_of(&holders));
+            }
         }
         missing
+    }
+
+    /// Returns whether a person signed with any unsuspended credential.
+    pub(super) fn has_signed(&self, person: &str) -> bool {
+        self.keys_of(person).next().is_some()
+    }
+
+    /// Returns whether a person signed with an unsuspended credential that is not a passkey.
+    pub(super) fn has_signed_with_key(&self, person: &str) -> bool {
+        self.keys_of(person).any(|key| key.passkey().is_none())
+    }
+
+    fn keys_of(&self, person: &str) -> impl Iterator<Item = &CredentialKey> {
+        let own = self.used_keys.iter().filter(move |(id, _)| id.as_str() == person);
+        own.flat_map(|(_, keys)| keys)
     }
 
     /// Returns whether every signature that counts is a passkey's.
@@ -297,16 +316,6 @@ impl Consent {
 fn counts_in(document: &Document, group: &GroupId, signers: &Signers, id: &PersonId) -> bool {
     let mut assurances = signers.get(id).into_iter().flatten();
     assurances.any(|assurance| document.objection(group, *assurance).is_none())
-}
-
-/// Returns whether a member of the quorum is among `signers` with a credential that counts and is
-/// not a passkey.
-fn has_key_signature(document: &Document, quorum: &[Requirement], signers: &Signers) -> bool {
-    quorum.iter().any(|Requirement { group, .. }| {
-        let members = document.people_of(group);
-        let mut assurances = members.iter().filter_map(|id| signers.get(id)).flatten();
-        assurances.any(|it| !it.is_passkey() && document.objection(group, *it).is_none())
-    })
 }
 
 /// Checks that a statement is for this cluster, currently valid, and accepted by `check_subject`.

@@ -146,7 +146,7 @@ fn every_section_and_key_has_an_english_name() {
          max_fee = '9000'\nmax_change_index = 19\nkey_id = '{}'\n",
         "45".repeat(32)
     );
-    let full = full.edit_first("schema     = 1", "schema = 3") + &bitcoin + SPENDING_CONTROLS;
+    let full = full.edit_first("schema     = 4", "schema = 3") + &bitcoin + SPENDING_CONTROLS;
     let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());

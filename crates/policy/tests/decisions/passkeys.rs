@@ -41,7 +41,7 @@ fn group(id: &str, option: &str) -> String {
     format!("[[group]]\nid = \"{id}\"\n{option}\n")
 }
 
-fn table(id: &str, key: &CredentialKey) -> String {
+pub(crate) fn table(id: &str, key: &CredentialKey) -> String {
     format!("[[person.credential]]\nid = \"{id}\"\n{}\n", key.toml_pairs().join("\n"))
 }
 
@@ -304,7 +304,7 @@ fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
 #[test]
 fn first_governors_may_have_passkeys() {
     let mut cluster = cluster();
-    for governor in &mut cluster.genesis.governors {
+    for governor in &mut cluster.genesis.governors[..2] {
         governor.credential = CredentialId::parse("passkey").unwrap();
         governor.key = (&passkey(governor.person.as_str())).into();
     }
@@ -316,11 +316,13 @@ fn first_governors_may_have_passkeys() {
         })
         .collect();
     assert_eq!(ClusterFile::parse(cluster.render().as_bytes()).unwrap(), cluster);
-    assert!(install(None, &cluster, &consented(&text(""), SYNCED), NOW).is_ok());
-    assert_contains(
-        &install(None, &cluster, &consented(&text(""), 0x01), NOW).unwrap_err(),
-        "did not verify its user",
-    );
+    let first = |flags| {
+        let mut signed = consented(&text(""), flags);
+        signed.signatures.push(consent(&text(""), "grace", NOW));
+        install(None, &cluster, &signed, NOW)
+    };
+    assert!(first(SYNCED).is_ok());
+    assert_contains(&first(0x01).unwrap_err(), "did not verify its user");
 }
 
 #[test]

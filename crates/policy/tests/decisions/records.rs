@@ -415,7 +415,9 @@ fn a_redundant_governance_action_is_refused() {
     let frozen = book.with(old.clone(), at(NOW + 2)).unwrap();
     assert!(matches!(frozen.phase(&at(NOW + DAY)), Phase::Frozen { .. }));
     let named = book.with(lift(&[old.id()], NOW + 1), at(NOW + 1)).unwrap();
-    let refused = named.with(old, at(NOW + 2));
+    let waiting = named.with(old.clone(), at(NOW + 2)).unwrap();
+    assert!(waiting.standing(&at(NOW + 2)).iter().any(|freeze| freeze.record == old.id()));
+    let refused = named.with(old, at(NOW + DAY));
     assert_eq!(refused.map(|_| ()), Err(RecordError::Lifted));
     let fresh = order(vec![freeze("siem-1", "key", NOW + 2)]);
     assert!(book.with(fresh, at(NOW + 2)).is_ok());

@@ -201,9 +201,11 @@ impl Governance {
             let signers = &collection.signers;
             self.verify_consent(signers, signed)?;
             // A stolen, suspended key must not displace its owner's signature. Nor may a passkey
-            // displace a key, whose signature the quorum may need.
+            // displace a key, whose signature the quorum may need, unless a group may reject that key.
             let is_better = |earlier: &SignedStatement| {
-                let is_weaker_kind = signed.assertion().is_some() && earlier.assertion().is_none();
+                let is_weaker_kind = signed.assertion().is_some()
+                    && earlier.assertion().is_none()
+                    && !signers.require_user_verification();
                 !signers.is_suspended(earlier) && (signers.is_suspended(signed) || is_weaker_kind)
             };
             if collection.statement_of(signed.person()).is_some_and(is_better) {

@@ -16,6 +16,12 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{AssembleError, Scheme};
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Selector, SpellingError};
 
+/// The ids of local development chains and of well-known public test networks.
+const TEST_NETWORKS: [u64; 18] = [
+    97, 300, 1287, 1301, 1337, 17_000, 31_337, 43_113, 44_787, 59_141, 80_002, 84_532, 421_614,
+    534_351, 560_048, 11_142_220, 11_155_111, 11_155_420,
+];
+
 pub(in crate::chains) struct Evm;
 
 /// Returns the id of one of this family's chains.
@@ -139,6 +145,10 @@ impl ChainFamily for Evm {
     /// A transaction names its chain id (EIP-155).
     fn shares_transactions(&self, chain: Chain, other: Chain) -> bool {
         chain == other
+    }
+
+    fn is_known_test_network(&self, chain: Chain) -> bool {
+        TEST_NETWORKS.contains(&chain_id(chain))
     }
 
     #[cfg(feature = "ethereum")]

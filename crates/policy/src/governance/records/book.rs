@@ -250,7 +250,8 @@ impl RecordSet {
             }
             (Effect::Restriction { guardian }, _) => self.restrict(record, guardian, at)?,
             (Effect::Freeze { dated_ms }, _) => {
-                self.freezes.freeze(Freeze { record: id, by: by(), dated_ms, at });
+                let by_passkey = first.is_some_and(|signed| signed.assertion().is_some());
+                self.freezes.freeze(Freeze { record: id, by: by(), by_passkey, dated_ms, at });
             }
             (Effect::Suspension { key }, Some(Statement::Suspend(suspend))) => {
                 self.suspended.push(Suspension {
@@ -449,6 +450,7 @@ impl RecordSet {
             .map(|freeze| ActiveFreeze {
                 record: freeze.record,
                 by: freeze.by.clone(),
+                by_passkey: freeze.by_passkey,
                 since_ms: freeze.at.wall_ms,
             })
             .collect();

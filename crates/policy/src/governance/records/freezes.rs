@@ -16,6 +16,8 @@ pub struct ActiveFreeze {
     pub record: RecordId,
     /// The signer of the freeze.
     pub by: String,
+    /// Whether they signed it with a passkey.
+    pub by_passkey: bool,
     /// The time from which it applies at this party, in Unix milliseconds.
     pub since_ms: u64,
 }
@@ -25,6 +27,7 @@ pub struct ActiveFreeze {
 pub(super) struct Freeze {
     pub(super) record: RecordId,
     pub(super) by: String,
+    pub(super) by_passkey: bool,
     /// The freeze's date, in Unix milliseconds. An unfreeze that names no freezes lifts it if
     /// signed later.
     pub(super) dated_ms: u64,
@@ -56,6 +59,14 @@ impl Lifted {
         match statement {
             Some(Statement::Lift(lift)) => Self::Named(lift.freezes.clone()),
             _ => Self::Before(before_ms),
+        }
+    }
+
+    /// The freezes that it names.
+    pub(super) fn named(&self) -> &[RecordId] {
+        match self {
+            Self::Named(records) => records,
+            Self::Before(_) => &[],
         }
     }
 
@@ -105,10 +116,13 @@ impl Freezes {
 
     /// Returns whether an unfreeze names this freeze.
     pub(super) fn is_named(&self, freeze: &RecordId) -> bool {
-        self.unfreezes.iter().any(|unfreeze| match &unfreeze.lifted {
-            Lifted::Named(freezes) => freezes.contains(freeze),
-            Lifted::Before(_) => false,
-        })
+        self.unfreezes.iter().any(|unfreeze| unfreeze.lifted.named().contains(freeze))
+    }
+
+    /// Returns whether an unfreeze that names this freeze has finished its delay.
+    pub(super) fn is_lifted_by_name(&self, freeze: &RecordId, now: &Moment) -> bool {
+        let mut applied = self.unfreezes.iter().filter(|unfreeze| unfreeze.has_taken_effect(now));
+        applied.any(|unfreeze| unfreeze.lifted.named().contains(freeze))
     }
 
     /// Returns whether an unfreeze that names no freezes lifts one of this date.

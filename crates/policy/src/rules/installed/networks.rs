@@ -49,19 +49,10 @@ pub fn main_network_of(chain: Chain) -> Option<Chain> {
     is_test.then_some(main)
 }
 
-/// The ids of local development chains and of well-known public test networks of EVM chains.
-const EVM_TEST_NETWORKS: [u64; 18] = [
-    97, 300, 1287, 1301, 1337, 17_000, 31_337, 43_113, 44_787, 59_141, 80_002, 84_532, 421_614,
-    534_351, 560_048, 11_142_220, 11_155_111, 11_155_420,
-];
-
 /// Returns whether a chain is known to be a test network. Any other chain may hold real funds.
 #[must_use]
 pub fn is_test_network(chain: Chain) -> bool {
-    if let Chain::Ethereum(id) = chain {
-        return EVM_TEST_NETWORKS.contains(&id);
-    }
-    main_network_of(chain).is_some()
+    main_network_of(chain).is_some() || chain.implementation().is_known_test_network(chain)
 }
 
 /// Checks the wallets that a newly submitted version adds or extends.

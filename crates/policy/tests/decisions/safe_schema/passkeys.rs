@@ -2,11 +2,11 @@
 
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
-use quorate_policy::governance::{Change, KeyOperation, SignedDocument, authorise, install};
+use quorate_policy::governance::{Change, KeyOperation, Phase, SignedDocument, authorise, install};
 use quorate_policy::id::CredentialId;
 use quorate_policy::records::{GovernanceRecord, Moment, Origin, RecordSet};
 use quorate_policy::statement::{
-    PolicyConsent, SignedStatement, Statement, StatementHeader, Unfreeze,
+    Freeze, PolicyConsent, Signature, SignedStatement, Statement, StatementHeader, Unfreeze,
 };
 use quorate_testkit::edit::EditText as _;
 
@@ -14,10 +14,14 @@ use super::{DENY, PAY, with_schema};
 use crate::decisions::address_book::{addition, entry, list};
 use crate::decisions::orders::{export, refresh, reshare, retire};
 use crate::decisions::passkeys::{
-    GOVERNORS, book, laptop, successor, suspend, touch, with_passkeys,
+    GOVERNORS, book, laptop, successor, suspend, table, touch, with_passkeys,
 };
+use crate::decisions::security_key::security_key_signature;
 use crate::decisions::support::*;
 use crate::decisions::webauthn::{BOUND, passkey};
+
+/// The flags of a security key's signature without its PIN.
+const TOUCHED: u8 = 0x01;
 
 const NEEDS_KEY: &str = "1 signature that is not a passkey's (erin, frank, grace)";
 
@@ -88,9 +92,17 @@ fn a_first_policy_needs_the_key_of_a_first_governor() {
     }
     let first = |schema, with_key| install(None, &cluster, &consents(&text(schema), with_key), NOW);
 
-    assert!(first(3, &[]).is_ok());
-    assert!(first(4, &[]).unwrap_err().to_string().contains("not a passkey's"));
-    assert!(first(4, &["erin"]).is_ok());
+    let retirement = signatures(&[], |common| retire().statement(common));
+    assert!(authorise(None, &cluster, &retirement, NOW).is_err());
+    for schema in [3, 4] {
+        assert!(first(schema, &[]).unwrap_err().to_string().contains("not a passkey's"));
+        assert!(first(schema, &["erin"]).is_ok());
+    }
+
+    // An earlier release may have stored such a policy.
+    let stored = GovernanceRecord::Policy(consents(&text(3), &[]));
+    let restored = RecordSet::restore(cluster.clone(), [(stored, Moment::of_wall(NOW), None)]);
+    assert!(restored.in_force(&Moment::of_wall(NOW)).is_some());
 }
 
 #[test]
@@ -105,6 +117,23 @@ fn an_unfreeze_needs_a_key() {
     assert_eq!(unfreeze(3, &[]), Ok(()));
     assert_eq!(unfreeze(4, &[]), Err(format!("an unfreeze needs {NEEDS_KEY}")));
     assert_eq!(unfreeze(4, &["frank"]), Ok(()));
+}
+
+#[test]
+fn a_passkey_ends_the_wait_only_for_a_freeze_by_a_passkey() {
+    let phase = |credential, with_key| {
+        let stop = Statement::Freeze(Freeze { common: common("erin", credential, NOW - MINUTE) });
+        let stop = if credential == "passkey" { touch(&stop, BOUND) } else { sign(&stop) };
+        let book = book(&text(4).edit("delay = \"4h\"", "delay = \"0s\""));
+        let frozen = book.with(GovernanceRecord::Action(vec![stop]), Moment::of_wall(NOW - MINUTE));
+        let signed = signatures(with_key, |common| Statement::Unfreeze(Unfreeze { common }));
+        let after = frozen.unwrap().with(GovernanceRecord::Action(signed), Moment::of_wall(NOW));
+        after.unwrap().phase(&Moment::of_wall(NOW))
+    };
+    assert_eq!(phase("passkey", &["frank"]), Phase::Running);
+    assert_eq!(phase("laptop", &["erin"]), Phase::Running);
+    let waiting = Phase::Thawing { since_ms: NOW - MINUTE, resumes_ms: NOW + HOUR };
+    assert_eq!(phase("laptop", &["frank"]), waiting);
 }
 
 #[test]
@@ -145,14 +174,34 @@ fn an_addition_to_an_address_list_needs_a_key() {
 }
 
 #[test]
-fn a_suspended_key_counts_only_once_no_other_is_left() {
+fn suspending_all_other_keys_does_not_revive_a_suspended_one() {
     let text = text(4);
     let one_left = suspend(&suspend(&book(&text), "erin", "laptop"), "frank", "laptop");
     assert!(loosen(&one_left, &text, &["erin"]).unwrap_err().contains("not a passkey's (grace)"));
 
     let none_left = suspend(&one_left, "grace", "laptop");
-    assert!(loosen(&none_left, &text, &[]).unwrap_err().contains("not a passkey's"));
-    assert_eq!(loosen(&none_left, &text, &["erin"]), Ok(()));
+    assert!(
+        loosen(&none_left, &text, &["erin"]).unwrap_err().contains("all such keys are suspended")
+    );
+}
+
+#[test]
+fn a_key_that_its_group_rejects_still_gives_that_signature() {
+    let token = |body: &[u8]| security_key_signature(&key("erin", "token"), "ssh:", TOUCHED, body);
+    let credential = table("token", &CredentialKey::parse("ssh", &token(b"").0).unwrap());
+    let text = text(4).edit(&laptop("erin"), &credential)
+        + "[[group]]\nid = 'security'\nuser_verification = true\n";
+    let first = signed_document(&text, &["frank", "grace"], NOW);
+    let policy = install(None, &cluster(), &first, NOW).unwrap();
+
+    let next = successor(&text).edit("max_fee = \"100000\"", "max_fee = \"200000\"");
+    let mut signed = consents(&next, &[]);
+    let Statement::Policy(consent) = signed.signatures[0].statement().clone() else { panic!() };
+    let common = common("erin", "token", NOW);
+    let body = Statement::Policy(PolicyConsent { common, ..consent }).render();
+    let signature = Signature::Ssh(token(&body).1);
+    signed.signatures.push(SignedStatement::new(body, signature).unwrap());
+    assert_eq!(install(Some(&policy), &cluster(), &signed, NOW).unwrap().change(), Change::Loosen);
 }
 
 #[test]

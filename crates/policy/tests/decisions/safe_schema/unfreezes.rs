@@ -93,6 +93,17 @@ fn whoever_froze_can_end_the_wait_or_freeze_again() {
 }
 
 #[test]
+fn an_unfreeze_that_arrives_before_its_freeze_waits_the_hour() {
+    let record = lift(&["carol"], &QUORUM);
+    let early = policy(4, "0s").with(record.clone(), at(LATER)).unwrap();
+    assert_eq!(wait(&early.with(stop("carol"), at(LATER)).unwrap()), HOUR);
+
+    // The nodes that attest it have waited already.
+    let attested = replicated(&policy(4, "0s"), &[(record, LATER)], 2, LATER).book;
+    assert_eq!(wait(&replicated(&attested, &[(stop("carol"), NOW)], 2, LATER).book), 0);
+}
+
+#[test]
 fn a_suspended_credential_does_not_end_the_wait() {
     let suspension = sign(&Statement::Suspend(Suspend {
         common: common("dave", "laptop", NOW),

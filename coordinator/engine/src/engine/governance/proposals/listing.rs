@@ -179,16 +179,16 @@ impl Governance {
         }
 
         let (book, freeze) = (self.policies.records(), self.freeze_state());
-        let has_pending = book.pending(&Moment::of_wall(clock::now_ms())).is_some();
+        let now = Moment::of_wall(clock::now_ms());
+        let has_pending = book.pending(&now).is_some();
         let mut all = Vec::new();
         if let Some(policy) = policy.as_ref().filter(|_| freeze.frozen && freeze.lifts_ms == 0) {
             let (id, freezes) = unfreeze_of(&freeze);
             let clause = policy.document().authority().unfreeze.clone();
             let signers = Signers::Clause(Arc::clone(policy), clause);
             let own = by_subject.remove(&id).unwrap_or_default();
-            let freezers = freeze.standing.iter().map(|one| one.by.clone()).collect();
             let unfreeze = Collection::new(id, Subject::Unfreeze(freezes), signers, &own);
-            all.push(unfreeze.with_freezers(freezers));
+            all.push(unfreeze.with_freezes(book.standing(&now)));
         }
 
         for (proposal, size) in proposals {

@@ -12,13 +12,14 @@
 use super::Evaluation;
 use crate::governance::error::FreezeError;
 use crate::governance::freeze::{
-    Phase, check_freeze_group_member, check_freezer, check_unfreeze_quorum,
+    Phase, REACTION_TIME_MS, UnfreezeQuorum, check_freeze_group_member, check_freezer,
+    check_unfreeze_quorum,
 };
 use crate::governance::install::SignedDocument;
 use crate::governance::key_operation::{KeyOperation, KeyOperationError, authorise_under};
 use crate::governance::records::RecordError;
 use crate::governance::records::acceptance::Effect;
-use crate::governance::records::freezes::Lifted;
+use crate::governance::records::freezes::{Freeze, Lifted};
 use crate::governance::records::restrictions::signer;
 use crate::rules::document::{Document, Voter};
 use crate::rules::statement::{SignedStatement, Statement, StatementKind, Suspend};
@@ -47,7 +48,8 @@ impl Evaluation<'_> {
 
     fn freeze(&self, policy: &Document, signed: &SignedStatement) -> Result<Effect, RecordError> {
         check_freezer(policy, signed, self.signature_check())?;
-        if self.basis.is_first_hand() && self.records.freezes.is_named(&self.id) {
+        if self.basis.is_first_hand() && self.records.freezes.is_lifted_by_name(&self.id, &self.now)
+        {
             return Err(RecordError::Lifted);
         }
         self.check_freeze_quotas(policy, signed.person())?;
@@ -66,11 +68,35 @@ impl Evaluation<'_> {
         let start_ms = self.delay_start().wall_ms;
         let before_ms = quorum.signed_ms.min(start_ms);
         let lifted = Lifted::of(statements.first().map(SignedStatement::statement), before_ms);
-        // A freeze that this party lacks adds no wait. It has not stopped this party, and a freeze
-        // is reported as in force only once fewer than a threshold of nodes lack it.
-        let freezes = self.records.freezes.standing(&self.now).filter(|it| lifted.covers(it));
-        let delay_ms = quorum.delay_ms(policy, freezes.map(|freeze| freeze.by.as_str()));
+        let mut delay_ms = policy.authority().unfreeze.delay.as_ms();
+        if policy.has_safe_meanings() && self.overrules_a_freezer(policy, &lifted, &quorum) {
+            delay_ms = delay_ms.max(REACTION_TIME_MS);
+        }
         Ok(Effect::Unfreeze { before_ms, resumes_ms: start_ms.saturating_add(delay_ms) })
+    }
+
+    /// Returns whether an unfreeze may lift the freeze of somebody who has not agreed. They get time
+    /// to freeze again and to suspend stolen keys. A guardian gets none: its freeze follows a theft,
+    /// and also stops the rescue of the funds.
+    fn overrules_a_freezer(
+        &self,
+        policy: &Document,
+        lifted: &Lifted,
+        quorum: &UnfreezeQuorum,
+    ) -> bool {
+        // A coordinator could deliver the unfreeze before the freeze. If nodes attest the unfreeze,
+        // an honest one has already waited for as long as that freeze requires.
+        let names_unknown = lifted.named().iter().any(|id| !self.records.has_accepted(id));
+        if names_unknown && !self.basis.is_attested() {
+            return true;
+        }
+
+        let is_overruled = |freeze: &Freeze| {
+            lifted.covers(freeze)
+                && policy.guardian(&freeze.by).is_none()
+                && !quorum.includes(&freeze.by, freeze.by_passkey)
+        };
+        self.records.freezes.standing(&self.now).any(is_overruled)
     }
 
     /// Returns the time of the freeze, or an error if there is nothing left to unfreeze.
