@@ -252,10 +252,6 @@ impl Client {
         if let Some(obstacle) = status.obstacle() {
             return Err(obstacle);
         }
-        if status.withholds_signatures() {
-            let message = "the coordinator reports the request as signed, and gives its signatures only to its initiator; do not send it again";
-            return Err(Fix::NotAuthorised { message: message.to_owned() }.into());
-        }
         let wallet = self.reported_wallet(&own_intent(id, &status)?.intent().wallet).await?;
         Released::check(id, status, &wallet)
     }

@@ -31,12 +31,17 @@ impl Released {
     /// # Errors
     /// [`Stop::WrongAnswer`] when the answer is about something else, [`Stop::BadSignature`] when
     /// it does not verify. [`Fix::Conflict`] for a transfer, which has no signature of its own.
+    /// [`Fix::NotAuthorised`] if the coordinator withholds the signatures from this caller.
     pub fn check(id: RequestId, status: Status, wallet: &Wallet) -> Result<Self, Error> {
         let signed = own_intent(id, &status)?;
         let intent = signed.intent();
         check_signable(&status)?;
         if status.state != State::Released {
             return Err(Error::wrong_answer("a request that is not released"));
+        }
+        if status.withholds_signatures() {
+            let message = "the coordinator reports the request as signed, and gives its signatures only to its initiator and operators; do not send it again, but ask with a certificate of one of them";
+            return Err(Fix::NotAuthorised { message: message.to_owned() }.into());
         }
         if intent.wallet != wallet.id || intent.key_id != wallet.key_id {
             return Err(Error::wrong_answer(format_args!(
@@ -202,6 +207,16 @@ mod tests {
         let world = world();
         let released = check(&world).expect("everything fits");
         assert_eq!(released.signed_tx(), &world.answer.signed_tx[..]);
+    }
+
+    #[test]
+    fn withheld_signatures_are_not_taken_for_invalid_ones() {
+        let mut world = world();
+        world.answer.signature.clear();
+        world.answer.signed_tx.clear();
+        let withheld = v1::Reason { code: "signatures_withheld".to_owned(), ..Default::default() };
+        world.answer.reasons.push(withheld);
+        assert!(matches!(check(&world), Err(Error::Fix(Fix::NotAuthorised { .. }))));
     }
 
     #[test]
