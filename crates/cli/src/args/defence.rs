@@ -111,7 +111,7 @@ pub(crate) struct LimitArgs {
 /// `quorate tighten delay`.
 #[derive(Debug, Args)]
 pub(crate) struct DelayArgs {
-    /// The delay from when a request is first seen, such as 30m
+    /// The wait after the last approval, or after a request without approvals, such as 30m
     #[arg(value_name = "TIME", value_parser = Period::parse)]
     pub(crate) delay: Period,
     /// Only these wallets [default: all]

@@ -232,9 +232,12 @@ async fn proved(
     let nodes = world.cluster.made().cluster.nodes.iter();
     let trust = Trust::new(world.cluster.id(), nodes.map(|it| (it.index, it.identity)));
     let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
+    // The coordinator's entries have the signature. Once its store has lost the request, and with
+    // it the initiator, only operators receive them.
+    let mut operator = service(world, &world.cluster.layout().identity("operator"));
     let deadline = Deadline::start();
     loop {
-        let proof = caller(world).prove_request(query.clone()).await;
+        let proof = operator.prove_request(query.clone()).await;
         let proof = proof.expect("proofs").into_inner();
         let verified = |log: &v1::LogProofs| {
             let entries = log.proofs.iter().map(|text| {

@@ -335,6 +335,9 @@ impl Fixture {
         second.configure(&self.tables).expect("written");
         let text = fs::read_to_string(second.config()).expect("the configuration");
         fs::write(second.config(), text.replace("\"spare\"", "\"relayer-1\"")).expect("written");
+        for file in ["tls.pem", "tls.key"] {
+            fs::copy(self.chain.relayer.dir().join(file), second.dir().join(file)).expect("copied");
+        }
         second.start().expect("a second instance");
         let transfer = self.withdrawal("8 USDC");
         let id = self.send_unmined(&transfer).await;

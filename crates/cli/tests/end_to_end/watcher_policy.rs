@@ -20,7 +20,7 @@ async fn a_watcher_takes_no_wallet_from_the_coordinator_alone() {
     let mut watcher = Watched::create(&world.cluster).await.process;
     let closed_port = free_address().expect("a port");
     let tables = format!(
-        "[watch]\n[chain.sol]\nid = \"solana:devnet\"\n\
+        "[watch]\n[chain.sol]\nid = \"solana:localnet\"\n\
          [endpoint.closed]\nchain = \"sol\"\nurl = \"http://{closed_port}\"\n"
     );
     watcher.configure(&tables).expect("a configuration");

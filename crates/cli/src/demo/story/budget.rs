@@ -71,10 +71,13 @@ impl Story<'_> {
         let from = wallet.ed25519();
         let from = from.ok_or_else(|| Fail::failed("the trading wallet has no ed25519 key"))?;
 
+        // The backend's certificate does not receive the signatures of the trader's payments.
+        let operator = self.cluster.client("operator").await?;
+
         let started = Instant::now();
         let (raw, prepared) = self.trade("within-budget", from).await?;
         self.client.submit(&prepared).await?;
-        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
+        let end = operator.wait(prepared.id(), TIMEOUT).await?;
         self.report.released("within-budget", CHAIN, &raw, &end, started);
         self.report.check_and_show(
             "within-budget",
@@ -94,7 +97,7 @@ impl Story<'_> {
         let review = self.review(&prepared).await?;
         let approval = self.approval(CFO, CREDENTIAL, &review)?;
         self.client.decide(prepared.id(), &self.cluster.sign(CFO, &approval)?).await?;
-        let end = self.client.wait(prepared.id(), TIMEOUT).await?;
+        let end = operator.wait(prepared.id(), TIMEOUT).await?;
         self.report.released("over-budget", CHAIN, &raw, &end, started);
 
         let budgets = self.client.budgets().await?.budgets;

@@ -339,7 +339,7 @@ mod tests {
             let text = format!(
                 "{}\n[[wallet]]\nid = '{name}'\nkey_id = '{}'\nchain = 'bitcoin:mainnet'\n\
                  kinds = ['transfer']\nmax_fee = '9000'\n{lines}\n",
-                policy_text(version, "hot", "", [7; 32]),
+                policy_text(version, "hot", "", [7; 32]).replace("schema = 4", "schema = 3"),
                 "08".repeat(32)
             );
             Document::parse(text.as_bytes()).expect("a valid policy")

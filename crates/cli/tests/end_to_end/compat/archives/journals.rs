@@ -173,17 +173,17 @@ async fn the_journals_of_a2c778e9_continue_the_books_and_repeat_no_deposit_or_pa
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_cluster_of_f1ac19c2_is_fit_for_funds_once_its_relayer_runs() {
+async fn the_cluster_of_f1ac19c2_lacks_only_the_policy_upgrade_once_its_relayer_runs() {
     let Some(anvil) = find_anvil() else {
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
     };
     let mut cluster = ArchivedCluster::open(RELEASE_F1AC19C2);
-    cluster.until("status", |status| reasons(status) == ["relayer"]);
+    cluster.until("status", |status| reasons(status) == ["old_schema", "relayer"]);
 
     let archive = cluster.root.join("..");
     let chain = start_chain(&anvil, &archive).await;
     start(&mut cluster, "relayer", "http://127.0.0.1:25754", &chain);
-    cluster.until("status", |status| status["fit_for_funds"] == true);
+    cluster.until("status", |status| reasons(status) == ["old_schema"]);
 }
 
 /// Returns the rows of the archive's `books.json`.
