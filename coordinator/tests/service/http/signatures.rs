@@ -101,7 +101,7 @@ async fn the_removal_of_a_name_ends_its_open_streams_and_its_tokens() {
     loop {
         match watch.message().await {
             Ok(status) => {
-                assert_ne!(status.expect("a status").state(), v1::RequestState::Cancelled)
+                assert_ne!(status.expect("a status").state(), v1::RequestState::Cancelled);
             }
             Err(error) => break assert!(error.message().contains("was removed"), "{error}"),
         }

@@ -89,7 +89,7 @@ fn open_if_usable(path: &Path) -> Option<File> {
         Ok(_) => tracing::info!(%path, "using the hypervisor's counter to detect VM snapshots"),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => {
-            tracing::info!(%path, %error, "cannot use this device to detect VM snapshots")
+            tracing::info!(%path, %error, "cannot use this device to detect VM snapshots");
         }
     }
     opened.ok()

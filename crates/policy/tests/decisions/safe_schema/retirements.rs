@@ -26,9 +26,9 @@ fn retire(book: &RecordSet, key: [u8; 32], at_ms: u64) -> Result<(), RecordError
     book.with(retirement(key, at_ms), at(at_ms)).map(drop)
 }
 
-fn in_use(until_ms: Option<u64>) -> Result<(), RecordError> {
+fn in_use(until_ms: Option<u64>) -> RecordError {
     let wallet = WalletId::parse("hot-sol").unwrap();
-    Err(KeyOperationError::KeyInUse { wallet, until_ms }.into())
+    KeyOperationError::KeyInUse { wallet, until_ms }.into()
 }
 
 /// Returns the book after a successor with these wallets is submitted at `NOW`.
@@ -42,12 +42,12 @@ fn with_wallets(first: &str, wallets: &str) -> RecordSet {
 #[test]
 fn a_key_is_retired_one_loosening_delay_after_its_last_wallet() {
     let first = document("");
-    assert_eq!(retire(&book(&first), WALLET_KEY, NOW), in_use(None));
+    assert_eq!(retire(&book(&first), WALLET_KEY, NOW), Err(in_use(None)));
     assert_eq!(retire(&book(&first), [0x22; 32], NOW), Ok(()));
 
     let removed = with_wallets(&first, "");
-    assert_eq!(retire(&removed, WALLET_KEY, NOW), in_use(Some(NOW + DELAY)));
-    assert_eq!(retire(&removed, WALLET_KEY, NOW + DELAY - 1), in_use(Some(NOW + DELAY)));
+    assert_eq!(retire(&removed, WALLET_KEY, NOW), Err(in_use(Some(NOW + DELAY))));
+    assert_eq!(retire(&removed, WALLET_KEY, NOW + DELAY - 1), Err(in_use(Some(NOW + DELAY))));
     assert_eq!(retire(&removed, WALLET_KEY, NOW + DELAY), Ok(()));
 }
 
@@ -55,7 +55,7 @@ fn a_key_is_retired_one_loosening_delay_after_its_last_wallet() {
 fn a_pending_wallet_keeps_its_key() {
     let first = document_of(1, None, &[GOVERNANCE, &people()]);
     assert_eq!(retire(&book(&first), WALLET_KEY, NOW), Ok(()));
-    assert_eq!(retire(&with_wallets(&first, &wallet()), WALLET_KEY, NOW), in_use(None));
+    assert_eq!(retire(&with_wallets(&first, &wallet()), WALLET_KEY, NOW), Err(in_use(None)));
 }
 
 #[test]

@@ -8,6 +8,8 @@ use super::{PAY, with_schema};
 use crate::decisions::restrictions::{at, book, guardian};
 use crate::decisions::support::*;
 
+type Names = &'static [&'static str];
+
 const LATER: u64 = NOW + MINUTE;
 /// A quorum of `unfreeze`.
 const QUORUM: [&str; 2] = ["alice", "bob"];
@@ -55,7 +57,7 @@ fn wait(book: &RecordSet) -> u64 {
 
 #[test]
 fn an_unfreeze_waits_an_hour_unless_those_who_froze_have_signed() {
-    let cases: [(u8, &str, &[&str], &[&str], u64); 10] = [
+    let cases: [(u8, &str, Names, Names, u64); 10] = [
         (3, "0s", &["carol"], &QUORUM, 0),
         (4, "0s", &["carol"], &QUORUM, HOUR),
         (4, "4h", &["carol"], &QUORUM, 4 * HOUR),
