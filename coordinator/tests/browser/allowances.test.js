@@ -123,7 +123,7 @@ match = { ${revocations}, asset = "erc20:${nft}", amount_over = "0 PUNK" }
     await alice.sees("No watcher has reported");
     const config = cluster.read("c/relayer-1/relayer.toml").toString().replace('"relayer-1"', '"watcher"').replace('"relayer.key"', '"watcher.key"');
     const watch = '[watch]\nallowance_interval = "500ms"\nlookahead = 10\n\n[revoke]\ninitiator = "revoker"\nkey = "revoker.key"\n';
-    cluster.write("watcher.toml", config.replaceAll('"../', '"c/').replace(/^\[top_up\]\n(.+\n)*/m, watch));
+    cluster.write("watcher.toml", config.replaceAll('"../', '"c/').replaceAll('"tls.', '"c/client/tls.').replace(/^\[top_up\]\n(.+\n)*/m, watch));
     const { pid } = spawn(QUORATE, ["watcher", "run", "--config", "watcher.toml"], { cwd: cluster.dir, stdio: "ignore" });
     if (pid) cluster.pids.push(pid);
     await until(async () => (await alice.page.reload()) && (await alice.page.getByText("Reported by watcher").count()) === 2);
