@@ -39,6 +39,7 @@ class ScriptedRelayer:
         self._transfer_id = bytes.fromhex(str(payment.request_id))
         self._recipient = Pubkey.from_string(payment.recipient.address)
         self._chain = world.solana
+        self._status: grpc_client.Fields = {}
         #: The number of signed attempts in each round.
         self._attempts: Counter[int] = Counter()
         self._unsent: list[tuple[int, VersionedTransaction]] = []
@@ -49,7 +50,9 @@ class ScriptedRelayer:
         """Returns whether an attempt was signed. It tries a marker of the round's own before that of round 0."""
         sender = Pubkey.from_string(self._world.cluster.address_of(wallet))
         self._chain.airdrop(sender, 10 * self.payment.amount)
-        status = self._call("Transfers/GetTransfer", self._transfer_id)
+        # A relayer that the policy has removed gets no answer, but still has the last one.
+        self._status = self._call("Transfers/GetTransfer", self._transfer_id) or self._status
+        status = self._status
         number, ends = self._attempts[round_number], status[_ROUND_ENDS][:round_number]
         claim = _fields(*status[_SIGNED_INTENT]) + self._round_id(round_number) + bytes([round_number]) + b"".join(ends)
         for marker_round in dict.fromkeys((round_number, 0)):

@@ -62,6 +62,10 @@ async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply,
     } else {
         LocalCluster::create(&executable, &place.dir(), args.keep_running)?
     };
+    if args.keep_running {
+        // A wallet that the user adds may need them to have an address.
+        crate::init::backups::turn_on(cluster.made())?;
+    }
     report.check(
         "cluster-init",
         true,

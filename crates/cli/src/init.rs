@@ -3,7 +3,7 @@
 //! Its operator alone controls the cluster. Real clusters are founded with `quorate setup`, which
 //! writes its files with the functions here. Each service's directory is self-contained.
 
-mod backups;
+pub(crate) mod backups;
 pub(crate) mod coordinators;
 pub(crate) mod host;
 mod profiles;
@@ -92,10 +92,7 @@ pub(crate) fn trial(args: &ClusterInitArgs, output: Output) -> Result<Reply, Fai
     let _progress = Progress::spinner(output, "creating certificates and sealed stores");
     let made = make(args, PublicFiles::Own)?;
     profiles::write(&made)?;
-    backups::create_recovery_key(&made.layout)?;
-    for node in &made.cluster.nodes {
-        backups::configure(&made.layout, node.index)?;
-    }
+    backups::turn_on(&made)?;
 
     let console = args.console_port.map(|port| format!("http://localhost:{port}"));
     let reply = made.reply().field("console", console.as_deref().into());

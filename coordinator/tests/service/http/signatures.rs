@@ -15,7 +15,8 @@ const GUARDIAN: &str = "siem";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guardians_and_approvers_read_requests_without_signatures() {
     let served = serve("tls = \"none\"\noperators = [\"erin\"]");
-    let (cluster, running) = (&served.cluster, &served.running);
+    let cluster = &served.cluster;
+    let running = &served.running;
     let key = hex::encode(person_key(GUARDIAN).verifying_key());
     let guardian = format!("\n[[guardian]]\nid = \"{GUARDIAN}\"\nkey = \"{key}\"\n");
     cluster.install(running, cluster.policy() + &guardian, 1).await;
@@ -74,7 +75,8 @@ async fn guardians_and_approvers_read_requests_without_signatures() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_removal_of_a_name_ends_its_open_streams_and_its_tokens() {
     let served = serve("tls = \"none\"");
-    let (cluster, running) = (&served.cluster, &served.running);
+    let cluster = &served.cluster;
+    let running = &served.running;
     let key = hex::encode(person_key(GUARDIAN).verifying_key());
     let guardian = format!("\n[[guardian]]\nid = \"{GUARDIAN}\"\nkey = \"{key}\"\n");
     let first = cluster.install(running, cluster.policy() + &guardian, 1).await;

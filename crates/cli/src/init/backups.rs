@@ -7,7 +7,7 @@ use quorate_core::identity::ExchangeKey;
 use quorate_node_cli::backup::recovery;
 use rand_core::UnwrapErr;
 
-use super::{new_dir, write};
+use super::{Made, new_dir, write};
 use crate::{bounded, disk, fail::Fail, layout::Layout};
 
 /// The folder of the backups, in each node's directory.
@@ -17,8 +17,13 @@ fn public_key_file(layout: &Layout) -> PathBuf {
     layout.root().join("trial-recovery.pub")
 }
 
-/// Writes the trial's recovery key.
-pub(super) fn create_recovery_key(layout: &Layout) -> Result<(), Fail> {
+/// Creates a recovery key for the trial, and turns on the automatic backups of all its nodes.
+pub(crate) fn turn_on(made: &Made) -> Result<(), Fail> {
+    create_recovery_key(&made.layout)?;
+    made.cluster.nodes.iter().try_for_each(|node| configure(&made.layout, node.index))
+}
+
+fn create_recovery_key(layout: &Layout) -> Result<(), Fail> {
     let key = ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng));
     recovery::write(&layout.root().join("trial-recovery.key"), &key, None)?;
     write(&public_key_file(layout), &format!("{}\n", hex::encode(key.public())))

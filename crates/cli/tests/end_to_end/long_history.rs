@@ -8,8 +8,8 @@ use std::{
 use cli::{local::LocalCluster, people, sample};
 use prost::Message as _;
 use quorate_policy::{
-    records::{GovernanceRecord, MAX_ENTRIES, RecordId},
-    statement::{Freeze, NamedUnfreeze, SignedStatement, Statement},
+    records::{GovernanceRecord, MAX_ENTRIES},
+    statement::{Freeze, SignedStatement, Statement, Unfreeze},
 };
 use quorate_proto::v1;
 
@@ -22,12 +22,11 @@ const UNFREEZES: usize = MAX_ENTRIES + 500;
 const EXIT_UNAVAILABLE: i32 = 6;
 
 /// Returns the cheapest record of which there can be any number: an unfreeze that lifts nothing.
-fn unfreeze(cluster: &LocalCluster, number: usize) -> v1::Record {
-    let freezes = vec![RecordId::of_text(&number.to_be_bytes())];
+/// Its random nonces make each one a new record.
+fn unfreeze(cluster: &LocalCluster) -> v1::Record {
     let sign = |person| {
         let common = people::common(cluster.id(), person, sample::CREDENTIAL).expect("a header");
-        let lift = NamedUnfreeze { common, freezes: freezes.clone() };
-        cluster.sign(person, &Statement::Lift(lift)).expect("a signature")
+        cluster.sign(person, &Statement::Unfreeze(Unfreeze { common })).expect("a signature")
     };
     wire(["alice", "bob"].map(sign).into())
 }
@@ -64,7 +63,7 @@ async fn a_long_history_is_replicated_exported_and_imported() {
     cluster.install(&sample).await.expect("the policy");
     cluster.crash_coordinator().expect("the process was running");
 
-    let mut records = Vec::from_iter((0..UNFREEZES).map(|number| unfreeze(&cluster, number)));
+    let mut records = Vec::from_iter((0..UNFREEZES).map(|_| unfreeze(&cluster)));
     let common = people::common(cluster.id(), "bob", sample::CREDENTIAL).expect("a header");
     let freeze = cluster.sign("bob", &Statement::Freeze(Freeze { common })).expect("signed");
     records.push(wire(vec![freeze]));
