@@ -71,6 +71,7 @@ test("allowances", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async
   // The policy needs the address with its checksum.
   const nft = (await list()).allowances.find((/** @type {{standard: string}} */ it) => it.standard === "operator").token;
   const [watcher, revoker] = [await cluster.run("approver keygen watcher --machine"), await cluster.run("approver keygen revoker --machine")];
+  const granter = await cluster.run("approver keygen granter --machine");
   const revocations = 'wallet = "eth-hot", kind = "erc20_approve", initiator = "revoker"';
   const tables = `
 [[guardian]]
@@ -78,6 +79,13 @@ id = "watcher"
 key = "${watcher.public_key}"
 
 ${revoker.policy}
+${granter.policy}
+[[rule]]
+id = "grants"
+effect = "allow"
+match = { wallet = "eth-hot", kind = "erc20_approve", initiator = "granter", asset = "erc20:${usdc}", to = "any" }
+limits = [{ scope = "wallet", window = "24h", asset = "erc20:${usdc}", max = "100 USDC" }]
+
 [[asset]]
 chain = "ethereum:31337"
 asset = "erc20:${nft}"
@@ -158,11 +166,21 @@ match = { ${revocations}, asset = "erc20:${nft}", amount_over = "0 PUNK" }
     await alice.sees(STRANGER);
   });
 
+  /** Submits a grant of one base unit. @param {string} contract @param {string} selector @param {string} initiator */
+  function grant(contract, selector, initiator) {
+    // An unsigned EIP-1559 transaction: chain 31337, nonce 100, 1 gwei for each of 100,000 gas, and 68 bytes of data.
+    cluster.write("grant.tx", `02f86b827a696401843b9aca00830186a094${contract.slice(2)}80b844${selector.slice(2)}${encode(ROUTER, 1)}c0`);
+    return cluster.run(`request submit --wallet eth-hot --tx grant.tx --idempotency-key ${selector} --wait 20 --initiator ${initiator} --initiator-key ${initiator}.key`);
+  }
+
   await t.test("the revoker cannot grant an allowance", async () => {
     for (const [contract, selector, rule] of [[usdc, SELECTORS.approve, "no-usdc-grants"], [nft, SELECTORS.setApprovalForAll, "no-nft-grants"]]) {
-      // An unsigned EIP-1559 transaction: chain 31337, nonce 100, 1 gwei for each of 100,000 gas, and 68 bytes of data.
-      cluster.write("grant.tx", `02f86b827a696401843b9aca00830186a094${contract.slice(2)}80b844${selector.slice(2)}${encode(ROUTER, 1)}c0`);
-      await assert.rejects(cluster.run(`request submit --wallet eth-hot --tx grant.tx --idempotency-key ${selector} --wait 20 ${REVOKER}`), new RegExp(`rule.*${rule}`));
+      await assert.rejects(grant(contract, selector, "revoker"), new RegExp(`rule.*${rule}`));
     }
+  });
+
+  await t.test("unlike a revocation, a signed grant is withheld from the certificate of another name", async () => {
+    const answer = await grant(usdc, SELECTORS.approve, "granter").then(JSON.stringify, String);
+    assert.match(answer, /only its initiator and operators receive the signatures/);
   });
 });

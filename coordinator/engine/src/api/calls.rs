@@ -69,7 +69,7 @@ impl Calls {
         self.check_access()?;
         self.api.engine.queries.warn_of_other_versions(statuses).await?;
         for status in statuses {
-            self.signatures.redact(status);
+            self.signatures.redact(&self.api, status);
         }
         Ok(())
     }

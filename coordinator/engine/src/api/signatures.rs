@@ -2,12 +2,20 @@
 //!
 //! A signed transaction, permit or login message works for whoever holds it, so only the initiator
 //! of a request, the initiators of the transfers that it pays, and operators receive it.
+//! The exception is a transaction that only revokes allowances: the watcher and the CLI broadcast
+//! one for an initiator that has no certificate, and it can pay nobody.
 
 use quorate_coordinator_store::store::search::Payment;
-use quorate_policy::{chain::implementation, intent::SignedIntent, payload::Attempt};
-use quorate_proto::{channel::identity::RoleKind, v1};
+use quorate_policy::{
+    chain::{Chain, Family, Kind, implementation},
+    intent::SignedIntent,
+    payload::Attempt,
+    reading::summary::decode_intent,
+    transaction::Transfer,
+};
+use quorate_proto::{channel::identity::RoleKind, convert::wallet_keys::PackageKeys, v1};
 
-use super::Caller;
+use super::{Api, Caller};
 
 /// Reason code on a released request whose signatures the caller does not receive.
 const WITHHELD: &str = "signatures_withheld";
@@ -54,11 +62,11 @@ impl SignatureAccess {
     }
 
     /// Removes the signatures from a request unless the caller receives them.
-    pub(super) fn redact(&self, status: &mut v1::RequestStatus) {
+    pub(super) fn redact(&self, api: &Api, status: &mut v1::RequestStatus) {
         if *self == Self::All || status.signatures.is_empty() && status.signature.is_empty() {
             return;
         }
-        if self.allows_request(&status.signed_intent) {
+        if self.allows_request(&status.signed_intent) || api.only_revokes(&status.signed_intent) {
             return;
         }
         status.signature.clear();
@@ -84,5 +92,27 @@ impl SignatureAccess {
                 version.transaction_hash = None;
             }
         }
+    }
+}
+
+impl Api {
+    /// Returns whether a signed intent is an EVM transaction that only sets allowances to zero.
+    fn only_revokes(&self, signed_intent: &[u8]) -> bool {
+        let (Ok(signed), Ok(policy)) = (SignedIntent::decode(signed_intent), self.active_policy())
+        else {
+            return false;
+        };
+        let intent = signed.intent();
+        let is_evm = Chain::parse(&intent.chain).is_ok_and(|it| it.family() == Family::Ethereum);
+        let Some(key) = self.engine.key_lifecycle.keys().of_intent(&signed).filter(|_| is_evm)
+        else {
+            return false;
+        };
+
+        let revokes = |it: &Transfer| it.kind == Kind::Erc20Approve && it.amount.is_zero();
+        // A permit has no fee. Its holder could keep it, and undo a later allowance.
+        decode_intent(policy.document(), intent, &PackageKeys(&key.package)).is_ok_and(|decoded| {
+            !decoded.fee_max.is_zero() && decoded.transfers.iter().all(revokes)
+        })
     }
 }
