@@ -84,7 +84,7 @@ ${granter.policy}
 id = "grants"
 effect = "allow"
 match = { wallet = "eth-hot", kind = "erc20_approve", initiator = "granter", asset = "erc20:${usdc}", to = "any" }
-limits = [{ scope = "wallet", window = "24h", asset = "erc20:${usdc}", max = "100 USDC" }]
+limits = [{ scope = "tx", asset = "erc20:${usdc}", max = "1 USDC" }]
 
 [[asset]]
 chain = "ethereum:31337"
@@ -181,6 +181,6 @@ match = { ${revocations}, asset = "erc20:${nft}", amount_over = "0 PUNK" }
 
   await t.test("unlike a revocation, a signed grant is withheld from the certificate of another name", async () => {
     const answer = await grant(usdc, SELECTORS.approve, "granter").then(JSON.stringify, String);
-    assert.match(answer, /only its initiator and operators receive the signatures/);
+    assert.match(answer, /gives its signatures only to its initiator and operators/);
   });
 });
