@@ -2,18 +2,18 @@
 //!
 //! A signed transaction, permit or login message works for whoever holds it, so only the initiator
 //! of a request, the initiators of the transfers that it pays, and operators receive it.
-//! The exception is a transaction that only revokes allowances: the watcher and the CLI broadcast
+//! The exception is a transaction that only ends an allowance: the watcher and the CLI broadcast
 //! one for an initiator that has no certificate, and it can pay nobody.
 
 use quorate_coordinator_store::store::search::Payment;
 use quorate_policy::{
-    chain::{Chain, Family, Kind, implementation},
+    chain::{Chain, Family, implementation},
+    document::units::format::unit,
+    ethereum::decoder::revocation::is_revocation,
     intent::SignedIntent,
     payload::Attempt,
-    reading::summary::decode_intent,
-    transaction::Transfer,
 };
-use quorate_proto::{channel::identity::RoleKind, convert::wallet_keys::PackageKeys, v1};
+use quorate_proto::{channel::identity::RoleKind, v1};
 
 use super::{Api, Caller};
 
@@ -96,23 +96,17 @@ impl SignatureAccess {
 }
 
 impl Api {
-    /// Returns whether a signed intent is an EVM transaction that only sets allowances to zero.
+    /// Returns whether a signed intent is an EVM transaction that only ends an allowance.
     fn only_revokes(&self, signed_intent: &[u8]) -> bool {
         let (Ok(signed), Ok(policy)) = (SignedIntent::decode(signed_intent), self.active_policy())
         else {
             return false;
         };
         let intent = signed.intent();
-        let is_evm = Chain::parse(&intent.chain).is_ok_and(|it| it.family() == Family::Ethereum);
-        let Some(key) = self.engine.key_lifecycle.keys().of_intent(&signed).filter(|_| is_evm)
-        else {
-            return false;
-        };
-
-        let revokes = |it: &Transfer| it.kind == Kind::Erc20Approve && it.amount.is_zero();
-        // A permit has no fee. Its holder could keep it, and undo a later allowance.
-        decode_intent(policy.document(), intent, &PackageKeys(&key.package)).is_ok_and(|decoded| {
-            !decoded.fee_max.is_zero() && decoded.transfers.iter().all(revokes)
+        Chain::parse(&intent.chain).is_ok_and(|chain| {
+            let is_divisible =
+                |asset| unit(policy.document(), chain, asset).is_some_and(|(_, digits)| digits > 0);
+            chain.family() == Family::Ethereum && is_revocation(&intent.raw_tx, is_divisible)
         })
     }
 }

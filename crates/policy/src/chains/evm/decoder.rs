@@ -16,6 +16,8 @@ mod error;
 mod render;
 pub(crate) mod replacement;
 #[cfg(not(quorate_node_only))]
+pub mod revocation;
+#[cfg(not(quorate_node_only))]
 pub(crate) mod suffix;
 
 use alloy_consensus::transaction::{RlpEcdsaDecodableTx, RlpEcdsaEncodableTx};
