@@ -41,7 +41,7 @@ pub(super) fn failures(assessment: &Assessment) -> impl Iterator<Item = &Finding
     assessment.findings.iter().filter(|finding| finding.verdict != Verdict::Fit)
 }
 
-/// The JSON field `fit_for_funds`.
+/// The JSON field `fit_for_funds`; `None` if the verdict is unknown.
 pub(crate) fn is_fit(assessment: &Assessment) -> Option<bool> {
     let verdict = assessment.verdict();
     (verdict != Verdict::Unknown).then_some(verdict == Verdict::Fit)

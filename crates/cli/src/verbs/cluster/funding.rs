@@ -37,7 +37,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 const NODES_HINT: &str = "start the nodes that `quorate status` lists as missing, and repeat the command; if this persists, suspect the coordinator";
 
-/// What one node has signed about its share of a key.
+/// A node's signed report of its key share and of the share's backup.
 struct Share {
     sharing_id: Bytes,
     /// The recovery keys of its automatic backup.
@@ -47,7 +47,7 @@ struct Share {
 
 /// The nodes' reports under a policy that is confirmed.
 pub(crate) struct FundingCheck {
-    /// The JSON field `fit_for_funds`.
+    /// The JSON field `fit_for_funds`; `None` if the verdict is unknown.
     pub(crate) is_fit: Option<bool>,
     cluster: ClusterFile,
     /// The active shares by key id, one for each node.

@@ -25,7 +25,7 @@ use crate::{engine::governance::Governance, links::Link};
 /// Maximum loosened items listed in the explanation of a delay.
 const MAX_LOOSENED_ITEMS: usize = 8;
 
-/// How a version reached the coordinator.
+/// The source of a policy version under validation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     /// It was submitted with all its signatures.
