@@ -17,8 +17,13 @@ pub fn timeout_factor(calls: usize) -> u32 {
 
 /// Returns whether a call can be part of a batch.
 #[must_use]
-pub const fn is_signing_call(body: &Body) -> bool {
-    matches!(body, Body::Sign(_) | Body::EcdsaOpen(_) | Body::EcdsaFinish(_))
+pub fn is_signing_call(body: &Body) -> bool {
+    match body {
+        Body::Sign(_) | Body::EcdsaOpen(_) | Body::EcdsaFinish(_) => true,
+        // It asks for a reservation proof.
+        Body::Announce(call) => !call.parts.is_empty(),
+        _ => false,
+    }
 }
 
 /// The size of a batch that is being sent or received.

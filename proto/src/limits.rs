@@ -160,7 +160,7 @@ pub(crate) fn node_body(body: Option<&node_frame::Body>) -> Result<(), FrameErro
         Body::Hello(body) => check("hello", body.encoded_len(), SMALL),
         Body::HelloProof(body) => check("hello proof", body.encoded_len(), SMALL),
         Body::Tunnel(body) => tunnel(body),
-        Body::Receipt(body) => check("receipt", body.encoded_len(), BOOKED),
+        Body::Receipt(body) => check("receipt", body.encoded_len(), SIGN),
         Body::Commitments(body) => check("commitments", body.encoded_len(), COMMITMENTS),
         Body::Share(body) => check("share", body.encoded_len(), COMMITMENTS),
         Body::DkgProgress(body) => check("dkg progress", body.encoded_len(), STATUS),

@@ -13,6 +13,9 @@ pub const GREETING: u32 = 1;
 /// The first version whose hosts can read a policy with schema 4.
 pub const POLICY_SCHEMA_4: u32 = 17;
 
+/// The first version in which a batch can include calls for reservation proofs.
+pub const BATCHED_PROOFS: u32 = 17;
+
 /// The software name and version that services report, with the highest supported frame version.
 pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.17");
 
@@ -26,7 +29,7 @@ pub struct Versions {
 impl Versions {
     /// The versions that this build supports. Version 15 is that of release 0.1.7. Version 16 has the
     /// same frames, and its hosts send none of the forms that served earlier releases. Version 17
-    /// is [`POLICY_SCHEMA_4`].
+    /// is [`POLICY_SCHEMA_4`] and [`BATCHED_PROOFS`].
     pub const OURS: Self = Self { lowest: 15, highest: 17 };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised

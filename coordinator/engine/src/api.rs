@@ -30,12 +30,15 @@ pub use self::{
     calls::{ApproverCalls, Calls, OperatorCalls},
     transfers::ShownTransfer,
 };
-pub use crate::engine::{Spending, is_final};
 use crate::{
     config::{self, Config},
     engine::{Engine, Submitter},
     intake::limit::{Account, CallLimit},
     tasks::Tasks,
+};
+pub use crate::{
+    division::Usage,
+    engine::{Spending, is_final},
 };
 
 mod access;

@@ -24,14 +24,15 @@ use quorate_coordinator_store::store::{
 use quorate_policy::{
     amount::Amount,
     conflict::{self, ConflictKey},
-    division::{self, Quorum, RemainingQuotas},
+    division::Divisor,
+    evaluate::Approved,
     ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start},
     limit_counter::{LimitCounter, LimitDemand, LimitOutcome},
     quota_holders::QuotaHolderHistory,
-    quota_share::QuotaShare,
 };
 
 use account::CounterState;
+pub use account::Usage;
 use budget_queue::{BudgetQueue, Charges};
 
 /// The state of the nodes at the time of a decision, by node number.
@@ -45,42 +46,35 @@ pub(crate) struct Nodes {
     pub(crate) offline: BTreeSet<u16>,
     /// Quota holders and members that are connected and do not answer.
     pub(crate) silent: BTreeSet<u16>,
-    /// Nodes that have failed to give a reservation proof for this request, and are not asked again.
-    pub(crate) mute: BTreeSet<u16>,
-    /// Nodes that reported insufficient quota without saying how much remains.
-    pub(crate) full: BTreeSet<u16>,
+    /// Nodes that have failed to reserve their share of this request, and are not asked again.
+    pub(crate) failed: BTreeSet<u16>,
     /// Whether the outstanding refunds count as made. Nothing may be reserved on this assumption.
     pub(crate) assumes_refunds: bool,
-    /// All members of the key.
-    pub(crate) committee: BTreeSet<u16>,
-    /// Candidate sets of signers, most preferred first. Each contains the previous one.
-    pub(crate) signers: Vec<BTreeSet<u16>>,
-    /// The key's threshold.
-    pub(crate) threshold: u16,
     /// The greater of the key's and the cluster's threshold.
     pub(crate) highest: u16,
 }
 
 impl Nodes {
-    /// Returns a copy in which every node is reachable.
+    /// Returns a copy in which every quota holder is reachable.
     pub(crate) fn all_up(&self, now_ms: u64) -> Self {
-        let quota_holders = self.quota_holders.at(now_ms).into_iter().flatten().copied();
-        Self {
-            up: quota_holders.chain(self.committee.iter().copied()).collect(),
-            mute: BTreeSet::new(),
-            signers: vec![self.committee.clone()],
-            ..self.clone()
-        }
+        let up = self.quota_holders.at(now_ms).cloned().unwrap_or_default();
+        Self { up, failed: BTreeSet::new(), ..self.clone() }
     }
 
     /// Returns a copy in which these nodes are reachable too.
     pub(crate) fn with_reachable(&self, more: &BTreeSet<u16>) -> Self {
-        let mut nodes = self.clone();
-        nodes.up.extend(more);
-        let mut signers = self.signers.last().cloned().unwrap_or_default();
-        signers.extend(more.intersection(&self.committee));
-        nodes.signers.push(signers);
-        nodes
+        Self { up: &self.up | more, ..self.clone() }
+    }
+
+    /// Returns the quota holders that can be asked to reserve.
+    fn reserving(&self, now_ms: u64) -> impl Iterator<Item = u16> {
+        let holders = self.quota_holders.at(now_ms).into_iter().flatten().copied();
+        holders.filter(|node| self.up.contains(node) && !self.failed.contains(node))
+    }
+
+    /// Returns the divisor for a window that starts at `since_ms`.
+    fn divisor(&self, since_ms: u64, now_ms: u64) -> Divisor {
+        Divisor { holders: self.quota_holders.most(since_ms, now_ms), threshold: self.highest }
     }
 
     /// Names the offline and the silent nodes, if there are any.
@@ -123,18 +117,18 @@ impl<'a> QuotaPlanner<'a> {
 
     fn account<'b>(
         &'b self,
-        asked: &'b LimitDemand,
+        meter: &'b LimitCounter,
         version: Option<[u8; 32]>,
     ) -> CounterState<'b> {
         let mut known = self.booked.borrow_mut();
-        let booked = known.entry(asked.meter.clone()).or_insert_with(|| {
-            let start = window_start(self.case.now_ms, asked.meter.window());
-            Rc::new(self.case.books.booked(&asked.meter, version, start))
+        let booked = known.entry(meter.clone()).or_insert_with(|| {
+            let start = window_start(self.case.now_ms, meter.window());
+            Rc::new(self.case.books.booked(meter, version, start))
         });
-        let queued = self.queue.map(|(queue, own)| queue.total(&asked.meter, Some(own)));
+        let queued = self.queue.map(|(queue, own)| queue.total(meter, Some(own)));
         CounterState {
             queued: queued.unwrap_or(Amount::ZERO),
-            asked,
+            meter,
             nodes: self.nodes,
             case: self.case,
             booked: Rc::clone(booked),
@@ -147,172 +141,46 @@ impl<'a> QuotaPlanner<'a> {
         conflict::version(uses, |name| ledger.held_version(name, self.case.now_ms))
     }
 
-    /// Returns the amount that a limit has left for a request if every node is reachable.
-    pub(crate) fn left(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Amount {
-        let account = self.account(asked, self.version(uses));
-        account.left(account.start_ms())
+    /// Returns the use of a counter in a window that starts at `since_ms`, for a request with these
+    /// conflict keys.
+    pub(crate) fn usage(&self, meter: &LimitCounter, uses: &[ConflictKey], since_ms: u64) -> Usage {
+        self.account(meter, self.version(uses)).usage(self.nodes, since_ms)
     }
 
-    /// Returns the time from which a request that exceeds a limit fits it, if every node is
-    /// reachable and nothing else is spent.
+    /// Returns the time from which a request that exceeds a limit fits it, if nothing else is spent.
     pub(crate) fn fits_at(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<u64> {
-        let account = self.account(asked, self.version(uses));
-        let fits = |since_ms| asked.asked <= account.left(since_ms);
-        if fits(account.start_ms()) {
+        let start_ms = window_start(self.case.now_ms, asked.meter.window());
+        let fits =
+            |since_ms| asked.asked <= self.usage(&asked.meter, uses, since_ms).left(asked.limit);
+        if fits(start_ms) {
             return None;
         }
-        unlocks(account.start_ms(), asked.meter.window(), fits)
+        unlocks(start_ms, asked.meter.window(), fits)
     }
 
     /// Splits an approved request into quota shares. Returns `None` if the reachable nodes lack
-    /// quota for it on all counters at once.
-    pub(crate) fn divide(&self, metered: &[LimitDemand], uses: &[ConflictKey]) -> Option<Plan> {
-        let version = self.version(uses);
-        if metered.is_empty() {
-            return Some(Plan { version, ..Plan::default() });
+    /// quota for it.
+    pub(crate) fn divide(&self, approved: &Approved) -> Option<Plan> {
+        let version = self.version(approved.conflicts());
+        let now_ms = self.case.now_ms;
+        let mut divisions = Vec::new();
+
+        for LimitDemand { meter, asked, limit, .. } in approved.metered() {
+            let account = self.account(meter, version);
+            let parts = account.usage(self.nodes, account.start_ms()).divide(*asked, *limit)?;
+            divisions.push(Division { meter: meter.clone(), asked: *asked, parts });
         }
 
-        let nodes = self.nodes;
-        let accounts = metered.iter().map(|asked| self.account(asked, version));
-        let accounts: Vec<CounterState<'_>> = accounts.collect();
-        let remaining_quotas = |nodes: &BTreeSet<u16>| -> Vec<RemainingQuotas> {
-            let remaining_quotas = accounts.iter().map(|account| RemainingQuotas {
-                asked: account.asked.asked,
-                rooms: account.remaining_quotas(nodes, account.start_ms()),
-            });
-            remaining_quotas.collect()
-        };
-
-        let choose = |highest: u16, without: &BTreeSet<u16>, with_proofs: bool| {
-            let remaining_quotas =
-                remaining_quotas(&nodes.up.difference(without).copied().collect());
-            let mut sets = nodes.signers.iter();
-            sets.find_map(|members| {
-                let quorum = Quorum {
-                    members: members.difference(without).copied().collect(),
-                    threshold: nodes.threshold,
-                    highest,
-                };
-                division::divide(&quorum, &remaining_quotas)
-                    .filter(|division| division.parts.is_some() == with_proofs)
-            })
-        };
-
-        // Prefer a split without reservation proofs that keeps the remaining quotas balanced, then
-        // one with proofs, then any: with a highest threshold of one, every split counts as
-        // balanced.
-        let nobody = BTreeSet::new();
-        let mut chosen = choose(nodes.highest, &nobody, false)
-            .or_else(|| choose(nodes.highest, &nodes.mute, true))
-            .or_else(|| choose(1, &nobody, false))?;
-
-        // A node's reservations for the versions of one payment count once, with the largest. So a
-        // replacement stays with the nodes that have reserved for it, unless that strands quota.
-        let earlier = version.map(|it| self.case.books.nodes_of_version(&it)).unwrap_or_default();
-        if !earlier.is_empty() {
-            let quotas = remaining_quotas(&nodes.up);
-            let can_reuse = |highest: u16| {
-                let quorum =
-                    Quorum { members: earlier.clone(), threshold: nodes.threshold, highest };
-                earlier.len() == usize::from(nodes.threshold)
-                    && earlier.iter().all(|node| chosen.signers.contains(node))
-                    && division::divide(&quorum, &quotas).is_some_and(|it| it.parts.is_none())
-            };
-
-            if can_reuse(nodes.highest) {
-                chosen.parts = None;
-            } else if let Some(shares) = self.raised_shares(&accounts, &chosen.signers) {
-                chosen.parts = Some(shares);
-            } else if can_reuse(1) {
-                chosen.parts = None;
-            } else {
-                return Some(plan(&chosen, nodes.threshold, metered, version));
-            }
-            chosen.signers.sort_by_key(|node| !earlier.contains(node));
+        // No quota bounds these amounts, so every reachable holder records them.
+        let holders: Vec<u16> = self.nodes.reserving(now_ms).collect();
+        let count = u16::try_from(holders.len()).unwrap_or(u16::MAX);
+        for (meter, &asked) in approved.counted() {
+            let divisor = self.nodes.divisor(window_start(now_ms, meter.window()), now_ms);
+            let share = divisor.share(asked, count);
+            let parts = holders.iter().map(|node| (*node, share)).collect();
+            divisions.push(Division { meter: meter.clone(), asked, parts });
         }
-        Some(plan(&chosen, nodes.threshold, metered, version))
-    }
-
-    /// Returns a replacement's shares on every counter, for reservation proofs. Returns `None` if a
-    /// node issues no proofs, or if the quota is insufficient.
-    fn raised_shares(
-        &self,
-        accounts: &[CounterState<'_>],
-        signers: &[u16],
-    ) -> Option<Vec<BTreeMap<u16, QuotaShare>>> {
-        if !self.nodes.mute.is_empty() {
-            return None;
-        }
-        let quorum = Quorum {
-            members: signers.iter().copied().collect(),
-            threshold: self.nodes.threshold,
-            highest: self.nodes.highest,
-        };
-        accounts.iter().map(|account| raise_shares(account, &quorum)).collect()
-    }
-}
-
-/// Keeps the share that each node has reserved for earlier versions, and divides only the increase,
-/// like a payment of its own. The remaining quotas therefore stay balanced.
-fn raise_shares(account: &CounterState<'_>, quorum: &Quorum) -> Option<BTreeMap<u16, QuotaShare>> {
-    let asked = account.asked.asked;
-    let most = division::most_believed(asked, quorum.highest);
-    let up = &account.nodes.up;
-    let start_ms = account.start_ms();
-    let rooms = account.with_earlier_versions().remaining_quotas(up, start_ms);
-
-    let mut shares = account.remaining_quotas(up, start_ms);
-    for (node, share) in &mut shares {
-        *share = share.saturating_sub(*rooms.get(node)?).min(most);
-    }
-    let reserved = shares.values().copied().fold(QuotaShare::ZERO, QuotaShare::saturating_add);
-
-    let increase = asked.saturating_sub(reserved.floor());
-    let split = division::divide(quorum, &[RemainingQuotas { asked: increase, rooms }])?;
-    let added = match split.parts {
-        Some(mut counters) => counters.pop()?,
-        None => own_shares(&split.signers, quorum.threshold, increase),
-    };
-
-    // The shares must add up to the request, which may be smaller than an earlier version.
-    let mut missing = QuotaShare::of(asked, 1);
-    for (node, share) in &mut shares {
-        let raised = share.saturating_add(added.get(node).copied().unwrap_or(QuotaShare::ZERO));
-        *share = raised.min(most).min(missing);
-        missing = missing.saturating_sub(*share);
-    }
-    shares.retain(|_, share| !share.is_zero());
-    missing.is_zero().then_some(shares)
-}
-
-/// Returns the equal shares that the first `threshold` signers reserve as they sign.
-fn own_shares(signers: &[u16], threshold: u16, asked: Amount) -> BTreeMap<u16, QuotaShare> {
-    let part = QuotaShare::of(asked, threshold);
-    signers.iter().take(threshold.into()).map(|signer| (*signer, part)).collect()
-}
-
-fn plan(
-    chosen: &division::Division,
-    threshold: u16,
-    metered: &[LimitDemand],
-    version: Option<[u8; 32]>,
-) -> Plan {
-    let own = |asked: &LimitDemand| own_shares(&chosen.signers, threshold, asked.asked);
-    let parts = match &chosen.parts {
-        Some(parts) => parts.clone(),
-        None => metered.iter().map(own).collect(),
-    };
-
-    let divisions = metered.iter().zip(parts).map(|(asked, parts)| Division {
-        meter: asked.meter.clone(),
-        asked: asked.asked,
-        parts,
-    });
-    Plan {
-        signers: chosen.signers.clone(),
-        vouched: chosen.parts.is_some(),
-        divisions: divisions.collect(),
-        version,
+        Some(Plan { divisions, version })
     }
 }
 
@@ -358,7 +226,7 @@ impl LedgerView for QuotaPlanner<'_> {
         if asked.meter.is_budget() {
             self.charges.borrow_mut().insert(asked.meter.clone(), asked.asked);
         }
-        let account = self.account(asked, self.version(uses));
-        Some(refusal::weigh(&account, format))
+        let account = self.account(&asked.meter, self.version(uses));
+        Some(refusal::weigh(&account, asked, format))
     }
 }

@@ -241,7 +241,7 @@ pub(crate) fn judge(
                 if let Some(reason) = lacking {
                     return refuse(vec![reason], true);
                 }
-                let Some(plan) = planner.divide(approved.metered(), approved.conflicts()) else {
+                let Some(plan) = planner.divide(&approved) else {
                     return refuse(vec![no_division()], true);
                 };
                 case.books.divide(plan);
@@ -380,14 +380,13 @@ pub(crate) fn is_escalated(decision: &Decision) -> bool {
         if *needs != v1::Needs::default() && reasons.iter().any(is_limit))
 }
 
-/// The reason given when each limit has enough quota at some nodes, but not all at the same ones.
+/// The reason given when an approved request cannot be divided among the quota holders.
 fn no_division() -> v1::Reason {
     v1::Reason {
         code: Code::Limit.as_str().to_owned(),
         rule: String::new(),
-        message: "each limit has enough quota at some nodes, but too few nodes have enough for all limits"
-            .to_owned(),
-        remedy: "request a smaller amount, or wait until all quota holders are online".to_owned(),
+        message: "too few quota holders have their share of the request left".to_owned(),
+        remedy: "wait until all quota holders are online".to_owned(),
     }
 }
 

@@ -22,7 +22,6 @@ use quorate_coordinator_store::{
 use quorate_core::id::{KeyId, Purpose};
 use quorate_policy::{
     evaluate::Approved,
-    quota_holders::QuotaHolderHistory,
     transaction::{Scheme, Task},
 };
 use quorate_proto::{
@@ -56,7 +55,8 @@ use disputes::Disputes;
 use dissent::Dissenters;
 use entries::Entries;
 use pools::Pools;
-pub(crate) use reservations::{MissingProofs, counter_to_wire};
+pub(crate) use reservations::{ProofAnswers, counter_to_wire};
+pub(crate) use tally::{REFUSED_HINT, is_final_refusal};
 
 /// Signatures of one request that are produced concurrently, unless they fill whole batches.
 const SMALL_GROUP: usize = 4;
@@ -96,24 +96,16 @@ pub(crate) struct SigningJob {
     pub(crate) approved: Box<Approved>,
     /// Its division among the quota holders.
     pub(crate) plan: Plan,
-    /// The history of the quota holders.
-    pub(crate) quota_holders: Arc<QuotaHolderHistory>,
-    /// The nodes' signed reservation proofs.
-    pub(crate) reservation_proofs: BTreeMap<u16, Bytes>,
+    /// The answers of the plan's holders that have been asked for a reservation proof.
+    pub(crate) proofs: ProofAnswers,
+    /// Whether the signers need the acknowledgements that come with those proofs.
+    pub(crate) needs_acknowledgements: bool,
     /// The number of times that coordinators have taken the request over from each other.
     pub(crate) turn: u32,
     /// Whether this is the first of the coordinators that share a store.
     pub(crate) leads: bool,
     /// Whether an earlier attempt to sign it has failed.
     pub(crate) is_retry: bool,
-}
-
-impl SigningJob {
-    /// Returns the reservation proofs to send to a signer: all but its own.
-    fn proofs_for(&self, signer: u16) -> Vec<Bytes> {
-        let others = self.reservation_proofs.iter().filter(|(node, _)| **node != signer);
-        others.map(|(_, proof)| proof.clone()).collect()
-    }
 }
 
 /// All signatures of a request; each verifies.
@@ -151,9 +143,11 @@ pub(crate) struct Observations {
     pub(crate) alarms: Vec<u16>,
     /// Signer sets whose shares combined to an invalid signature, with no node to blame.
     pub(crate) unexplained: Vec<Vec<u16>>,
-    /// Nodes that were asked to sign, which makes them reserve a quota share.
+    /// Nodes that were asked to sign.
     pub(crate) asked: BTreeSet<u16>,
-    /// Nodes that returned a signature share.
+    /// Quota holders that were asked for a reservation proof and gave none, with the reason.
+    pub(crate) unproven: BTreeMap<u16, v1::Failure>,
+    /// Nodes that returned a signature share or a reservation proof.
     gave: BTreeSet<u16>,
     /// Nodes that refused and reserved nothing.
     pub(crate) refused: BTreeSet<u16>,
@@ -241,9 +235,6 @@ pub(crate) struct Signing {
     told_behind: Notify,
     /// Blamed nodes. They are asked only if there is no quorum without them.
     blamed: Mutex<BTreeSet<u16>>,
-    /// The time until which a node without remaining quota is deprioritised for a wallet, in Unix
-    /// milliseconds.
-    out_of_quota: Mutex<BTreeMap<(String, u16), u64>>,
     large_groups: Semaphore,
     next_attempt: AtomicU32,
     turn: AtomicUsize,
@@ -271,7 +262,6 @@ impl Signing {
             behind: Mutex::default(),
             told_behind: Notify::new(),
             blamed: Mutex::default(),
-            out_of_quota: Mutex::default(),
             large_groups: Semaphore::new(LARGE_GROUPS),
             next_attempt: AtomicU32::new(low_bits << 20),
             turn: AtomicUsize::new(0),
@@ -354,7 +344,7 @@ impl Signing {
                 break;
             }
         }
-        merge(ended)
+        merge(ended, self.observe_proofs(job))
     }
 
     /// Runs tasks concurrently with the same signers. Their nonces are gathered first and their
@@ -379,6 +369,13 @@ impl Signing {
         if group.len() > SMALL_GROUP {
             ecdsa::gather_entries(&mut ecdsa).await;
             self.gather_commitments(&job.key, &ranked, frost.len()).await;
+        }
+        if group.len() > 1 {
+            let threshold = job.key.package.params().threshold().into();
+            let best = || ranked.iter().take(threshold).map(|link| link.index()).collect();
+            let signers = ecdsa.first().and_then(ecdsa::Run::first_signers).unwrap_or_else(best);
+            // Each run finds the answers, and so sends its calls without a wait.
+            let _kept_in_job = self.collect_proofs(job, &signers).await;
         }
 
         // All tasks of a request have the scheme of its key, so the order is kept.
@@ -513,14 +510,14 @@ async fn calling_together<T>(links: &[Arc<Link>], work: impl Future<Output = T>)
 }
 
 /// Merges the outcomes of all tasks. A permanent failure takes precedence over a retryable one.
-fn merge(ended: Vec<TaskOutcome>) -> Outcome {
+fn merge(ended: Vec<TaskOutcome>, mut found: Observations) -> Outcome {
     let mut signed = Signed {
         signatures: Vec::with_capacity(ended.len()),
         signers: Vec::new(),
         timings_us: BTreeMap::new(),
     };
 
-    let (mut failure, mut found) = (None, Observations::default());
+    let mut failure = None;
     for outcome in ended {
         found.culprits.extend(outcome.found.culprits);
         found.alarms.extend(outcome.found.alarms);

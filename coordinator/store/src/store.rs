@@ -403,9 +403,6 @@ pub trait Store: Send + Sync + fmt::Debug {
     /// Earlier reservations remain, unless no node has been asked yet.
     fn divide(&self, id: RequestId, judge: Judge, now_ms: u64) -> Answer<'_, Divided>;
 
-    /// Adds a plan's reservations to the existing ones, after other signers stepped in.
-    fn book(&self, id: RequestId, plan: Plan, now_ms: u64) -> Answer<'_, ()>;
-
     /// Removes a request's reservations for nodes that reported having none.
     fn unbook(&self, id: RequestId, nodes: Vec<u16>) -> Answer<'_, ()>;
 

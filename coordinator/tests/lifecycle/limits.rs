@@ -11,16 +11,16 @@ const LIMIT: u64 = 2_000_000_000;
 const FEE: u64 = 5_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_whole_limit_passes_in_one_payment_and_two_thirds_with_a_node_away() {
+async fn the_whole_limit_passes_in_one_payment_and_half_with_a_node_away() {
     let mut world = World::new(3).await;
     let key = world.create_key("hot", "ed25519", &[]).await;
     world.install_policy(&key, "").await;
     world.crash_node(3).await;
     world.until_connected(2).await;
-    let refused = world.pay_much(&key, LIMIT / 3 * 2 + 1).await;
+    let refused = world.pay_much(&key, LIMIT / 2 + 1).await;
     assert_eq!(refused.state(), RequestState::Denied, "{refused:?}");
     let why = &refused.reasons[0].message;
-    assert!(why.contains("node 3 is offline, so at most 1.333333333 SOL would pass now"), "{why}");
+    assert!(why.contains("node 3 is offline, so at most 1 SOL would pass now"), "{why}");
 
     world.start_node(3);
     world.until_connected(3).await;

@@ -80,7 +80,7 @@ async fn a_limit_is_spent_in_full_and_not_a_unit_more() {
     let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
     let small = pay(&cluster, &running, &policy, &cluster.intent(1, 1_000)).await;
     assert_eq!(small.state(), RequestState::Released, "{small:?}");
-    assert!(!small.timings_us.contains_key("vouchers"));
+    assert!(small.timings_us.contains_key("vouchers"));
     assert!(small.booked_until_ms > small.updated_ms);
     let rest = LIMIT - 1_000 - 2 * FEE;
     let large = pay(&cluster, &running, &policy, &cluster.intent(2, rest)).await;
@@ -98,26 +98,26 @@ async fn a_limit_is_spent_in_full_and_not_a_unit_more() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_one_node_away_two_thirds_pass_and_the_refusal_says_so() {
+async fn with_one_node_away_half_passes_and_the_refusal_says_so() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
     drop(nodes.pop());
     wait_connected(&cluster, &running, 2).await;
     let mut client = cluster.client(&running).await;
-    let most = LIMIT / 3 * 2 + 1;
+    let most = LIMIT / 2 + 1;
     let refused = submit(&mut client, &cluster.intent(1, most)).await;
     assert_eq!(refused.state(), RequestState::Denied);
     let reason = &refused.reasons[0];
     assert_eq!(
         reason.message,
         format!(
-            "1d limit of wallet hot for native has 0.02 SOL left; node 3 is offline, so at most 0.013333333 SOL would pass now; this asks 0.{:09} SOL",
+            "1d limit of wallet hot for native has 0.02 SOL left; node 3 is offline, so at most 0.01 SOL would pass now; this asks 0.{:09} SOL",
             most + FEE
         )
     );
-    assert_eq!(reason.remedy, "ask for at most 0.013333333 SOL, or wait until node 3 is back");
-    let paid = pay(&cluster, &running, &policy, &cluster.intent(2, 13_333_333 - FEE)).await;
+    assert_eq!(reason.remedy, "ask for at most 0.01 SOL, or wait until node 3 is back");
+    let paid = pay(&cluster, &running, &policy, &cluster.intent(2, LIMIT / 2 - FEE)).await;
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
 }
 
@@ -146,56 +146,44 @@ async fn an_approved_payment_waits_for_the_node_with_the_remaining_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_with_less_quota_than_estimated_get_smaller_shares() {
-    let (cluster, running) = start(QUICK);
-    let policy = cluster.install_policy(&running).await;
-    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
-    // Reserved through another coordinator.
-    for node in [0, 2] {
-        nodes[node].books.lock().expect("lock").fill(6_000_000);
-    }
-    let paid = pay(&cluster, &running, &policy, &cluster.intent(1, 2_000_000)).await;
-    assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
-    assert!(paid.timings_us.contains_key("vouchers"));
-    let booked = total(&nodes);
-    assert_eq!(booked, QuotaShare::of(Amount::from_u64(14_000_000 + FEE), 1));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unsigned_reservation_proof_is_dropped_and_others_supply_the_quota() {
-    let (cluster, running) = start(QUICK);
-    let policy = cluster.install_policy(&running).await;
-    let forges = Script::KeepsAndForges;
-    let nodes = connect_all(&cluster, &running, [Script::Keeps, Script::Keeps, forges]).await;
-    let intent = cluster.intent(1, LIMIT / 3 * 2 - FEE);
-    let paid = pay(&cluster, &running, &policy, &intent).await;
-    assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
-    let asked = |node: &Node| node.books.lock().expect("lock").asked;
-    assert_eq!(nodes.iter().map(asked).collect::<Vec<_>>(), [1, 1, 1]);
-    assert_eq!(paid.signers, [1, 2]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_refuses_has_reserved_nothing() {
-    // No node is late, so no third signer reserves anything.
-    let (cluster, running) = start("[signing]\nanswer_timeout = \"20s\"\nlate_after = \"20s\"\n");
-    let policy = cluster.install_policy(&running).await;
-    let refuses = Script::KeepsAndRefuses(FailureCode::Denied);
-    let _nodes = connect_all(&cluster, &running, [refuses, Script::Keeps, Script::Keeps]).await;
-    for number in 1..=4 {
-        let paid = pay(&cluster, &running, &policy, &cluster.intent(number, 900_000)).await;
+async fn a_node_with_less_quota_than_estimated_is_left_out() {
+    for full in 0..3 {
+        let (cluster, running) = start(QUICK);
+        let policy = cluster.install_policy(&running).await;
+        let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+        // Reserved through another coordinator.
+        nodes[full].books.lock().expect("lock").fill(6_000_000);
+        let paid = pay(&cluster, &running, &policy, &cluster.intent(1, 3_000_000 - FEE)).await;
         assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
-        assert_eq!(paid.signers, [2, 3]);
+        assert_eq!(total(&nodes), QuotaShare::of(Amount::from_u64(6_000_000 + 4_000_000), 1));
     }
-    let mut client = cluster.client(&running).await;
-    let rest = LIMIT - 4 * (900_000 + FEE) - FEE;
-    let mut explain = async |amount| {
-        let request = submission(cluster.intent(9, amount));
-        let answer = client.explain(request).await;
-        answer.expect("answers").into_inner().state()
-    };
-    assert_eq!(explain(rest).await, RequestState::Announced, "it needs a vote and nothing else");
-    assert_eq!(explain(rest + 1).await, RequestState::Denied);
+}
+
+/// Signers rotate, so the faulty node is asked both for proofs and for shares.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_faulty_holder_costs_the_others_no_more_than_its_absence() {
+    let codes = [FailureCode::Denied, FailureCode::Limit, FailureCode::Unavailable];
+    let faults = codes.map(Script::KeepsAndRefuses).into_iter();
+    for fault in faults.chain([Script::KeepsAndForges, Script::KeepsAndHangs, Script::Silent]) {
+        let (cluster, running) = start(QUICK);
+        let policy = cluster.install_policy(&running).await;
+        let _nodes = connect_all(&cluster, &running, [Script::Keeps, Script::Keeps, fault]).await;
+        for number in 1..=10 {
+            let intent = cluster.intent(number, LIMIT / 20 - FEE);
+            let paid = pay(&cluster, &running, &policy, &intent).await;
+            assert_eq!(paid.state(), RequestState::Released, "{fault:?}: {paid:?}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_every_holder_refuses_fails_with_their_reasons() {
+    let (cluster, running) = start(QUICK);
+    let policy = cluster.install_policy(&running).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Refuses(FailureCode::Denied); 3]).await;
+    let failed = pay(&cluster, &running, &policy, &cluster.intent(1, 900_000)).await;
+    assert_eq!(failed.state(), RequestState::Failed, "{failed:?}");
+    assert_eq!(failed.failure.expect("a reason").code(), FailureCode::Denied);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -41,7 +41,7 @@ use tonic::Streaming;
 
 use super::{
     cluster::{Cluster, Running},
-    quota::QuotaLedger,
+    quota::{QuotaLedger, prove},
 };
 
 /// The protocol version of every scripted node's link.
@@ -66,8 +66,8 @@ pub(crate) enum Script {
     Stalls,
     /// Honest, but takes a second for each share.
     Slow,
-    /// Honest, and holds quota of the policy's limit. The other behaviours refuse calls about
-    /// quota.
+    /// Honest, and holds quota of the policy's limit. The other behaviours prove whatever
+    /// they are asked to reserve, and refuse other calls about quota.
     Keeps,
     /// The same, but refuses every signature.
     KeepsAndRefuses(FailureCode),
@@ -467,7 +467,13 @@ impl Actor {
             Call::Announce(announce) => {
                 self.announced.fetch_add(1, Ordering::Relaxed);
                 let mut receipt = receipt(&self.identity, &announce.signed_intent);
-                if script.keeps() && !announce.parts.is_empty() {
+                if announce.parts.is_empty() {
+                    return Some(Answer::Receipt(receipt));
+                }
+                if let Script::Refuses(code) = script {
+                    return Some(Answer::Failure(Failure::new(code, "scripted refusal")));
+                }
+                if script.keeps() {
                     let mut books = self.books.lock().expect("lock");
                     match books.reserve_quota(&self.identity, self.share.public(), &announce) {
                         Ok(mut proof) => {
@@ -478,6 +484,8 @@ impl Actor {
                         }
                         Err(failure) => return Some(Answer::Failure(failure)),
                     }
+                } else {
+                    receipt.voucher = prove(&self.identity, self.share.public(), &announce).into();
                 }
                 Some(Answer::Receipt(receipt))
             }

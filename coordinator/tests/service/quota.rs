@@ -9,11 +9,13 @@ use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::PublicKeyPackage};
 use quorate_policy::{
     amount::Amount,
-    division::own_part,
+    division::Divisor,
     intent::SignedIntent,
+    limit_counter::{CountedQuantity, LimitCounter},
     payload::{Attempt, TransferIntent},
     quota_share::QuotaShare,
     solana::marker::MARKER_LAMPORTS,
+    time::Period,
 };
 use quorate_proto::{
     link::{NonSigningCommitment, ReservationProof},
@@ -53,6 +55,33 @@ fn asked(signed: &SignedIntent) -> Amount {
     let end = raw.len() - 1;
     let lamports = u64::from_le_bytes(raw[end - 8..end].try_into().expect("8 bytes"));
     Amount::from_u64(lamports + FEE)
+}
+
+fn share_of(part: &v1::Part) -> QuotaShare {
+    QuotaShare::from_be_bytes(part.part.as_ref().try_into().expect("32 bytes"))
+}
+
+/// Signs a proof of the shares that a call asks for.
+pub(crate) fn prove(identity: &IdentityKey, key: &PublicKeyPackage, announce: &v1::Announce) -> Vec<u8> {
+    let stated = |part: &v1::Part| {
+        let v1::Meter { scope, window_ms, requests } = part.meter.clone().expect("a meter");
+        let counted = if requests { CountedQuantity::Requests } else { CountedQuantity::Amounts };
+        let counter = LimitCounter::named(&scope, Period::from_ms(window_ms), counted);
+        (counter.expect("valid").digest(), share_of(part))
+    };
+    let mut parts = Vec::from_iter(announce.parts.iter().map(stated));
+    parts.sort_unstable();
+    let mut proof = ReservationProof {
+        intent: SignedIntent::decode(&announce.signed_intent).expect("decodes").digest(),
+        node_id: *identity.public().node_id().as_bytes(),
+        key_id: *key.key_id().as_bytes(),
+        sharing: (0, 0),
+        given_ms: now_ms(),
+        parts,
+        signature: [0; 64],
+    };
+    proof.signature = identity.sign(&proof.digest("c-test"));
+    proof.encode()
 }
 
 fn full() -> Failure {
@@ -98,36 +127,26 @@ impl QuotaLedger {
         let [wanted] = &announce.parts[..] else {
             panic!("the policy has one limit: {:?}", announce.parts);
         };
-        let counter = wanted.meter.as_ref().expect("a meter");
-        assert_eq!(counter.scope, "wallet/hot/native");
-        let bytes = wanted.part.as_ref().try_into().expect("32 bytes");
-        let part = self.book(signed.digest(), QuotaShare::from_be_bytes(bytes))?;
-        let window = quorate_policy::time::Period::from_ms(counter.window_ms);
-        let counted = quorate_policy::limit_counter::CountedQuantity::Amounts;
-        let counter =
-            quorate_policy::limit_counter::LimitCounter::named(&counter.scope, window, counted);
-        let mut proof = ReservationProof {
-            intent: signed.digest(),
-            node_id: *identity.public().node_id().as_bytes(),
-            key_id: *key.key_id().as_bytes(),
-            sharing: (0, 0),
-            given_ms: now_ms(),
-            parts: vec![(counter.expect("valid").digest(), part)],
-            signature: [0; 64],
-        };
-        proof.signature = identity.sign(&proof.digest("c-test"));
-        Ok(proof.encode())
+        assert_eq!(wanted.meter.as_ref().expect("a meter").scope, "wallet/hot/native");
+        self.book(signed.digest(), share_of(wanted))?;
+        Ok(prove(identity, key, announce))
     }
 
-    /// Reserves a signer's quota share: whatever the other nodes' proofs do not cover.
+    /// Reserves a signer's quota share. Both signers hold quota, and a proof comes from the third
+    /// node unless every other holder has given one.
     pub(crate) fn sign(&mut self, sign: &v1::Sign) -> Result<(), Failure> {
         let signed = SignedIntent::decode(&sign.signed_intent).expect("decodes");
-        let told = sign.vouchers.iter().map(|bytes| {
+        let share = |holders| Divisor { holders: 3, threshold: 2 }.share(asked(&signed), holders);
+        let proven = sign.vouchers.iter().map(|bytes| {
             let proof = ReservationProof::decode(bytes).expect("decodes");
             proof.parts[0].1
         });
-        let told = told.fold(QuotaShare::ZERO, QuotaShare::saturating_add);
-        self.book(signed.digest(), own_part(asked(&signed), 2, told))?;
+        let needed = match proven.filter(|proven| *proven >= share(2)).count() {
+            2 => QuotaShare::ZERO,
+            _ if sign.vouchers.is_empty() => share(2),
+            _ => share(3),
+        };
+        self.book(signed.digest(), needed)?;
         self.signed.insert(signed.digest());
         let claims = Attempt::decode(&signed.intent().raw_tx).map(|attempt| attempt.claims);
         self.signed.extend(claims.iter().flatten().map(|claim| claim.transfer.digest()));

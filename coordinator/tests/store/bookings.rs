@@ -43,7 +43,7 @@ fn plan(asked: u64, parts: &[(u16, u64)]) -> Plan {
     let parts = parts.iter().map(|(node, part)| (*node, units(*part)));
     let division =
         Division { meter: counter(), asked: Amount::from_u64(asked), parts: parts.collect() };
-    Plan { signers: vec![1, 2], vouched: false, divisions: vec![division], version: None }
+    Plan { divisions: vec![division], version: None }
 }
 
 fn approve_as(plan: Plan, conflicts: Vec<[u8; 32]>) -> Judge {
@@ -104,8 +104,8 @@ pub(crate) async fn reservations_count_for_others_and_survive_a_release(backend:
     let until_ms = store.request(id(0)).await.expect("read").status.booked_until_ms;
     assert!((NOW + 24 * HOUR..NOW + 25 * HOUR).contains(&until_ms));
 
-    // Another signer stepped in, and one of the original signers reserved nothing.
-    store.book(id(0), plan(6, &[(3, 3)]), NOW).await.expect("stored");
+    // Another node stepped in, and one of the first two reserved nothing.
+    store.divide(id(0), approve_as(plan(6, &[(3, 3)]), vec![]), NOW).await.expect("stored");
     store.unbook(id(0), vec![2]).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 0, 5]);
     store.advance(id(0), release(NOW)).await.expect("stored");

@@ -34,7 +34,7 @@ use crate::{
 
 /// Time after which a request counts as failed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timing phase that is present only if other nodes had to reserve quota before signing.
+/// Timing phase that is present only if quota holders other than the signers reserved the payment.
 const RESERVATION_PROOFS: &str = "vouchers";
 /// The timing phases in display order, each with its description.
 const PHASES: [(&str, &str); 10] = [

@@ -29,8 +29,11 @@ pub struct BudgetStatus {
     /// The charges in the window, including transfers that are about to be signed; `None` for
     /// `each`.
     pub used: Option<String>,
-    /// The remainder of `max`; `None` for `each`.
+    /// The largest payment that fits now; `None` for `each`.
     pub left: Option<String>,
+    /// Whether `left` is below `max` less `used`: a quota holder is away or has no quota, or was away
+    /// for a payment in the window.
+    pub is_reduced: bool,
     /// The time at which `left` next rises, in Unix milliseconds. For a request, the time from
     /// which it fits if nothing else is paid.
     pub refills_ms: Option<u64>,
@@ -65,6 +68,7 @@ fn from_wire(wire: v1::BudgetStatus) -> BudgetStatus {
         max: text(wire.max),
         used: text(wire.used),
         left: text(wire.left),
+        is_reduced: wire.is_reduced,
         refills_ms: number(wire.refills_ms),
         is_hard_cap: wire.is_hard_cap,
         asked: text(wire.asked),

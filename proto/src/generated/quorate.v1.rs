@@ -13385,7 +13385,7 @@ pub struct BudgetStatus {
     /// includes transfers that are about to be signed; empty for `each`
     #[prost(string, tag = "8")]
     pub used: ::prost::alloc::string::String,
-    /// empty for `each`
+    /// the largest payment that fits now; empty for `each`
     #[prost(string, tag = "9")]
     pub left: ::prost::alloc::string::String,
     /// Without a request: the time at which `left` next rises. With one: the time from which it fits
@@ -13401,6 +13401,10 @@ pub struct BudgetStatus {
     /// the request does not fit
     #[prost(bool, tag = "13")]
     pub is_exceeded: bool,
+    /// `left` is below `max` less `used`: a quota holder is away or has no quota, or was away for a
+    /// payment in the window.
+    #[prost(bool, tag = "14")]
+    pub is_reduced: bool,
 }
 /// Generated client implementations.
 pub mod budgets_client {

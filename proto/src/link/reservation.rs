@@ -11,7 +11,7 @@ use quorate_policy::quota_share::QuotaShare;
 use super::{absorb, tagged};
 
 /// The maximum number of limit counters in one reservation proof.
-pub const MAX_PARTS: usize = 1_024;
+pub const MAX_PARTS: usize = 8_192;
 
 const VERSION: u8 = 1;
 

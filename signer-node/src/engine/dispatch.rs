@@ -101,12 +101,37 @@ impl Components {
             Call::Body(body) => self.check_policy(call).map(|()| body),
             _ => Err(NodeRefusal::malformed("only signing calls form a batch")),
         });
-        let outcomes = self.signer.answer(bodies.collect()).await;
+        let outcomes = self.answer_batch(bodies.collect()).await;
 
         let responses = calls.iter().zip(outcomes).filter_map(|(call, outcome)| {
             self.conclude(call, outcome.map(|body| Some(Answer::Body(body))))
         });
         responses.collect()
+    }
+
+    /// Returns one result for each call of a batch, in order. The reservations are queued first, so
+    /// the commit of the shares stores them too.
+    async fn answer_batch(
+        &self,
+        calls: Vec<Result<coordinator_frame::Body, NodeRefusal>>,
+    ) -> Vec<Result<node_frame::Body, NodeRefusal>> {
+        let mut reservations = Vec::new();
+        let mut signing_calls = Vec::new();
+        for (position, call) in calls.into_iter().enumerate() {
+            match call {
+                Ok(coordinator_frame::Body::Announce(call)) => {
+                    reservations.push((position, self.reservations.reserve(&call)));
+                }
+                call => signing_calls.push(call),
+            }
+        }
+
+        let mut answers = self.signer.answer(signing_calls).await;
+        for (position, reservation) in reservations {
+            let proof = async { self.reservations.prove(reservation?).await }.await;
+            answers.insert(position.min(answers.len()), proof.map(node_frame::Body::Receipt));
+        }
+        answers
     }
 
     /// Refuses a call that names another policy than the one in force, because a receipt needs
@@ -210,7 +235,8 @@ impl Components {
         // Boxed, or every call's future would be as large as the largest one.
         Ok(Some(match body {
             Call::Announce(call) if !call.parts.is_empty() => {
-                Answer::Receipt(Box::pin(self.reservations.reserve_for_signers(&call)).await?)
+                let reservation = self.reservations.reserve(&call)?;
+                Answer::Receipt(Box::pin(self.reservations.prove(reservation)).await?)
             }
             Call::Announce(call) => {
                 Answer::Receipt(Box::pin(self.announcements.announce(&call)).await?)

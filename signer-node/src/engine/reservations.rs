@@ -1,8 +1,8 @@
 //! Quota reservations for other signers: proofs, refunds and archiving. Also the commitments not to
 //! sign, on which refunds and closings rest.
 //!
-//! Each node may spend only its *quota share* of a limit. If the signers have too little left,
-//! another node reserves the rest from its own share and gives them a signed *reservation proof*. A
+//! Every quota holder reserves its *quota share* of a payment. One that does not sign gives the
+//! signers a signed *reservation proof* of that. A
 //! refund is safe only if the request can never be signed, which nodes promise in *non-signing
 //! commitments*. A *closing commitment* promises to sign no further attempt of a transfer.
 
@@ -19,6 +19,7 @@ use quorate_node_state::limits::ledger::row::{LedgerRow, ProofScope};
 use quorate_node_state::limits::proofs::{MAX_PROOFS, Refund};
 use quorate_node_state::limits::read_quota_shares;
 use quorate_node_state::refusal::NodeRefusal;
+use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::{MAX_ROUNDS, RoundEnd};
@@ -45,7 +46,8 @@ const ARCHIVE_BATCH_SIZE: usize = 128;
 const MAX_ARCHIVE_BATCHES: usize = 8;
 
 /// A reservation whose rows are queued at the store, with the proof that waits for them.
-struct QueuedReservation {
+pub(crate) struct QueuedReservation {
+    seen: SeenIntent,
     proof: ReservationProof,
     pending: Pending,
     approved: Box<Approved>,
@@ -81,62 +83,53 @@ impl Reservations {
         })
     }
 
-    /// Reserves quota that other signers can rely on, and returns a reservation proof. The request
-    /// is evaluated as for signing.
-    pub(crate) async fn reserve_for_signers(
-        &self,
-        call: &Announce,
-    ) -> Result<AcknowledgementFrame, NodeRefusal> {
+    /// Reserves quota that the signers can rely on. The request is evaluated as for signing. Its rows
+    /// are only queued, so that the calls of a batch share one commit.
+    pub(crate) fn reserve(&self, call: &Announce) -> Result<QueuedReservation, NodeRefusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(NodeRefusal::malformed)?;
         let quota_shares = read_quota_shares(&call.parts)?;
 
-        let (seen, QueuedReservation { proof, pending, approved, audit_context }) = {
-            let mut state = self.state.lock();
-            let now = state.now()?;
-            let public =
-                state.public_key_of(now, &signed, call.sharing.as_ref(), call.key.as_ref())?;
-            let evidence = SigningEvidence {
-                approvals: &call.approvals,
-                acknowledgements: &call.receipts,
-                epoch: public.epoch().0,
-                sharing: call.sharing.as_ref(),
-                replaced: &call.replaced,
-                turn: 0,
-            };
-            let authorization = state.authorize_as(
-                LimitRole::ProofIssuer(&quota_shares),
-                &signed,
-                &evidence,
-                &public,
-            )?;
-            self.state.check_space()?;
-
-            let proof_scope = ProofScope {
-                key: public.key_id(),
-                position: position_of(&public),
-                members: state.keyring.members_of(&public),
-            };
-            let position = proof_scope.position;
-            let now = state.now()?;
-            let audit_context = authorization.audit_context();
-            let (approved, effects) =
-                state.reserve(authorization, &[], Some(proof_scope), Vec::new());
-            let pending = self.state.commit(&state, effects);
-
-            let seen =
-                state.requests.intents().get(&RequestDigest::of_approved(&approved)).cloned();
-            let seen = seen.ok_or_else(|| NodeRefusal::internal("an intent was not recorded"))?;
-            // Build the proof now: later reservations for the request may not be durable when this
-            // one is.
-            let proof = state.limits.sign_proof(&*self.local, now, &approved, position);
-            (seen, QueuedReservation { proof, pending, approved, audit_context })
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        let public = state.public_key_of(now, &signed, call.sharing.as_ref(), call.key.as_ref())?;
+        let evidence = SigningEvidence {
+            approvals: &call.approvals,
+            acknowledgements: &call.receipts,
+            epoch: public.epoch().0,
+            sharing: call.sharing.as_ref(),
+            replaced: &call.replaced,
+            turn: 0,
         };
+        let role = LimitRole::ProofIssuer(&quota_shares);
+        let authorization = state.authorize_as(role, &signed, &evidence, &public)?;
+        self.state.check_space()?;
 
-        // Signers rely on the proof, so it leaves only when its reservation is durable.
+        let position = position_of(&public);
+        let members = state.possible_signers(now, &public);
+        let proof_scope = ProofScope { key: public.key_id(), position, members };
+        let audit_context = authorization.audit_context();
+        let (approved, effects) = state.reserve(authorization, &[], Some(proof_scope), Vec::new());
+        let pending = self.state.queue(&state, effects);
+
+        let seen = state.requests.intents().get(&RequestDigest::of_approved(&approved)).cloned();
+        let seen = seen.ok_or_else(|| NodeRefusal::internal("an intent was not recorded"))?;
+        // Build the proof now: later reservations for the request may not be durable when this one is.
+        let proof = state.limits.sign_proof(&*self.local, now, &approved, position);
+        Ok(QueuedReservation { seen, proof, pending, approved, audit_context })
+    }
+
+    /// Returns the proof of a reservation, and the request's acknowledgement, once they are durable.
+    pub(crate) async fn prove(
+        &self,
+        reservation: QueuedReservation,
+    ) -> Result<AcknowledgementFrame, NodeRefusal> {
+        let QueuedReservation { seen, proof, pending, approved, audit_context } = reservation;
+        self.state.store().flush();
         pending.durable().await?;
+
         self.audit.note_reservation_proof(&approved, audit_context);
         Ok(AcknowledgementFrame {
-            signed_receipt: self.announcements.acknowledgement(&signed, &seen),
+            signed_receipt: self.announcements.acknowledgement(approved.signed_intent(), &seen),
             voucher: proof.encode().into(),
         })
     }

@@ -1,13 +1,13 @@
 //! Decides whether this node may contribute to a signature, and debits the request.
 //!
 //! A signer calls these methods of [`State`]. `key_for` selects the share. `authorize` evaluates
-//! the policy and the limits. `check_acknowledged` and `check_reserved` check the set of signers.
+//! the policy and the limits. `check_acknowledged` checks the set of signers.
 //! `reserve` debits the request and returns the rows to store. Once they are durable,
 //! `check_unchanged` confirms that the decision still holds.
 //!
-//! Each rolling limit is divided among the *quota holders*, and each signer reserves a *quota
-//! share* of a payment from its part. A quota holder can also reserve on behalf of the signers, and
-//! sign a *reservation proof* of that. An *acknowledgement* is a node's signed statement of when it
+//! Each rolling limit is divided among the *quota holders*, and each of them reserves a *quota
+//! share* of a payment from its part. A holder that does not sign gives the signers a
+//! *reservation proof* of that. An *acknowledgement* is a node's signed statement of when it
 //! first saw a request. A *sharing* is one split of a key into shares.
 
 mod approval_times;
@@ -19,7 +19,7 @@ mod opaque;
 mod retired_nodes;
 mod transfers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::bytes::Bytes;
@@ -32,9 +32,7 @@ use quorate_policy::evaluate::entry::evaluate_with;
 use quorate_policy::evaluate::{Approved, Code, Facts, Fraction, Reason, Verdict};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::ledger::EarlierRequest;
-use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::payload::PayloadKind;
-use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::cause::Cause;
 use quorate_proto::clock::Now;
@@ -50,7 +48,7 @@ use crate::effects::{Effects, PeerTimes};
 use crate::id::{RequestDigest, key_id_of};
 use crate::keyring::ShareHandle;
 use crate::keyring::known_key::KnownKey;
-use crate::limits::ledger::check::{LimitCheck, LimitRole};
+use crate::limits::ledger::check::{LimitCheck, LimitRole, RowShares};
 use crate::limits::ledger::row::{ProofScope, Reservation};
 use crate::refusal::NodeRefusal;
 use crate::requests::attempts::AttemptFacts;
@@ -130,13 +128,7 @@ pub struct Authorization {
     attempt: AttemptFacts,
     /// The acknowledgements that a signer needs; `None` for a reservation proof.
     quorum: Option<Quorum>,
-    /// The number of signers among which the amount is divided; zero if this node reserves no
-    /// signer's share.
-    threshold: u16,
-    /// The limit counters on which this node reserves another amount than a signer's share.
-    quota_shares: BTreeMap<LimitCounter, QuotaShare>,
-    /// Set if no limit counter relies on the other signers to reserve their shares.
-    is_covered: bool,
+    shares: RowShares,
     /// Identifies the requests of which the chain accepts at most one; see [`LimitCheck::version`].
     version: [u8; 32],
 }
@@ -206,8 +198,7 @@ impl<S> State<S> {
         let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
 
         let threshold = public.params().threshold();
-        // One node's proof counts for at most `1/h` of a payment, where `h` is this threshold.
-        // Fewer than `h` dishonest nodes thus cannot cover a payment alone (specification, 9.4).
+        // Fewer nodes than this are dishonest (specification, 9.4).
         let higher_threshold = threshold.max(self.local.cluster.threshold);
         let limit_check = LimitCheck {
             ledger: self.limits.ledger(),
@@ -215,10 +206,8 @@ impl<S> State<S> {
             own_index: self.local.index.get(),
             intent: digest,
             now,
-            threshold,
             higher_threshold,
             role,
-            is_member: self.keyring.contains_key(&key_id_of(signed.intent())),
             earlier,
             reached_at: WallTime::from_ms(self.governance.book().reached(&now.into())),
         };
@@ -232,25 +221,29 @@ impl<S> State<S> {
             share_of_limit: Fraction::WHOLE,
         };
         let approved =
-            self.evaluate_policy(now, public, signed, approvals, &facts, &embedded_first_seen)?;
+            self.evaluate_policy(now, public, signed, approvals, &facts, &embedded_first_seen);
+        // Without an invalid proof this node would reserve more than it must, so the caller has to
+        // replace it. A request that no limit bounds is never held up for that: it may be a rescue.
+        let is_unbounded = approved.as_ref().is_ok_and(|approved| approved.metered().is_empty());
+        if let LimitRole::Signer { proofs, .. } = limit_check.role
+            && let Some(refusal) = &proofs.refusal
+            && !is_unbounded
+        {
+            return Err(refusal.clone());
+        }
+        let approved = approved?;
         check_late_blockhash(&self.keyring, self.limits.ledger(), public, &approved)?;
         check_opaque_key(&self.keyring, public, &approved)?;
         check_network(&self.keyring, self.governance.active(&now)?, signed.intent())?;
 
-        let is_asked_to_sign = matches!(limit_check.role, LimitRole::Signer(_));
+        let is_asked_to_sign = matches!(limit_check.role, LimitRole::Signer { .. });
         let quorum = if is_asked_to_sign {
             Some(self.check_signer_obligations(now, &approved, higher_threshold)?)
         } else {
             None
         };
 
-        // A node that has signed the request keeps its signer's share when it later issues a proof.
-        let is_signer = is_asked_to_sign || self.limits.ledger().may_be_signed(&digest);
-        // From here on `threshold` is the divisor of this node's quota share, or zero for no share.
-        let threshold = if is_signer && limit_check.is_quota_holder() { threshold } else { 0 };
-        let threshold = self.limits.ledger().effective_threshold(&digest, threshold);
-        let quota_shares = limit_check.quota_shares(approved.metered(), threshold);
-        let is_covered = approved.metered().iter().all(|demand| limit_check.is_covered(demand));
+        let shares = limit_check.row_shares(&approved, threshold);
         let version = limit_check.version(approved.conflicts());
 
         let seen_at = first_seen.unwrap_or_else(|| now.wall_time());
@@ -267,9 +260,7 @@ impl<S> State<S> {
             unannounced,
             attempt,
             quorum,
-            threshold,
-            quota_shares,
-            is_covered,
+            shares,
             version,
         })
     }
@@ -329,8 +320,8 @@ impl<S> State<S> {
             conflicts: approved.conflicts().iter().map(ConflictKey::digest).collect(),
             version: authorization.version,
             debits: approved.debits().to_vec(),
-            threshold: authorization.threshold,
-            quota_shares: authorization.quota_shares,
+            divisor: authorization.shares.divisor,
+            quota_shares: authorization.shares.explicit,
             proof_scope,
         };
 
@@ -382,7 +373,7 @@ impl<S> State<S> {
             }
             // Other nodes may have enough of the budget left, so no approval need be missing.
             Verdict::Needs(needs) if needs.reasons.iter().any(|it| it.code == Code::Limit) => {
-                let message = "the request exceeds this node's quota share of a budget";
+                let message = "the request exceeds this node's quota of a budget";
                 Err(NodeRefusal::new(FailureCode::Limit, message, INSUFFICIENT_QUOTA_HINT)
                     .with_reasons(describe_reasons(&needs.reasons)))
             }
@@ -417,30 +408,6 @@ impl<S> State<S> {
         let Self { requests, governance, limits, .. } = self;
         let nodes = requests.acknowledging_nodes(governance, limits, now, acknowledgers, &signers);
         quorum.check(limits, now, &nodes)
-    }
-
-    /// Checks that the limits rely only on quota holders. Another signer has no quota, so a
-    /// malicious one would add its share of every payment to the limit.
-    pub fn check_reserved(
-        &self,
-        authorization: &Authorization,
-        signers: &[NodeId],
-    ) -> Result<(), NodeRefusal> {
-        let holders = self.limits.holders_at(authorization.now.witnessed_time());
-        let is_holder = |node| match (holders, self.local.roster.index(node)) {
-            (Some(holders), Some(index)) => holders.contains(&index.get()),
-            _ => false,
-        };
-        if authorization.is_covered || signers.iter().all(is_holder) {
-            return Ok(());
-        }
-
-        let message = "a signer is not a quota holder, and no other nodes have reserved its share";
-        Err(NodeRefusal::new(
-            FailureCode::NotYet,
-            message,
-            "ask the quota holders to reserve the rest",
-        ))
     }
 
     /// Refuses if a freeze, the request's expiry, a new policy or a change of the key has overtaken
@@ -491,7 +458,7 @@ fn describe_reasons(reasons: &[Reason]) -> Vec<String> {
 }
 
 const INSUFFICIENT_QUOTA_HINT: &str =
-    "query this node's reservations, and have nodes with remaining quota reserve the rest";
+    "query this node's reservations, and have more quota holders reserve the request";
 
 /// Returns the code and hint for a denial. It invites a retry after a wait, or with more quota,
 /// only if that would remove every reason.

@@ -268,7 +268,9 @@ impl<S> Keyring<S> {
         });
         let signers: BTreeSet<u16> = signers.filter(|node| !retired.contains(node)).collect();
 
-        let needed = package.params().threshold();
+        // The confirmations do not cover the record's threshold, so its presenter could lower it. With
+        // a false key, this node would take different payments for versions of one.
+        let needed = package.params().threshold().max(local.cluster.threshold);
         if signers.len() < usize::from(needed) {
             return Err(NodeRefusal::new(
                 FailureCode::NotAuthorised,
@@ -277,17 +279,6 @@ impl<S> Keyring<S> {
             ));
         }
         Ok(package)
-    }
-
-    /// Returns the nodes whose non-signing commitments a refund requires. The signed key record
-    /// does not identify the members, so a node without a share requires all other nodes: the
-    /// presenter of the record could have named the wrong ones.
-    pub fn members_of(&self, public: &PublicKeyPackage) -> BTreeSet<NodeId> {
-        if self.contains_key(&public.key_id()) {
-            public.nodes().values().copied().collect()
-        } else {
-            self.local.roster.nodes().filter(|node| *node != self.local.node).collect()
-        }
     }
 
     /// Returns the peers that this node had setups with before its restore. The backup does not

@@ -6,7 +6,6 @@ use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::{Record, RequestId};
 use quorate_policy::{
     address,
-    amount::Amount,
     approval::Decision,
     chain::Address,
     document::{PolicyHash, Wallet},
@@ -22,7 +21,7 @@ use quorate_proto::{
 };
 
 use super::{Api, Calls};
-use crate::{collection::Collection, engine::Spending};
+use crate::{collection::Collection, division::Usage, engine::Spending};
 
 /// Calls that need no session, because sign-in and passkey enrolment use them.
 impl Api {
@@ -86,7 +85,7 @@ impl Calls {
     pub fn limits_used<'a>(
         &'a self,
         record: &'a Record,
-    ) -> BoxFuture<'a, Result<Vec<(LimitDemand, Amount)>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<(LimitDemand, Usage)>, Failure>> {
         Box::pin(async move { self.api.engine.queries.limits_used(record).await })
     }
 

@@ -1,24 +1,96 @@
-//! Computes, for one limit counter, the remaining limit and the largest amount that would pass now.
+//! Computes the use of one limit counter, and the largest payment that a limit on it lets pass.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    rc::Rc,
-};
+use std::{collections::BTreeMap, rc::Rc};
 
 use quorate_coordinator_store::store::{
     Case,
     bookings::{Booked, EVERYBODY},
 };
 use quorate_policy::{
-    amount::Amount, division::passes, ledger::window_start, limit_counter::LimitDemand,
+    amount::Amount, division::Divisor, ledger::window_start, limit_counter::LimitCounter,
     quota_share::QuotaShare,
 };
 
 use super::Nodes;
 
-/// A request's amount on one limit counter, with the existing reservations.
+/// The use of a limit counter in one window.
+#[derive(Clone, Debug)]
+pub struct Usage {
+    divisor: Divisor,
+    /// The reservations of each holder that is reachable and has quota in the window.
+    reserved: BTreeMap<u16, QuotaShare>,
+    /// The total of the payments.
+    spent: QuotaShare,
+    /// The total that the holders' own reports imply, which a restored coordinator may not know.
+    reported: QuotaShare,
+    /// The budget charges of ready transfers, which have no reservations yet.
+    queued: Amount,
+}
+
+impl Usage {
+    /// Returns the total of the payments, with the transfers that are about to be signed.
+    #[must_use]
+    pub fn used(&self) -> Amount {
+        self.spent.max(self.reported).floor().saturating_add(self.queued)
+    }
+
+    /// Returns the largest payment that fits a limit. That is the limit less [`Self::used`], unless a
+    /// quota holder is away or has no quota, or was away for a payment in the window.
+    #[must_use]
+    pub fn left(&self, limit: Amount) -> Amount {
+        // Subtraction never exhausts an unbounded limit, so an unbounded total leaves nothing.
+        if self.spent == QuotaShare::ENDLESS {
+            return Amount::ZERO;
+        }
+        let unspent = QuotaShare::of(limit, 1).saturating_sub(self.spent).floor();
+        let with_quota = self.divisor.largest_payment(&self.remaining(limit));
+        with_quota.min(unspent).saturating_sub(self.queued)
+    }
+
+    /// Returns the largest payment that fits a limit after one of this amount.
+    #[must_use]
+    pub fn left_after(&self, amount: Amount, limit: Amount) -> Amount {
+        let Some(shares) = self.divide(amount, limit) else {
+            return Amount::ZERO;
+        };
+        let mut after = self.clone();
+        after.spent = after.spent.saturating_add(QuotaShare::of(amount, 1));
+        for (node, share) in shares {
+            after.reserved.entry(node).and_modify(|used| *used = used.saturating_add(share));
+        }
+        after.left(limit)
+    }
+
+    /// Returns whether less is [left](Self::left) of a limit than its use explains.
+    #[must_use]
+    pub fn is_reduced(&self, limit: Amount) -> bool {
+        let counted = self.spent.max(self.reported);
+        let unspent = QuotaShare::of(limit, 1).saturating_sub(counted).floor();
+        self.left(limit) < unspent.saturating_sub(self.queued)
+    }
+
+    /// Returns the share of an amount for each holder of the largest group that has quota for it.
+    pub(super) fn divide(
+        &self,
+        amount: Amount,
+        limit: Amount,
+    ) -> Option<BTreeMap<u16, QuotaShare>> {
+        if amount.is_zero() {
+            return Some(BTreeMap::new());
+        }
+        let (group, share) = self.divisor.divide(amount, &self.remaining(limit))?;
+        Some(group.into_iter().map(|node| (node, share)).collect())
+    }
+
+    fn remaining(&self, limit: Amount) -> BTreeMap<u16, QuotaShare> {
+        let quota = self.divisor.quota(limit);
+        self.reserved.iter().map(|(node, used)| (*node, quota.saturating_sub(*used))).collect()
+    }
+}
+
+/// The reservations on one limit counter, as a request finds them.
 pub(super) struct CounterState<'a> {
-    pub(super) asked: &'a LimitDemand,
+    pub(super) meter: &'a LimitCounter,
     pub(super) nodes: &'a Nodes,
     pub(super) case: &'a Case<'a>,
     pub(super) booked: Rc<Booked>,
@@ -31,101 +103,50 @@ pub(super) struct CounterState<'a> {
 impl CounterState<'_> {
     /// Returns the start of the window.
     pub(super) fn start_ms(&self) -> u64 {
-        window_start(self.case.now_ms, self.asked.meter.window())
+        window_start(self.case.now_ms, self.meter.window())
     }
 
-    pub(super) const fn now_ms(&self) -> u64 {
-        self.case.now_ms
-    }
-
-    /// Returns a copy in which the other versions of the request count against it.
-    pub(super) fn with_earlier_versions(&self) -> Self {
-        let booked = self.case.books.booked(&self.asked.meter, None, self.start_ms());
-        Self { booked: Rc::new(booked), version: None, ..*self }
-    }
-
-    /// Returns the reservations that count as refunded, by node number.
-    fn refunded(&self, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
-        if !self.nodes.assumes_refunds {
-            return BTreeMap::new();
-        }
-        self.case.books.refundable(&self.asked.meter, since_ms)
-    }
-
-    /// Returns each node's remaining quota for a window that starts at `since_ms`. Nodes that are
-    /// not quota holders are omitted.
-    pub(super) fn remaining_quotas(
-        &self,
-        nodes: &BTreeSet<u16>,
-        since_ms: u64,
-    ) -> BTreeMap<u16, QuotaShare> {
-        let quota_holders = &self.nodes.quota_holders;
+    /// Returns the use in a window that starts at `since_ms`, for this state of the nodes.
+    pub(super) fn usage(&self, nodes: &Nodes, since_ms: u64) -> Usage {
         let now_ms = self.case.now_ms;
-        let limit = QuotaShare::of(self.asked.limit, quota_holders.most(since_ms, now_ms));
-        let refunded = self.refunded(since_ms);
-        let remaining = |node: u16| {
-            let kept_ms = quota_holders.since(node, now_ms)?;
-            let full_before = self.booked.full_before.get(&node).copied();
-            let is_full = since_ms < kept_ms.max(full_before.unwrap_or_default())
-                || self.nodes.full.contains(&node);
-            Some(if is_full {
-                QuotaShare::ZERO
-            } else {
-                let refund = refunded.get(&node).copied().unwrap_or(QuotaShare::ZERO);
-                limit.saturating_sub(self.booked.since(node, since_ms).saturating_sub(refund))
-            })
+        let refunded = if nodes.assumes_refunds {
+            self.case.books.refundable(self.meter, since_ms)
+        } else {
+            BTreeMap::new()
         };
-        let remaining_quotas = nodes.iter().filter_map(|node| Some((*node, remaining(*node)?)));
-        remaining_quotas.collect()
+        let refund = |node: u16| refunded.get(&node).copied().unwrap_or(QuotaShare::ZERO);
+        let reserved_by =
+            |node: u16| self.booked.since(node, since_ms).saturating_sub(refund(node));
+        let has_quota = |node: &u16| {
+            let known_since_ms = self.booked.full_before.get(node).copied().unwrap_or_default();
+            let holder_since_ms = nodes.quota_holders.since(*node, now_ms);
+            holder_since_ms.is_some_and(|it| it.max(known_since_ms) <= since_ms)
+        };
+
+        // Others may have reserved larger shares while a holder was away, so the least one counts.
+        let divisor = nodes.divisor(since_ms, now_ms);
+        let holders = nodes.quota_holders.at(now_ms).into_iter().flatten().copied();
+        let least = holders.filter(has_quota).map(reserved_by).min().unwrap_or_default();
+
+        let reserving = nodes.reserving(now_ms).filter(has_quota);
+        Usage {
+            divisor,
+            reported: least.times(divisor.holders),
+            reserved: reserving.map(|node| (node, reserved_by(node))).collect(),
+            spent: self.spent(since_ms).saturating_sub(refund(EVERYBODY)),
+            queued: self.queued,
+        }
     }
 
-    /// Returns the remainder of the whole limit, over all nodes.
-    fn unspent(&self, since_ms: u64) -> Amount {
+    /// Returns the total of the payments that this coordinator knows.
+    fn spent(&self, since_ms: u64) -> QuotaShare {
         // No debit implies a charge on a budget, so its reservations are the only record.
-        let is_complete = self.asked.meter.is_budget()
+        let is_complete = self.meter.is_budget()
             || self.booked.complete_since.is_some_and(|complete| complete <= since_ms);
-        let spent = if is_complete {
+        if is_complete {
             self.booked.since(EVERYBODY, since_ms)
         } else {
-            self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
-        };
-        let refund = self.refunded(since_ms).remove(&EVERYBODY).unwrap_or(QuotaShare::ZERO);
-        let spent = spent.saturating_sub(refund);
-        let limit = QuotaShare::of(self.asked.limit, 1);
-        // Subtraction never exhausts an unbounded limit, so treat an unbounded total as leaving
-        // nothing.
-        if spent == QuotaShare::ENDLESS {
-            Amount::ZERO
-        } else {
-            limit.saturating_sub(spent).floor()
+            self.case.books.spent_by_payments(self.meter, self.version, since_ms)
         }
-    }
-
-    /// Returns the largest amount that would pass if `up` are reachable and `provers` issue
-    /// reservation proofs.
-    fn most(&self, up: &BTreeSet<u16>, provers: &BTreeSet<u16>, since_ms: u64) -> Amount {
-        let with_proofs =
-            passes(self.remaining_quotas(provers, since_ms).into_values(), self.nodes.highest);
-        let signers = self.nodes.committee.intersection(up).copied().collect();
-        let mut alone: Vec<QuotaShare> =
-            self.remaining_quotas(&signers, since_ms).into_values().collect();
-        alone.sort_unstable_by(|one, other| other.cmp(one));
-        let threshold = self.nodes.threshold;
-        let least = alone.get(usize::from(threshold.saturating_sub(1)));
-        let alone = least.map_or(Amount::ZERO, |least| least.times(threshold).floor());
-        with_proofs.max(alone).min(self.unspent(since_ms)).saturating_sub(self.queued)
-    }
-
-    /// Returns the largest amount that would pass now.
-    pub(super) fn passes(&self, since_ms: u64) -> Amount {
-        let nodes = self.nodes;
-        let provers = nodes.up.difference(&nodes.mute).copied().collect();
-        self.most(&nodes.up, &provers, since_ms)
-    }
-
-    /// Returns the largest amount that would pass if every node were reachable.
-    pub(super) fn left(&self, since_ms: u64) -> Amount {
-        let all = self.nodes.all_up(self.case.now_ms).up;
-        self.most(&all, &all, since_ms)
     }
 }

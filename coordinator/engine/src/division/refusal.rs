@@ -7,24 +7,29 @@ use std::collections::BTreeSet;
 use quorate_policy::{
     amount::Amount,
     ledger::unlocks,
-    limit_counter::{CountedQuantity, LimitOutcome},
+    limit_counter::{CountedQuantity, LimitDemand, LimitOutcome},
     quota_share::QuotaShare,
     time::format_utc,
 };
 
 use super::account::CounterState;
 
-pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> String) -> LimitOutcome {
-    let (asked, start) = (account.asked, account.start_ms());
+pub(super) fn weigh(
+    account: &CounterState<'_>,
+    asked: &LimitDemand,
+    format: &dyn Fn(Amount) -> String,
+) -> LimitOutcome {
+    let start = account.start_ms();
+    let passes = |since_ms: u64| account.usage(account.nodes, since_ms).left(asked.limit);
     let fits = |since_ms: u64| {
-        QuotaShare::of(asked.asked, 1) < QuotaShare::ENDLESS
-            && asked.asked <= account.passes(since_ms)
+        QuotaShare::of(asked.asked, 1) < QuotaShare::ENDLESS && asked.asked <= passes(since_ms)
     };
     if fits(start) {
         return LimitOutcome::Fits;
     }
 
-    let (left, now) = (account.left(start), account.passes(start));
+    let now = passes(start);
+    let left = account.usage(&account.nodes.all_up(account.case.now_ms), start).left(asked.limit);
     let shortfall = (now < left).then(|| Shortfall::of(account));
     let books = account.case.books;
     if let Some(why) = &shortfall
@@ -39,8 +44,8 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
     }
 
     let mut message = match asked.meter.counted() {
-        CountedQuantity::Amounts => amounts(account, left, now, shortfall.as_ref(), format),
-        CountedQuantity::Requests => requests(account, left, shortfall.as_ref()),
+        CountedQuantity::Amounts => amounts(asked, left, now, shortfall.as_ref(), format),
+        CountedQuantity::Requests => requests(asked, left, shortfall.as_ref()),
     };
 
     if let Some(missing) = account.nodes.describe_missing()
@@ -66,21 +71,21 @@ pub(super) fn weigh(account: &CounterState<'_>, format: &dyn Fn(Amount) -> Strin
 }
 
 fn amounts(
-    account: &CounterState<'_>,
+    demand: &LimitDemand,
     left: Amount,
     now: Amount,
     why: Option<&Shortfall>,
     format: &dyn Fn(Amount) -> String,
 ) -> String {
-    let name = &account.asked.name;
-    let [left, now, asked] = [left, now, account.asked.asked].map(format);
+    let name = &demand.name;
+    let [left, now, asked] = [left, now, demand.asked].map(format);
     let hindered =
         why.map_or_else(String::new, |why| format!("; {why}, so at most {now} would pass now"));
     format!("{name} has {left} left{hindered}; this asks {asked}")
 }
 
-fn requests(account: &CounterState<'_>, left: Amount, why: Option<&Shortfall>) -> String {
-    let (name, limit) = (&account.asked.name, account.asked.limit);
+fn requests(demand: &LimitDemand, left: Amount, why: Option<&Shortfall>) -> String {
+    let LimitDemand { name, limit, .. } = demand;
     let hindered = why.map_or_else(String::new, |why| format!("; {why}, so none would pass now"));
     format!("{name} is {limit} transactions and has {left} left{hindered}")
 }
@@ -91,44 +96,46 @@ struct Shortfall {
     offline: BTreeSet<u16>,
     /// Quota holders that are connected and do not answer.
     silent: BTreeSet<u16>,
-    /// Quota holders that issue no reservation proofs.
-    mute: BTreeSet<u16>,
+    /// Quota holders that have failed to reserve their share.
+    failed: BTreeSet<u16>,
 }
 
 impl Shortfall {
     fn of(account: &CounterState<'_>) -> Self {
         let nodes = account.nodes;
-        let quota_holders = nodes.quota_holders.at(account.now_ms()).cloned().unwrap_or_default();
+        let quota_holders =
+            nodes.quota_holders.at(account.case.now_ms).cloned().unwrap_or_default();
         let missing = quota_holders.difference(&nodes.up).copied();
         let (silent, offline) = missing.partition(|node| nodes.silent.contains(node));
-        let mute = quota_holders.intersection(&nodes.mute).filter(|node| nodes.up.contains(node));
-        Self { offline, silent, mute: mute.copied().collect() }
+        let failed =
+            quota_holders.intersection(&nodes.failed).filter(|node| nodes.up.contains(node));
+        Self { offline, silent, failed: failed.copied().collect() }
     }
 
     /// Describes the event that would remove the shortfall, if waiting helps.
     fn back(&self) -> Option<String> {
-        let plain = self.mute.is_empty();
+        let plain = self.failed.is_empty();
         listed(&(&self.offline | &self.silent), "is back", "are back").filter(|_| plain)
     }
 }
 
 impl fmt::Display for Shortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let reasons = describe(&self.offline, &self.silent, &self.mute);
+        let reasons = describe(&self.offline, &self.silent, &self.failed);
         f.write_str(reasons.as_deref().unwrap_or("too few nodes are available"))
     }
 }
 
-/// Names the nodes that are offline, silent or without reservation proofs, if there are any.
+/// Names the nodes that are offline, silent or have failed to reserve, if there are any.
 pub(super) fn describe(
     offline: &BTreeSet<u16>,
     silent: &BTreeSet<u16>,
-    mute: &BTreeSet<u16>,
+    failed: &BTreeSet<u16>,
 ) -> Option<String> {
     let reasons = [
         listed(offline, "is offline", "are offline"),
         listed(silent, "does not answer", "do not answer"),
-        listed(mute, "issues no reservation proofs", "issue no reservation proofs"),
+        listed(failed, "did not reserve its share", "did not reserve their shares"),
     ];
     reasons.into_iter().flatten().reduce(|first, next| format!("{first} and {next}"))
 }

@@ -37,7 +37,7 @@ type Answer = Result<node_frame::Body, CallError>;
 /// A signing call, with the policy that its signer must have in force.
 pub(super) struct SigningCall {
     pub(super) body: coordinator_frame::Body,
-    pub(super) policy: PolicyHash,
+    pub(super) policy: Option<PolicyHash>,
 }
 
 struct QueuedCall {
@@ -243,7 +243,7 @@ mod tests {
     fn sign(request: u8, task: u32) -> SigningCall {
         let signed_intent = vec![request; 200].into();
         let body = coordinator_frame::Body::Sign(Sign { signed_intent, task, ..Sign::default() });
-        SigningCall { body, policy: PolicyHash::of(b"policy") }
+        SigningCall { body, policy: Some(PolicyHash::of(b"policy")) }
     }
 
     impl Batches {

@@ -23,7 +23,7 @@ use quorate_proto::{
         self, CapacityQuery, Close, CoordinatorFrame, SigningCapacity, coordinator_frame,
         node_frame, node_query, node_reply, transfer_call,
     },
-    versions::Versions,
+    versions::{BATCHED_PROOFS, Versions},
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -467,9 +467,34 @@ impl Link {
         policy: PolicyHash,
         deadline: Duration,
     ) -> Result<node_frame::Body, CallError> {
+        self.call_in_batch(SigningCall { body, policy: Some(policy) }, deadline).await
+    }
+
+    /// Like [`Self::call_to_sign`], for a reservation proof. The node's own policy decides, because a
+    /// refusal would enlarge the other holders' shares.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`].
+    pub(crate) async fn call_to_reserve(
+        &self,
+        announce: v1::Announce,
+        deadline: Duration,
+    ) -> Result<node_frame::Body, CallError> {
+        let body = coordinator_frame::Body::Announce(announce);
+        if self.version < BATCHED_PROOFS {
+            return self.call_or_mark_silent(body, deadline).await;
+        }
+        self.call_in_batch(SigningCall { body, policy: None }, deadline).await
+    }
+
+    async fn call_in_batch(
+        &self,
+        call: SigningCall,
+        deadline: Duration,
+    ) -> Result<node_frame::Body, CallError> {
         tokio::select! {
             biased;
-            answer = self.batches.call(SigningCall { body, policy }, deadline) => answer,
+            answer = self.batches.call(call, deadline) => answer,
             () = self.closed.cancelled() => Err(CallError::Gone),
         }
     }
@@ -499,7 +524,9 @@ impl Link {
         let count = calls.len();
         let send = |(number, SigningCall { body, policy })| {
             let mut frame = self.frame_for(Call::Body(body));
-            frame.policy_hash = Bytes::copy_from_slice(policy.as_bytes());
+            if let Some(policy) = policy {
+                frame.policy_hash = Bytes::copy_from_slice(policy.as_bytes());
+            }
             frame.continues_batch = number < count;
             let call = self.expect_answer(frame.call_id);
             self.enqueue(frame).map(|()| call)

@@ -33,6 +33,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{
     Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned,
     entries::{FILL_INTERVAL, FillRequest, SignerSet},
+    reservations::SignerEvidence,
     tally::Tally,
 };
 use crate::{
@@ -151,9 +152,17 @@ impl<'a> Run<'a> {
                 self.barred.insert(set);
                 continue;
             };
+            self.timings_us.insert("entry".into(), clock::micros_since(self.start));
+
+            let asked = Instant::now();
+            let Some(evidence) = self.signing.collect_proofs(self.job, &set).await else {
+                self.signing.entries.restore(&set, &entry);
+                break;
+            };
+            evidence.record_wait(&mut self.timings_us, clock::micros_since(asked));
 
             let request = self.request(&set)?;
-            match self.attempt(&set, &entry, &request, attempt).await {
+            match self.attempt(&set, &entry, &request, &evidence, attempt).await {
                 AttemptOutcome::Done(signature) => {
                     return Ok(TaskSigned {
                         signature,
@@ -165,6 +174,11 @@ impl<'a> Run<'a> {
             }
         }
         Err(self.tally.conclude(self.job.key.package.params()))
+    }
+
+    /// Returns the signers of the first attempt.
+    pub(super) fn first_signers(&self) -> Option<SignerSet> {
+        self.gathered.as_ref().map(|(set, _)| set.clone()).or_else(|| self.choose())
     }
 
     /// Selects the signers: a set with an entry ready if there is one, otherwise the best-ranked
@@ -269,15 +283,15 @@ impl<'a> Run<'a> {
         set: &SignerSet,
         entry: &SessionId,
         request: &SigningRequest,
+        evidence: &SignerEvidence,
         attempt: u32,
     ) -> AttemptOutcome {
         let begin_us = clock::micros_since(self.start);
-        self.timings_us.insert("entry".into(), begin_us);
 
         let open = v1::EcdsaOpen {
             signed_intent: self.job.signed_intent.clone(),
             approvals: self.job.approvals.clone(),
-            receipts: self.job.receipts.clone(),
+            receipts: evidence.acknowledgements.clone(),
             replaced: self.job.replaced.clone(),
             epoch: self.job.key.package.epoch().0,
             attempt,
@@ -290,10 +304,9 @@ impl<'a> Run<'a> {
         };
 
         self.tally.found.asked.extend(set.iter().copied());
-        let job = self.job;
         let body = |signer| {
             coordinator_frame::Body::EcdsaOpen(v1::EcdsaOpen {
-                vouchers: job.proofs_for(signer),
+                vouchers: evidence.proofs_for(signer),
                 ..open.clone()
             })
         };

@@ -27,7 +27,9 @@ use quorate_proto::{
 };
 
 use super::{
-    LATE_MS, Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned, pools::PooledCommitment,
+    LATE_MS, Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned,
+    pools::PooledCommitment,
+    reservations::{PROOFS_TIMING, SignerEvidence},
     tally::Tally,
 };
 use crate::{
@@ -39,6 +41,8 @@ use crate::{
 enum RunEvent {
     /// A node answered, or its call failed.
     Answer { index: u16, attempt: Attempt, result: Box<Result<node_frame::Body, CallError>> },
+    /// The other quota holders have answered for an attempt, whose signers can now be asked.
+    Reserved { attempt: Attempt, sign: Box<v1::Sign>, evidence: Option<SignerEvidence> },
     /// An attempt is taking longer than expected.
     Late { attempt: Attempt },
     /// A node with an empty pool answered the request for a commitment.
@@ -82,7 +86,7 @@ pub(super) struct Run<'a> {
     /// signature, none needs a check of its own.
     unchecked: Option<BTreeMap<PartyIndex, SignatureShare>>,
     next: Vec<(u16, Vec<Bytes>)>,
-    events: FuturesUnordered<BoxFuture<'static, RunEvent>>,
+    events: FuturesUnordered<BoxFuture<'a, RunEvent>>,
     /// The number of outstanding calls, not counting lateness timers.
     open: usize,
     tally: Tally,
@@ -176,6 +180,13 @@ impl<'a> Run<'a> {
                     Err(error) => self.lose(robust, index, &error),
                 }
             }
+            RunEvent::Reserved { attempt, sign, evidence } => {
+                self.open = self.open.saturating_sub(1);
+                if let Some(evidence) = evidence {
+                    self.call_signers(attempt, *sign, &evidence);
+                }
+                Ok(())
+            }
             RunEvent::Late { attempt } => self.late(robust, attempt),
             RunEvent::Answer { index, attempt, result } => {
                 self.open = self.open.saturating_sub(1);
@@ -246,6 +257,7 @@ impl<'a> Run<'a> {
         Attempt(self.base.wrapping_add(attempt.0))
     }
 
+    /// Starts an attempt by collecting the reservation proofs that its signers need.
     fn ask(&mut self, attempt: Attempt, package: Package) {
         let elapsed_us = clock::micros_since(self.start);
         self.timings_us.entry("commitments".into()).or_insert(elapsed_us);
@@ -262,7 +274,7 @@ impl<'a> Run<'a> {
         let sign = v1::Sign {
             signed_intent: self.job.signed_intent.clone(),
             approvals: self.job.approvals.clone(),
-            receipts: self.job.receipts.clone(),
+            receipts: Vec::new(),
             replaced: self.job.replaced.clone(),
             epoch: self.job.key.package.epoch().0,
             attempt: self.on_wire(attempt).0,
@@ -273,14 +285,32 @@ impl<'a> Run<'a> {
             turn: self.job.turn,
         };
 
+        let numbers: Vec<u16> = signers.iter().map(|index| self.number_of(*index)).collect();
+        let Self { signing, job, .. } = *self;
+        self.open = self.open.saturating_add(1);
+        self.events.push(
+            async move {
+                let evidence = signing.collect_proofs(job, &numbers).await;
+                RunEvent::Reserved { attempt, sign: Box::new(sign), evidence }
+            }
+            .boxed(),
+        );
+        self.states.extend(signers.iter().map(|index| (*index, SignerState::Owing)));
+        self.asked.insert(attempt, PendingAttempt { package, signers });
+    }
+
+    fn call_signers(&mut self, attempt: Attempt, sign: v1::Sign, evidence: &SignerEvidence) {
+        let wait_us = clock::micros_since(self.start).saturating_sub(self.timing_us("commitments"));
+        evidence.record_wait(&mut self.timings_us, wait_us);
+
+        let sign = v1::Sign { receipts: evidence.acknowledgements.clone(), ..sign };
         let (deadline, policy) = (self.signing.config.answer_timeout, *self.job.approved.policy());
-        for index in &signers {
+        for index in self.asked.get(&attempt).into_iter().flat_map(|asked| &asked.signers) {
             let Some(link) = self.links.get(index).cloned() else {
                 continue;
             };
             self.tally.found.asked.insert(link.index());
-            self.states.insert(*index, SignerState::Owing);
-            let sign = v1::Sign { vouchers: self.job.proofs_for(link.index()), ..sign.clone() };
+            let sign = v1::Sign { vouchers: evidence.proofs_for(link.index()), ..sign.clone() };
             let (index, frame) = (*index, coordinator_frame::Body::Sign(sign));
             self.open = self.open.saturating_add(1);
             self.events.push(
@@ -293,7 +323,10 @@ impl<'a> Run<'a> {
         }
 
         self.check_later(attempt, self.signing.config.late_after);
-        self.asked.insert(attempt, PendingAttempt { package, signers });
+    }
+
+    fn timing_us(&self, name: &str) -> u64 {
+        self.timings_us.get(name).copied().unwrap_or_default()
     }
 
     fn check_later(&self, attempt: Attempt, pause: Duration) {
@@ -334,7 +367,8 @@ impl<'a> Run<'a> {
 
                 if self.done.is_some() {
                     let after = clock::micros_since(self.start);
-                    let asked_us = self.timings_us.get("commitments").copied().unwrap_or_default();
+                    let asked_us =
+                        self.timing_us("commitments").saturating_add(self.timing_us(PROOFS_TIMING));
                     self.timings_us.insert("shares".into(), before.saturating_sub(asked_us));
                     self.timings_us.insert("aggregate".into(), after.saturating_sub(before));
                 }

@@ -1,22 +1,22 @@
-//! Collects reservation proofs (`Voucher` on the wire) before signing, if a request exceeds its
-//! signers' remaining quota. Nodes with more quota reserve shares of it and sign a proof.
+//! Collects the reservation proofs (`Voucher` on the wire) that a set of signers needs.
+//!
+//! Every holder of a request's plan reserves its quota share. Signers do so as they sign, and count
+//! on each other for it. The other holders are asked first, and prove it. If one of them fails, the
+//! shares are too small for the rest, so nobody is asked to sign and the request is divided again.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{log, store::bookings::Plan};
 use quorate_policy::quota_share::QuotaShare;
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
-    link::ReservationProof,
-    v1::{self, FailureCode, coordinator_frame, node_frame},
+    link::{FirstSeenAcknowledgement, ReservationProof},
+    v1::{self, Failure, FailureCode, node_frame},
 };
+use tokio::sync::OnceCell;
 
-use super::{SILENT_MS, Signing, SigningJob, reserves_nothing};
+use super::{Observations, Signing, SigningJob, tally::Tally};
 use crate::{
     clock,
     keys::Key,
@@ -27,35 +27,58 @@ use crate::{
 /// Delays before retrying a node whose clock is behind.
 const CLOCK_PAUSES_MS: [u64; 5] = [50, 100, 200, 400, 800];
 
+/// The most by which a proof's date may differ from this host's clock, in milliseconds. Signers allow
+/// five minutes, and refuse a call with a proof beyond that.
+const MAX_PROOF_SKEW_MS: u64 = 4 * 60_000;
+
+/// The name of the wait for proofs among a signature's timings.
+pub(super) const PROOFS_TIMING: &str = "vouchers";
+
 fn is_early(error: &CallError) -> bool {
     matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::NotYet)
 }
 
-/// The nodes that gave no reservation proof.
-#[derive(Debug, Default)]
-pub(crate) struct MissingProofs {
-    /// Nodes that refused and reserved nothing.
-    pub(crate) refused: BTreeSet<u16>,
-    /// The refusing nodes that have no remaining quota.
-    pub(crate) full: BTreeSet<u16>,
-    /// Nodes that failed for other reasons. An immediate retry for this request is pointless.
-    pub(crate) others: BTreeSet<u16>,
-    /// The reason of each failure.
-    pub(crate) reasons: Vec<String>,
+/// The answers of a plan's holders. Each is asked at most once, whichever signatures need its proof.
+#[derive(Debug)]
+pub(crate) struct ProofAnswers(BTreeMap<u16, OnceCell<Result<v1::Receipt, CallError>>>);
+
+impl ProofAnswers {
+    pub(crate) fn of(plan: &Plan) -> Self {
+        Self(plan.holders().into_iter().map(|node| (node, OnceCell::new())).collect())
+    }
 }
 
-/// Returns the quota shares that each node must reserve.
-fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
-    let mut all: BTreeMap<u16, Vec<v1::Part>> = BTreeMap::new();
-    for division in &plan.divisions {
-        for (node, part) in &division.parts {
-            all.entry(*node).or_default().push(v1::Part {
-                meter: Some(counter_to_wire(&division.meter)),
-                part: Bytes::copy_from_slice(&part.to_be_bytes()),
-            });
+/// The statements of other nodes that one set of signers is shown.
+pub(super) struct SignerEvidence {
+    proofs: Vec<(u16, Bytes)>,
+    /// The job's acknowledgements, and those that came with the proofs.
+    pub(super) acknowledgements: Vec<Bytes>,
+}
+
+impl SignerEvidence {
+    /// Records the wait for the proofs among a signature's timings, if there are any.
+    pub(super) fn record_wait(&self, timings_us: &mut BTreeMap<String, u64>, wait_us: u64) {
+        if !self.proofs.is_empty() {
+            timings_us.entry(PROOFS_TIMING.into()).or_insert(wait_us);
         }
     }
-    all
+
+    /// Returns the reservation proofs to send to a signer: all but its own.
+    pub(super) fn proofs_for(&self, signer: u16) -> Vec<Bytes> {
+        let others = self.proofs.iter().filter(|(node, _)| *node != signer);
+        others.map(|(_, proof)| proof.clone()).collect()
+    }
+}
+
+/// Returns the quota shares that a node must reserve.
+fn parts_of(plan: &Plan, node: u16) -> Vec<v1::Part> {
+    let parts = plan.divisions.iter().filter_map(|division| {
+        Some(v1::Part {
+            part: Bytes::copy_from_slice(&division.parts.get(&node)?.to_be_bytes()),
+            meter: Some(counter_to_wire(&division.meter)),
+        })
+    });
+    parts.collect()
 }
 
 /// Converts a limit counter to its wire type.
@@ -68,91 +91,58 @@ pub(crate) fn counter_to_wire(meter: &quorate_policy::limit_counter::LimitCounte
 }
 
 impl Signing {
-    /// Asks all nodes of a plan concurrently to reserve their quota shares.
-    ///
-    /// # Errors
-    /// [`MissingProofs`] unless every node returns a proof. The others' reservations still count
-    /// for a later attempt at the same request.
-    pub(crate) async fn collect_reservation_proofs(
+    /// Returns the proofs that these signers need, or `None` if a holder gives none.
+    pub(super) async fn collect_proofs(
         &self,
         job: &SigningJob,
-    ) -> Result<BTreeMap<u16, Bytes>, MissingProofs> {
-        if !job.plan.vouched {
-            return Ok(BTreeMap::new());
-        }
-
-        let asked = by_node(&job.plan).into_iter().map(|(node, parts)| {
-            let link = self.links.get(node);
-            async move {
-                let answer = match &link {
-                    Some(link) => self.request_reservation(job, link, parts).await,
-                    None => Err(CallError::Gone),
-                };
-                (node, link, answer)
-            }
+        signers: &[u16],
+    ) -> Option<SignerEvidence> {
+        // A signer without a share of its own signs only if the proofs alone cover the request.
+        let all_reserve = signers.iter().all(|signer| job.plan.reserves_everywhere(*signer));
+        let provers =
+            job.proofs.0.iter().filter(|(node, _)| !all_reserve || !signers.contains(node));
+        let answers = provers.map(|(node, answer)| async move {
+            (*node, answer.get_or_init(|| self.request_proof(job, *node)).await)
         });
 
-        let (mut proofs, mut missing) = (BTreeMap::new(), MissingProofs::default());
-        for (node, link, answer) in join_all(asked).await {
-            match answer {
-                Ok(Some(proof)) => {
-                    proofs.insert(node, proof);
-                }
-                Ok(None) => {
-                    missing.others.insert(node);
-                    let reason = format!("node {node} gave no reservation proof");
-                    missing.reasons.push(reason);
-                }
-                Err(error) => {
-                    log::info!(request = %job.id, node, %error, "no reservation proof from this node");
-                    missing.reasons.push(format!("node {node}: {error}"));
-                    self.record_refusal(&mut missing, (node, link.as_deref()), &job.key, &error);
-                }
+        let mut evidence =
+            SignerEvidence { proofs: Vec::new(), acknowledgements: job.receipts.clone() };
+        for (node, answer) in join_all(answers).await {
+            let v1::Receipt { signed_receipt, voucher } = answer.as_ref().ok()?;
+            evidence.proofs.push((node, voucher.clone()));
+            // The signers verify it. Only its size could harm the call.
+            if job.needs_acknowledgements
+                && FirstSeenAcknowledgement::about(signed_receipt).is_some()
+            {
+                evidence.acknowledgements.push(signed_receipt.clone());
             }
         }
-        if missing.reasons.is_empty() { Ok(proofs) } else { Err(missing) }
+        Some(evidence)
     }
 
-    fn record_refusal(
-        &self,
-        missing: &mut MissingProofs,
-        (node, link): (u16, Option<&Link>),
-        key: &Key,
-        error: &CallError,
-    ) {
-        if matches!(error, CallError::Refused(failure, _) if reserves_nothing(failure.code())) {
-            missing.refused.insert(node);
-        }
-
-        match error {
-            CallError::Refused(failure, _) if failure.code() == FailureCode::Limit => {
-                missing.full.insert(node);
-                return;
-            }
-            CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate => {
-                self.record_missing_certificate(node, key);
-            }
-            CallError::Refused(..) => {}
-            CallError::Busy
-            | CallError::Gone
-            | CallError::TimedOut
-            | CallError::WrongKind
-            | CallError::OtherVersion(_) => {
-                if let Some(link) = link {
-                    link.deprioritise(clock::now_ms().saturating_add(SILENT_MS));
+    /// Returns the observations about the holders that were asked for a proof.
+    pub(super) fn observe_proofs(&self, job: &SigningJob) -> Observations {
+        let mut tally = Tally::default();
+        let mut disconnected = BTreeMap::new();
+        for (&node, answer) in &job.proofs.0 {
+            match (answer.get(), self.links.get(node)) {
+                (None, _) => {}
+                (Some(Ok(_)), _) => tally.gave(node),
+                (Some(Err(error)), Some(link)) => tally.lost(&link, error),
+                (Some(Err(error)), None) => {
+                    disconnected
+                        .insert(node, Failure::new(FailureCode::TimedOut, error.to_string()));
                 }
             }
         }
-        missing.others.insert(node);
+        let (found, mut unproven) = tally.into_parts();
+        unproven.append(&mut disconnected);
+        Observations { unproven, ..found }
     }
 
-    /// Asks one node to reserve. Returns `None` if its answer has no valid proof.
-    async fn request_reservation(
-        &self,
-        job: &SigningJob,
-        link: &Arc<Link>,
-        parts: Vec<v1::Part>,
-    ) -> Result<Option<Bytes>, CallError> {
+    /// Asks one node to reserve its shares, and returns its answer if that has a valid proof.
+    async fn request_proof(&self, job: &SigningJob, node: u16) -> Result<v1::Receipt, CallError> {
+        let link = self.links.get(node).ok_or(CallError::Gone)?;
         let is_member = job.key.package.index_of(&link.node()).is_some();
         let announce = v1::Announce {
             signed_intent: job.signed_intent.clone(),
@@ -160,16 +150,21 @@ impl Signing {
             receipts: job.receipts.clone(),
             replaced: job.replaced.clone(),
             sharing: Some(sharing_to_wire(sharing_of(&job.key.package))),
-            parts,
+            parts: parts_of(&job.plan, node),
             key: (!is_member).then(|| self.record_of(&job.key)),
         };
 
-        let acknowledgement = self.announce_with_retries(link, announce).await?;
-        let holds = self.is_valid_proof(job, link, &acknowledgement.voucher);
-        if !holds {
-            log::warn!(request = %job.id, node = link.index(), "dropped an invalid reservation proof");
+        let error = match self.announce_with_retries(&link, announce).await {
+            Ok(answer) if self.is_valid_proof(job, &link, &answer.voucher) => return Ok(answer),
+            Ok(_) => CallError::WrongKind,
+            Err(error) => error,
+        };
+        log::info!(request = %job.id, node, %error, "no valid reservation proof from this node");
+        if matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate)
+        {
+            self.record_missing_certificate(node, &job.key);
         }
-        Ok(holds.then_some(acknowledgement.voucher))
+        Err(error)
     }
 
     /// Sends a reservation request, with retries for a node whose clock is slightly behind, so that
@@ -181,8 +176,7 @@ impl Signing {
     ) -> Result<v1::Receipt, CallError> {
         let mut pauses = CLOCK_PAUSES_MS.into_iter();
         loop {
-            let body = coordinator_frame::Body::Announce(announce.clone());
-            match link.call_or_mark_silent(body, self.config.answer_timeout).await {
+            match link.call_to_reserve(announce.clone(), self.config.answer_timeout).await {
                 Ok(node_frame::Body::Receipt(acknowledgement)) => return Ok(acknowledgement),
                 Ok(_) => return Err(CallError::WrongKind),
                 Err(error) => match pauses.next() {
@@ -195,26 +189,31 @@ impl Signing {
         }
     }
 
-    /// Returns whether a proof is signed by this node, is for this request and sharing, and covers
-    /// everything the node was asked to reserve.
+    /// Returns whether the signers will count a proof: it is recent, signed by this node, for this
+    /// request and sharing, and states the node's share of every limit that bounds the request.
     fn is_valid_proof(&self, job: &SigningJob, link: &Link, bytes: &[u8]) -> bool {
         let Some(proof) = ReservationProof::decode(bytes) else {
             return false;
         };
-        let package = &job.key.package;
         let identity = self.links.roster().get(&link.node());
         let is_signed = identity.is_some_and(|member| {
             let digest = proof.digest(self.links.cluster_id());
             member.identity.verify(&digest, &proof.signature)
         });
-        let covers = job.plan.divisions.iter().all(|division| {
+
+        let divisions = &job.plan.divisions;
+        let mut bounding =
+            divisions.iter().filter(|it| !job.approved.counted().contains_key(&it.meter));
+        let covers = bounding.all(|division| {
             let asked = division.parts.get(&link.index()).copied();
             asked.unwrap_or(QuotaShare::ZERO) <= proof.part(&division.meter.digest())
         });
         proof.intent == *job.id.as_bytes()
             && proof.node_id == *link.node().as_bytes()
-            && proof.key_id == *package.key_id().as_bytes()
+            && proof.key_id == *job.key.package.key_id().as_bytes()
             && proof.sharing == job.key.epoch_and_attempt()
+            && proof.given_ms.abs_diff(clock::now_ms()) <= MAX_PROOF_SKEW_MS
+            && proof.parts.len() <= divisions.len()
             && covers
             && is_signed
     }

@@ -1,4 +1,4 @@
-//! Signer selection: ranks the members of a key by their past behaviour, remaining quota and
+//! Signer selection: ranks the members of a key by their past behaviour, quota and
 //! latency.
 
 use std::{
@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_core::id::Purpose;
-use quorate_policy::{quota_holders::QuotaHolderHistory, wallet_selector::wallet_id};
+use quorate_policy::quota_holders::QuotaHolderHistory;
 
 use super::{Signing, SigningJob};
 use crate::{clock, division::Nodes, keys::Key, links::Link};
@@ -15,10 +15,6 @@ use crate::{clock, division::Nodes, keys::Key, links::Link};
 /// A node is far if its round-trip time exceeds four times the nearest node's by this many
 /// microseconds.
 const FAR_US: u64 = 100_000;
-
-/// Time for which a node is deprioritised for a wallet if it has no remaining quota and cannot
-/// report its usage, in milliseconds.
-const OUT_OF_QUOTA_MS: u64 = 30_000;
 
 impl Signing {
     /// Returns whether a node is connected and not silent.
@@ -51,99 +47,57 @@ impl Signing {
         self.disputes.exclusions(&links).pick(holders, size).is_some()
     }
 
-    /// Returns the state of the nodes, as input for evaluating a request of this wallet. If too few
-    /// are connected to sign, the request waits for more, so all count as connected.
+    /// Returns the state of the quota holders and of a key's members. Without a key it is that for a
+    /// key with the cluster's threshold.
     pub(crate) fn nodes(
         &self,
-        key: &Key,
-        wallet: &str,
+        key: Option<&Key>,
         quota_holders: Arc<QuotaHolderHistory>,
         cluster_threshold: u16,
     ) -> Nodes {
-        let now_ms = clock::now_ms();
-        let links = self.links.all();
-        let number = |link: &Arc<Link>| link.index();
-        let members = self.members(key);
-        let far_us = far_us(&members);
-
-        let is_good = |link: &&Arc<Link>| {
-            let node = link.index();
-            !self.is_blamed(node)
-                && !self.dissenters.contains(link)
-                && !link.is_deprioritised(now_ms)
-                && !self.is_out_of_quota(wallet, node, now_ms)
-        };
-        let near = |link: &&Arc<Link>| is_good(link) && link.rtt_us() <= far_us;
-
-        let roster = self.links.roster();
-        let committee = key.package.nodes().values();
-        let committee = committee.filter_map(|node| Some(roster.index(node)?.get()));
-        let committee: BTreeSet<u16> = committee.collect();
-        let threshold = key.package.params().threshold();
-
-        let connected: BTreeSet<u16> = links.iter().map(number).collect();
+        let connected: BTreeSet<u16> = self.links.all().iter().map(|link| link.index()).collect();
         let up: BTreeSet<u16> =
             connected.iter().copied().filter(|node| self.is_available(*node)).collect();
-        let needed = quota_holders.at(now_ms).into_iter().flatten().chain(&committee).copied();
+
+        let members = key.into_iter().flat_map(|key| key.package.nodes().values());
+        let members = members.filter_map(|node| Some(self.links.roster().index(node)?.get()));
+        let needed =
+            quota_holders.at(clock::now_ms()).into_iter().flatten().copied().chain(members);
         // A retired node never returns, so nothing waits for it.
         let missing = needed.filter(|node| !up.contains(node) && !self.links.is_retired(*node));
         let (silent, offline) = missing.partition(|node| connected.contains(node));
 
-        let nodes = Nodes {
+        let threshold = key.map_or(0, |key| key.package.params().threshold());
+        Nodes {
             quota_holders,
             up,
             offline,
             silent,
-            mute: BTreeSet::new(),
-            full: links
-                .iter()
-                .map(number)
-                .filter(|node| self.is_out_of_quota(wallet, *node, now_ms))
-                .collect(),
-            assumes_refunds: false,
-            committee,
-            signers: vec![
-                members.iter().filter(near).map(number).collect(),
-                members.iter().filter(is_good).map(number).collect(),
-                members.iter().map(number).collect(),
-            ],
-            threshold,
             highest: threshold.max(cluster_threshold),
-        };
-
-        if self.has_quorum(key) { nodes } else { nodes.all_up(now_ms) }
+            ..Nodes::default()
+        }
     }
 
-    /// Ranks the connected members that can sign a job, best first: not suspected, with remaining
-    /// quota, near, idle. Ties rotate.
+    /// Ranks the connected members that can sign a job, best first: not suspected, with a quota
+    /// share in its plan, near, idle. Ties rotate.
     pub(super) fn rank_members(&self, job: &SigningJob) -> Vec<Arc<Link>> {
         let now_ms = clock::now_ms();
         let members = job.key.package.nodes();
         let links = self.members(&job.key);
         let far_us = far_us(&links);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        let wallet = wallet_id(&job.approved.intent().wallet);
-        let planned = &job.plan.signers;
-
-        // Without reservation proofs, all signers refuse unless each of them is a quota holder.
-        let signers_reserve =
-            !job.plan.vouched && job.plan.divisions.iter().any(|it| !it.asked.is_zero());
-        let eligible = job.quota_holders.at(now_ms).filter(|_| signers_reserve);
 
         let mut ranked: Vec<_> = links
             .into_iter()
-            .filter(|link| eligible.is_none_or(|holders| holders.contains(&link.index())))
             .enumerate()
             .map(|(position, link)| {
                 let place =
                     position.wrapping_add(turn).checked_rem(members.len()).unwrap_or_default();
-                let planned_rank = planned.iter().position(|node| *node == link.index());
                 let rank = (
                     self.is_blamed(link.index()),
                     self.dissenters.contains(&link),
                     link.is_deprioritised(now_ms),
-                    self.is_out_of_quota(wallet, link.index(), now_ms),
-                    planned_rank.unwrap_or(planned.len()),
+                    !job.plan.reserves_everywhere(link.index()),
                     link.rtt_us() > far_us,
                     link.in_flight(),
                     place,
@@ -158,29 +112,6 @@ impl Signing {
 
     pub(super) fn is_blamed(&self, index: u16) -> bool {
         self.blamed.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
-    }
-
-    fn is_out_of_quota(&self, wallet: &str, index: u16, now_ms: u64) -> bool {
-        let mut out_of_quota = self.out_of_quota.lock().unwrap_or_else(PoisonError::into_inner);
-        // All deposit addresses of a wallet share its quota.
-        let key = (wallet_id(wallet).to_owned(), index);
-        match out_of_quota.get(&key) {
-            Some(until_ms) if *until_ms > now_ms => true,
-            Some(_) => {
-                out_of_quota.remove(&key);
-                false
-            }
-            None => false,
-        }
-    }
-
-    /// Deprioritises, for a while, nodes that have no remaining quota for a wallet and cannot
-    /// report their usage.
-    pub(crate) fn mark_out_of_quota(&self, wallet: &str, nodes: &BTreeSet<u16>) {
-        let until_ms = clock::now_ms().saturating_add(OUT_OF_QUOTA_MS);
-        let mut out_of_quota = self.out_of_quota.lock().unwrap_or_else(PoisonError::into_inner);
-        out_of_quota
-            .extend(nodes.iter().map(|node| ((wallet_id(wallet).to_owned(), *node), until_ms)));
     }
 }
 

@@ -12,6 +12,10 @@ use crate::{
     links::{CallError, Link},
 };
 
+/// The hint for a request that too many nodes refuse for good.
+pub(crate) const REFUSED_HINT: &str =
+    "see each node's reason: this request, or one that they name, may have been paid";
+
 /// The failures of one run.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
@@ -72,23 +76,15 @@ impl Tally {
         self.found.culprits.push(Culprit { index, fault, evidence });
     }
 
+    /// Returns the observations, and the reason of each node that contributed nothing.
+    pub(super) fn into_parts(self) -> (Observations, BTreeMap<u16, Failure>) {
+        (self.found, self.refusals)
+    }
+
     /// Returns the run's failure. It is retryable if enough nodes remain that may still sign.
     pub(super) fn conclude(&self, params: Params) -> SigningFailure {
-        let lost = |code: FailureCode| {
-            matches!(
-                code,
-                FailureCode::Malformed
-                    | FailureCode::NotAuthorised
-                    | FailureCode::Denied
-                    | FailureCode::Limit
-                    | FailureCode::Version
-                    | FailureCode::Conflict
-                    | FailureCode::Internal
-            )
-        };
-
         let final_nos: Vec<&Failure> =
-            self.refusals.values().filter(|failure| lost(failure.code())).collect();
+            self.refusals.values().filter(|failure| is_final_refusal(failure)).collect();
         let liars: BTreeSet<u32> =
             self.found.culprits.iter().map(|culprit| u32::from(culprit.index)).collect();
         let gone = final_nos.len().saturating_add(liars.len());
@@ -117,13 +113,25 @@ impl Tally {
                 "find out what happened before anything is signed again; this is never retried";
             SigningFailure::Permanent(failure.hint(hint))
         } else if never {
-            SigningFailure::Permanent(failure.hint(
-                "see each node's reason: this request, or one that they name, may have been paid",
-            ))
+            SigningFailure::Permanent(failure.hint(REFUSED_HINT))
         } else {
             SigningFailure::Retryable(failure.hint("signing is retried until the request expires"))
         }
     }
+}
+
+/// Returns whether a node that has refused a request in this way will refuse it again.
+pub(crate) fn is_final_refusal(failure: &Failure) -> bool {
+    matches!(
+        failure.code(),
+        FailureCode::Malformed
+            | FailureCode::NotAuthorised
+            | FailureCode::Denied
+            | FailureCode::Limit
+            | FailureCode::Version
+            | FailureCode::Conflict
+            | FailureCode::Internal
+    )
 }
 
 fn is_catching_up(link: &Link) -> bool {

@@ -30,13 +30,7 @@ pub struct Division {
 /// The split of a request among the quota holders.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Candidate signers by node number, most remaining quota first. Empty if no rolling limit
-    /// applies.
-    pub signers: Vec<u16>,
-    /// Whether the nodes must issue reservation proofs before signing starts. Otherwise signers
-    /// reserve their quota shares as they sign.
-    pub vouched: bool,
-    /// The limit counters that apply to the request.
+    /// The limit counters that bound or count the request.
     pub divisions: Vec<Division>,
     /// Identifies the versions of one payment, which count once because the chain confirms at most
     /// one. `None` if there can be no other version.
@@ -100,11 +94,6 @@ pub trait Books {
         false
     }
 
-    /// Returns the nodes that have reserved quota for other requests of a version.
-    fn nodes_of_version(&self, _version: &[u8; 32]) -> BTreeSet<u16> {
-        BTreeSet::new()
-    }
-
     /// Reports the digests of the request's conflict keys, which the store keeps whatever the
     /// decision.
     fn report_conflict_keys(&self, _keys: &[[u8; 32]]) {}
@@ -151,15 +140,16 @@ impl Plan {
         all.max().unwrap_or_default()
     }
 
-    /// Returns the plan for nodes that sign in addition to the chosen ones. Each reserves a full
-    /// signer's quota share.
+    /// Returns the nodes that reserve a share on any counter.
     #[must_use]
-    pub fn of_others(&self, nodes: &[u16], threshold: u16) -> Self {
-        let division = |division: &Division| {
-            let part = QuotaShare::of(division.asked, threshold);
-            Division { parts: nodes.iter().map(|node| (*node, part)).collect(), ..division.clone() }
-        };
-        Self { divisions: self.divisions.iter().map(division).collect(), ..self.clone() }
+    pub fn holders(&self) -> BTreeSet<u16> {
+        self.divisions.iter().flat_map(|division| division.parts.keys().copied()).collect()
+    }
+
+    /// Returns whether a node reserves a share on every counter on which any node does.
+    #[must_use]
+    pub fn reserves_everywhere(&self, node: u16) -> bool {
+        self.divisions.iter().all(|it| it.parts.is_empty() || it.parts.contains_key(&node))
     }
 }
 

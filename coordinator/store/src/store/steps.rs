@@ -14,7 +14,7 @@ use super::{
     Answer, Decided, Divided, EventRow, EvidenceRow, FailedSet, Filter, Judge, Judgement,
     KeyOrderRow, KeyRow, KeyStep, Move, NewApproval, NewRequest, News, OrderRow, PolicyRow, Reach,
     Record, RequestId, SharingRow, Store, StoreError,
-    bookings::{Plan, Told},
+    bookings::Told,
     lists::{Page, Query},
     postgres::Peers,
     proposals::{Consent, Proposal, Step},
@@ -116,11 +116,6 @@ impl<S: Runs + fmt::Debug> Store for S {
 
     fn divide(&self, id: RequestId, judge: Judge, now_ms: u64) -> Answer<'_, Divided> {
         self.runner().write(move |db| requests::divide(db, id, &judge, now_ms))
-    }
-
-    fn book(&self, id: RequestId, plan: Plan, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| reservations::Reservation::begin(db, id, &plan, now_ms)?.finish())
     }
 
     fn unbook(&self, id: RequestId, nodes: Vec<u16>) -> Answer<'_, ()> {

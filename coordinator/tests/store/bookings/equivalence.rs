@@ -27,12 +27,11 @@ fn judge(plan: Plan) -> Judge {
         let mut booked = case.books.booked(&counter(), plan.version, since_ms);
         booked.steps.values_mut().for_each(|steps| steps.sort());
         let spent = case.books.spent_by_payments(&counter(), plan.version, since_ms);
-        let nodes = plan.version.map(|version| case.books.nodes_of_version(&version));
 
         if spent < units(120) {
             return approve_as(plan.clone(), keys)(case);
         }
-        judgement(Decision::Deny(vec![reason(&format!("{booked:?} {spent:?} {nodes:?}"))]))
+        judgement(Decision::Deny(vec![reason(&format!("{booked:?} {spent:?}"))]))
     })
 }
 
@@ -58,8 +57,7 @@ fn random_job(store: &dyn Store, index: u32) -> BoxFuture<'_, String> {
         0..=3 => describe(store.submit(new(number), judge(plan), reach, now_ms)),
         4 => describe(store.submit(new(number), wait(), reach, now_ms)),
         5 => describe(store.decide(request, None, judge(plan), reach, now_ms)),
-        6 => describe(store.divide(request, judge(plan), now_ms)),
-        7 => describe(store.book(request, plan, now_ms)),
+        6 | 7 => describe(store.divide(request, judge(plan), now_ms)),
         8 => describe(store.unbook(request, vec![node])),
         9 => describe(store.advance(request, release(now_ms))),
         10 | 11 => describe(store.advance(request, Move::plain(Event::Fail, now_ms))),

@@ -53,7 +53,8 @@ fn usage(status: &BudgetStatus) -> String {
         };
     };
 
-    let remainder = format!("{left} left of {max} in {}", Period::from_ms(window_ms));
+    let cause = if status.is_reduced { " (reduced: a node is or was away)" } else { "" };
+    let remainder = format!("{left} left of {max} in {}{cause}", Period::from_ms(window_ms));
     let refill = status.refills_ms.map(format_utc);
     match (asked, refill) {
         (None, None) => remainder,
@@ -93,8 +94,8 @@ pub(super) fn objects(budgets: &[BudgetStatus]) -> Value {
         json!({
             "budget": it.budget, "bound": it.bound, "unit": it.unit, "initiator": it.initiator,
             "wallet": it.wallet, "window_ms": it.window_ms, "max": it.max, "used": it.used,
-            "left": it.left, "refills_ms": it.refills_ms, "hard_cap": it.is_hard_cap,
-            "asked": it.asked, "exceeded": it.is_exceeded,
+            "left": it.left, "reduced": it.is_reduced, "refills_ms": it.refills_ms,
+            "hard_cap": it.is_hard_cap, "asked": it.asked, "exceeded": it.is_exceeded,
         })
     };
     budgets.iter().map(object).collect()

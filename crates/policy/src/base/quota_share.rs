@@ -1,7 +1,7 @@
 //! Quota shares: exact fractions of a request's amount or of a limit.
 //!
-//! A limit is divided by the number of quota holders, and a request by the number of signers. Both
-//! quotients are whole multiples of 1/[`PER_UNIT`] of a base unit, so there is no rounding.
+//! A limit and a request are both divided by the number of quota holders. The quotients are whole
+//! multiples of 1/[`PER_UNIT`] of a base unit, so nothing is rounded while all holders take part.
 //!
 //! A *quota holder* is a node that enforces an equal fraction of each rolling limit.
 
@@ -16,7 +16,7 @@ use crate::base::amount::Amount;
 pub const PER_UNIT: u64 = 144_403_552_893_600;
 
 /// The largest divisor.
-const MAX_DIVISOR: u16 = 32;
+pub const MAX_DIVISOR: u16 = 32;
 
 /// Amounts with more bits saturate, because their fixed-point form could overflow.
 const COUNTED_BITS: usize = 208;
@@ -27,9 +27,6 @@ const COUNTED_BITS: usize = 208;
 pub struct QuotaShare(U256);
 
 impl QuotaShare {
-    /// The smallest non-zero share.
-    #[cfg(not(quorate_node_only))]
-    pub(crate) const LEAST: Self = Self(U256::ONE);
     /// The saturated value, which exceeds every limit.
     pub const ENDLESS: Self = Self(U256::MAX);
     /// The zero share.
@@ -90,11 +87,13 @@ impl QuotaShare {
         u64::try_from(all).unwrap_or(u64::MAX)
     }
 
-    /// Returns the midpoint between this share and a higher one, rounded down.
-    #[cfg(not(quorate_node_only))]
-    pub(crate) fn midpoint(self, higher: Self) -> Self {
-        let half = higher.0.saturating_sub(self.0).wrapping_shr(1);
-        Self(self.0.saturating_add(half))
+    /// Multiplies by a fraction, rounding up. [`Self::ENDLESS`] stays unchanged.
+    #[must_use]
+    pub fn scaled(self, numerator: u16, denominator: u16) -> Self {
+        match self.times(numerator) {
+            Self::ENDLESS => Self::ENDLESS,
+            Self(product) => Self(product.div_ceil(U256::from(denominator.max(1)))),
+        }
     }
 
     /// Divides by `among`, rounding down. Zero is treated as 1.

@@ -63,7 +63,7 @@ mod validity;
 mod votes;
 pub(crate) mod wrapped;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::attempt::FirstSeen;
 use self::conditions::Evaluation;
@@ -84,7 +84,7 @@ use crate::chains::types::Chain;
 use crate::rules::decode;
 use crate::rules::installed::Installed;
 use crate::rules::ledger::{Debit, LedgerView};
-use crate::rules::limit_counter::LimitDemand;
+use crate::rules::limit_counter::{LimitCounter, LimitDemand};
 use crate::rules::reading::summary::details;
 use crate::rules::statement::SignedStatement;
 use crate::rules::transfers::rounds::Obligations;
@@ -168,6 +168,7 @@ pub struct Approved {
     digest: [u8; 32],
     policy: PolicyHash,
     pass: Pass,
+    counted: BTreeMap<LimitCounter, Amount>,
 }
 
 /// The reasons for a denial.
@@ -265,6 +266,12 @@ impl Approved {
     #[must_use]
     pub fn metered(&self) -> &[LimitDemand] {
         &self.pass.demands
+    }
+
+    /// Its amounts on the counters of other rules' limits, which count it but do not bound it.
+    #[must_use]
+    pub const fn counted(&self) -> &BTreeMap<LimitCounter, Amount> {
+        &self.counted
     }
 
     /// The transaction's conflict keys. They must be recorded with the debits.

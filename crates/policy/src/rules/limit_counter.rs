@@ -80,6 +80,16 @@ impl LimitCounter {
         &self.scope
     }
 
+    /// Returns the wallet whose spending the counter sums, if it is that of one wallet.
+    #[cfg(not(quorate_node_only))]
+    #[must_use]
+    pub fn wallet(&self) -> Option<&str> {
+        match self.scope.split('/').collect::<Vec<_>>().as_slice() {
+            ["wallet", wallet, ..] | ["budget", _, _, "wallet", wallet] => Some(wallet),
+            _ => None,
+        }
+    }
+
     /// The length of the window.
     #[must_use]
     pub const fn window(&self) -> Period {

@@ -1,8 +1,8 @@
 //! One node's quota reservations against the windowed limits, per limit counter ([`LimitCounter`]).
 //!
-//! A signer reserves its share of every outgoing amount in every scope, so that limits added by a
+//! A node reserves its share of every outgoing amount in every scope, so that limits added by a
 //! later policy count past spending. On counters that the current policy limits, it may reserve a
-//! different share because other nodes have reserved the rest; a limit whose window changes later
+//! different share because a quota holder is away; a limit whose window changes later
 //! counts that share too. A reservation is dated by its last use and can be refunded; both hold
 //! until the request is settled, see [`QuotaReservations::settle`].
 //!
@@ -33,13 +33,13 @@ use crate::rules::limit_counter::{CountedQuantity, LimitCounter};
 pub struct QuotaReservation {
     /// The time of the reservation, in milliseconds.
     pub at_ms: u64,
-    /// The default signer shares, keyed by the scope's text form.
+    /// The default shares, keyed by the scope's text form.
     pub shares: BTreeMap<String, Share>,
     /// The counters on which a share other than the default was reserved.
     pub parts: BTreeMap<LimitCounter, QuotaShare>,
 }
 
-/// A signer's share of a request in one scope.
+/// A node's share of a request in one scope.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
     /// The share of the request's amounts.
@@ -58,10 +58,9 @@ impl Share {
 }
 
 impl QuotaReservation {
-    /// Creates the reservation of one of `threshold` signers when no other node has reserved
-    /// anything.
+    /// Creates the reservation of `1/divisor` of a request in each of its scopes.
     #[must_use]
-    pub fn of_signer(at_ms: u64, debits: &[Debit], threshold: u16) -> Self {
+    pub fn of_debits(at_ms: u64, debits: &[Debit], divisor: u16) -> Self {
         let mut sums: BTreeMap<String, Amount> = BTreeMap::new();
         for debit in debits {
             for scope in debit.scopes() {
@@ -70,9 +69,9 @@ impl QuotaReservation {
             }
         }
 
-        let requests = QuotaShare::of(Amount::from_u64(1), threshold);
+        let requests = QuotaShare::of(Amount::from_u64(1), divisor);
         let shares = sums.into_iter().map(|(scope, sum)| {
-            let amounts = QuotaShare::of(sum, threshold);
+            let amounts = QuotaShare::of(sum, divisor);
             (scope, Share { amounts, requests })
         });
         Self { at_ms, shares: shares.collect(), parts: BTreeMap::new() }

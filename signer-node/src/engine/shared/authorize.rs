@@ -5,6 +5,7 @@
 //! signed quota reservations. A *nonce reset* drops all nonces when the node may be a clone resumed
 //! from a VM snapshot.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_core::keys::PublicKeyPackage;
@@ -31,6 +32,7 @@ impl LockedState {
         &mut self,
         signed: &SignedIntent,
         evidence: &SigningEvidence<'_>,
+        signers: &BTreeSet<u16>,
         proofs: &[Bytes],
     ) -> Result<(Arc<ActiveShare>, Authorization), NodeRefusal> {
         let key = self.key_for(signed, evidence)?;
@@ -38,8 +40,8 @@ impl LockedState {
         let proofs = self.at_current_time(|state, now, peer_times| {
             state.limits.verify_proofs(now, signed, public, proofs, peer_times)
         })?;
-        let authorization =
-            self.authorize_as(LimitRole::Signer(&proofs), signed, evidence, public)?;
+        let role = LimitRole::Signer { signers, proofs: &proofs };
+        let authorization = self.authorize_as(role, signed, evidence, public)?;
         self.requests.note_turn(RequestDigest::of(signed), evidence.turn);
         Ok((key, authorization))
     }

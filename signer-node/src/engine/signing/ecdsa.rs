@@ -29,6 +29,7 @@ use tonic::codegen::Bytes;
 use super::explanations::ExplanationCounts;
 use super::request::{
     AuthorizedRequest, DurableShares, PendingShares, PresentedRequest, SpentNonce, Verdict,
+    common_signers,
 };
 use crate::engine::audit::AuditLog;
 use crate::engine::audit::shares::ShareLabel;
@@ -111,6 +112,12 @@ impl EcdsaSigner {
         others: &[EcdsaOpen],
         space: &Result<(), NodeRefusal>,
     ) -> Result<PendingShares<HeldOpening>, NodeRefusal> {
+        let calls = [first].into_iter().chain(others).map(|call| {
+            Ok((call, decode_entry_id(&call.entry)?, signer_set(&self.local, &call.signers)?))
+        });
+        let calls: Vec<Result<_, NodeRefusal>> = calls.collect();
+        let signer_sets = calls.iter().flatten().map(|(_, _, signers)| signers.clone());
+
         let request = PresentedRequest {
             scheme: "ecdsa",
             signed: SignedIntent::decode(&first.signed_intent).map_err(NodeRefusal::malformed)?,
@@ -122,17 +129,15 @@ impl EcdsaSigner {
                 replaced: &first.replaced,
                 turn: first.turn,
             },
+            signers: common_signers(&self.local, signer_sets),
             proofs: &first.vouchers,
             space,
         };
 
-        let calls = [first].into_iter().chain(others).map(|call| {
-            Ok((call, decode_entry_id(&call.entry)?, signer_set(&self.local, &call.signers)?))
-        });
         let spend = |request: &mut AuthorizedRequest<'_>, (call, entry_id, signers)| {
             self.spend_entry(request, call, entry_id, &signers)
         };
-        Ok(PendingShares::decide(&self.state, &self.audit, &request, calls.collect(), spend))
+        Ok(PendingShares::decide(&self.state, &self.audit, &request, calls, spend))
     }
 
     /// Takes a pool entry for a call. The call is checked first, so that a bad call wastes no

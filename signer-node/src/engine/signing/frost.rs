@@ -26,6 +26,7 @@ use tonic::codegen::Bytes;
 
 use super::request::{
     AuthorizedRequest, DurableShares, PendingShares, PresentedRequest, SpentNonce, Verdict,
+    common_signers,
 };
 use crate::config::Limits;
 use crate::engine::active_share::{ActiveShare, CommitmentRequest, EnvelopeForm};
@@ -100,34 +101,42 @@ impl FrostSigner {
         others: &[Sign],
         space: &Result<(), NodeRefusal>,
     ) -> Result<PendingShares<HeldShare>, NodeRefusal> {
+        let signed = SignedIntent::decode(&first.signed_intent).map_err(NodeRefusal::malformed)?;
+        let evidence = SigningEvidence {
+            approvals: &first.approvals,
+            acknowledgements: &first.receipts,
+            epoch: first.epoch,
+            sharing: first.sharing.as_ref(),
+            replaced: &first.replaced,
+            turn: first.turn,
+        };
+
+        // Commitments are verified outside the lock.
+        let key = self.state.lock().key_for(&signed, &evidence)?;
+        let calls = [first].into_iter().chain(others);
+        let calls = calls.map(|call| Ok((call, self.open_commitments(&key, &call.commitments)?)));
+        let calls: Vec<Result<_, NodeRefusal>> = calls.collect();
+
+        let members = key.share.public().nodes();
+        let signer_sets = calls.iter().flatten().map(|(_, commitments)| {
+            commitments.keys().filter_map(|index| members.get(index)).copied().collect()
+        });
         let request = PresentedRequest {
             scheme: "frost",
-            signed: SignedIntent::decode(&first.signed_intent).map_err(NodeRefusal::malformed)?,
-            evidence: SigningEvidence {
-                approvals: &first.approvals,
-                acknowledgements: &first.receipts,
-                epoch: first.epoch,
-                sharing: first.sharing.as_ref(),
-                replaced: &first.replaced,
-                turn: first.turn,
-            },
+            signed,
+            evidence,
+            signers: common_signers(&self.local, signer_sets),
             proofs: &first.vouchers,
             space,
         };
 
-        // Commitments are verified outside the lock. The policy's refusal still takes precedence.
-        let key = self.state.lock().key_for(&request.signed, &request.evidence)?;
-        let calls = [first].into_iter().chain(others);
-        let calls = calls.map(|call| Ok((call, self.open_commitments(&key, &call.commitments))));
-
-        let spend = |request: &mut AuthorizedRequest<'_>,
-                     (call, commitments): (_, Result<_, _>)| {
+        let spend = |request: &mut AuthorizedRequest<'_>, (call, commitments)| {
             if !Arc::ptr_eq(request.key, &key) {
                 return Err(NodeRefusal::stale("another sharing became active meanwhile"));
             }
-            self.spend_nonces(request, call, commitments?)
+            self.spend_nonces(request, call, commitments)
         };
-        Ok(PendingShares::decide(&self.state, &self.audit, &request, calls.collect(), spend))
+        Ok(PendingShares::decide(&self.state, &self.audit, &request, calls, spend))
     }
 
     /// Takes the nonces of this node's commitment in a call. A second share from the same nonces

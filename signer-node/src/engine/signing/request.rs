@@ -24,6 +24,7 @@ use crate::engine::active_share::ActiveShare;
 use crate::engine::audit::AuditLog;
 use crate::engine::audit::shares::ShareLabel;
 use crate::engine::clone_detection::confirmations::PendingConfirmation;
+use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::{LockedState, SharedState};
 use crate::store::{Change, CommitToken, Pending};
 
@@ -33,10 +34,22 @@ pub(super) struct PresentedRequest<'a> {
     pub(super) scheme: &'static str,
     pub(super) signed: SignedIntent,
     pub(super) evidence: SigningEvidence<'a>,
+    /// The numbers of the nodes that sign in every call, from [`common_signers`].
+    pub(super) signers: BTreeSet<u16>,
     /// Other nodes' proofs that they have reserved quota for this request.
     pub(super) proofs: &'a [Bytes],
     /// Whether the store has space, checked once for the batch.
     pub(super) space: &'a Result<(), NodeRefusal>,
+}
+
+/// Returns the numbers of the nodes that are in each of these sets. A request is debited once for
+/// all its calls, so only they can be relied on to reserve it as they sign.
+pub(super) fn common_signers(
+    local: &NodeIdentity,
+    sets: impl Iterator<Item = BTreeSet<NodeId>>,
+) -> BTreeSet<u16> {
+    let common = sets.reduce(|common, set| &common & &set).unwrap_or_default();
+    common.iter().filter_map(|node| Some(local.roster.index(node)?.get())).collect()
 }
 
 /// A request that the policy has approved, while the state is still locked.
@@ -65,7 +78,6 @@ impl<'a> AuthorizedRequest<'a> {
                 acknowledgements,
                 signers.iter().copied(),
             )?;
-            self.state.check_reserved(self.authorization, signers)?;
             self.checked.push(signers.to_vec());
         }
         self.space.clone()
@@ -146,14 +158,14 @@ impl<T> PendingShares<T> {
         mut spend: impl FnMut(&mut AuthorizedRequest<'_>, C) -> Result<SpentNonce<T>, NodeRefusal>,
     ) -> Self {
         let mut state = shared.lock();
-        let (key, authorization) =
-            match state.authorize_signer(&request.signed, &request.evidence, request.proofs) {
-                Ok(authorized) => authorized,
-                Err(refusal) => {
-                    let refuse = |call: Result<C, _>| call.err().unwrap_or_else(|| refusal.clone());
-                    return Self::without_debit(calls.into_iter().map(refuse));
-                }
-            };
+        let PresentedRequest { signed, evidence, signers, proofs, .. } = request;
+        let (key, authorization) = match state.authorize_signer(signed, evidence, signers, proofs) {
+            Ok(authorized) => authorized,
+            Err(refusal) => {
+                let refuse = |call: Result<C, _>| call.err().unwrap_or_else(|| refusal.clone());
+                return Self::without_debit(calls.into_iter().map(refuse));
+            }
+        };
 
         let nonce_resets = state.clones.nonce_resets();
         let digest = RequestDigest::of_approved(authorization.approved());

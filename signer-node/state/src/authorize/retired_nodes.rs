@@ -5,6 +5,8 @@
 //! record, and its *acknowledgements*: the signed first-seen times from which a request's delay is
 //! measured.
 
+use std::collections::BTreeSet;
+
 use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_core::keys::PublicKeyPackage;
@@ -54,6 +56,18 @@ impl<S> State<S> {
     ) -> Result<PublicKeyPackage, NodeRefusal> {
         let retired = self.governance.book().retired_nodes(&now.into());
         self.keyring.public_key_of(signed, sharing, shown, &retired)
+    }
+
+    /// Returns the nodes that may sign with a key from now on, whose non-signing commitments a refund
+    /// requires. The signed key record does not identify the members, so a node without a share
+    /// requires all others that are not retired.
+    pub fn possible_signers(&self, now: Now, public: &PublicKeyPackage) -> BTreeSet<NodeId> {
+        if self.keyring.contains_key(&public.key_id()) {
+            return public.nodes().values().copied().collect();
+        }
+        let retired = self.retired_nodes(now);
+        let others = self.local.roster.nodes().filter(|node| *node != self.local.node);
+        others.filter(|node| !retired.contains(node)).collect()
     }
 
     /// Returns the time at which a request was first seen, by this node or by enough others.

@@ -40,7 +40,7 @@ fn decode(body: &[u8], threshold: u16) -> Result<LedgerRow, Malformed> {
         debits: debits(&mut reader)?,
         number: 0,
         version: *intent.as_bytes(),
-        threshold,
+        divisor: threshold,
         quota_shares: BTreeMap::new(),
         proof_scope: None,
     };

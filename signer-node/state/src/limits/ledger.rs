@@ -49,9 +49,8 @@ struct RequestEntry {
     conflicts: Vec<[u8; 32]>,
     /// The hashes of the signing packages for which a share may have been released.
     packages: BTreeSet<[u8; 32]>,
-    /// The number of signers among which the amount is divided; zero if no signer's share is
-    /// reserved.
-    threshold: u16,
+    /// The divisor of its last row.
+    divisor: u16,
     /// The sharings for which this node has issued a reservation proof.
     proof_scopes: Vec<ProofScope>,
 }
@@ -174,11 +173,11 @@ impl Ledger {
             raw: reservation.raw,
             conflicts: reservation.conflicts.clone(),
             packages: BTreeSet::new(),
-            threshold: 0,
+            divisor: 0,
             proof_scopes: Vec::new(),
         });
 
-        request.threshold = reservation.threshold;
+        request.divisor = reservation.divisor;
         if let Some(package) = reservation.package {
             request.packages.insert(package);
             self.shares = self.shares.saturating_add(1);
@@ -287,13 +286,13 @@ impl Ledger {
         self.requests.get(intent).is_some_and(|request| request.raw != *raw)
     }
 
-    /// Returns the number of signers to divide by when a request is reserved again. It never
-    /// increases, because shares released earlier still count.
-    pub(crate) fn effective_threshold(&self, intent: &RequestDigest, threshold: u16) -> u16 {
-        let before = self.requests.get(intent).map_or(0, |request| request.threshold);
-        match (before, threshold) {
+    /// Returns the divisor for a request that is reserved again. It never increases, because no
+    /// reservation is lowered.
+    pub(crate) fn effective_divisor(&self, intent: &RequestDigest, divisor: u16) -> u16 {
+        let before = self.requests.get(intent).map_or(0, |request| request.divisor);
+        match (before, divisor) {
             (0, only) | (only, 0) => only,
-            (before, threshold) => before.min(threshold),
+            (before, divisor) => before.min(divisor),
         }
     }
 

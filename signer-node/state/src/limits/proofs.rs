@@ -2,18 +2,21 @@
 //! coordinator.
 //!
 //! Each rolling limit is divided among the *quota holders*. A *reservation proof* is a holder's
-//! signed statement that it has reserved some of its quota for a request, so that the signers may
-//! reserve less. It is valid for one *sharing*, one split of the key into shares. A *non-signing
+//! signed statement that it has reserved some of its quota for a request, so that the signers can
+//! count it. It is valid for one *sharing*, one split of the key into shares. A *non-signing
 //! commitment* is a node's signed promise that it has not signed a request and never will.
 //!
 //! **A reservation is refunded only if nobody can have relied on its proof:** every member of that
 //! sharing must have given a commitment.
+
+use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::time::format_utc;
 use quorate_proto::clock::Now;
@@ -44,6 +47,32 @@ pub enum Refund {
     Unchanged(Kept),
     /// The reservation is removed.
     Granted(Effects),
+}
+
+/// The reservation proofs of other nodes that came with a request.
+#[derive(Clone, Debug, Default)]
+pub struct VerifiedProofs {
+    /// The valid proofs, each with its issuer's number.
+    valid: Vec<(u16, ReservationProof)>,
+    /// The reason against the first invalid proof.
+    pub(crate) refusal: Option<NodeRefusal>,
+}
+
+impl VerifiedProofs {
+    pub(crate) fn issuers(&self) -> impl Iterator<Item = u16> {
+        self.valid.iter().map(|(node, _)| *node)
+    }
+
+    /// Returns the largest share that each node has proved on a counter.
+    pub(crate) fn shares(&self, counter: &LimitCounter) -> BTreeMap<u16, QuotaShare> {
+        let counter = counter.digest();
+        let mut shares: BTreeMap<u16, QuotaShare> = BTreeMap::new();
+        for (node, proof) in &self.valid {
+            let share = shares.entry(*node).or_default();
+            *share = proof.part(&counter).max(*share);
+        }
+        shares
+    }
 }
 
 impl LimitState {
@@ -78,8 +107,7 @@ impl LimitState {
         proof
     }
 
-    /// Verifies other nodes' reservation proofs for a request. One invalid proof refuses the call,
-    /// since the caller can omit it.
+    /// Verifies other nodes' reservation proofs for a request.
     pub fn verify_proofs(
         &self,
         now: Now,
@@ -87,30 +115,34 @@ impl LimitState {
         public: &PublicKeyPackage,
         proofs: &[Bytes],
         peer_times: &mut PeerTimes,
-    ) -> Result<Vec<ReservationProof>, NodeRefusal> {
+    ) -> Result<VerifiedProofs, NodeRefusal> {
         if proofs.len() > MAX_PROOFS {
             return Err(NodeRefusal::malformed("too many reservation proofs"));
         }
 
         let digest = signed.digest();
-        let mut verified = Vec::new();
+        let mut verified = VerifiedProofs::default();
         for bytes in proofs {
             let proof = ReservationProof::decode(bytes)
                 .ok_or_else(|| NodeRefusal::malformed("malformed reservation proof"))?;
-            let number = self.check_proof(now, &proof, peer_times)?;
             let is_for_request = proof.intent == digest
                 && proof.key_id == *public.key_id().as_bytes()
                 && proof.sharing == position_of(public);
-            if !is_for_request {
-                return Err(NodeRefusal::new(
+            let refusal = match self.check_proof(now, &proof, peer_times) {
+                Ok(number) if is_for_request => {
+                    verified.valid.push((number, proof));
+                    continue;
+                }
+                Ok(number) => NodeRefusal::new(
                     FailureCode::Stale,
                     format!(
                         "the reservation proof of node {number} is for another request or sharing"
                     ),
                     "ask the node for a proof for this request",
-                ));
-            }
-            verified.push(proof);
+                ),
+                Err(refusal) => refusal,
+            };
+            verified.refusal.get_or_insert(refusal);
         }
         Ok(verified)
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use quorate_coordinator_store::{
     failure::from_store,
     state::State,
-    store::{Case, Decision, Judgement, RequestId, bookings::EVERYBODY},
+    store::{Case, Decision, Judgement, RequestId},
     transfer_machine::{is_being_closed, is_ready},
 };
 use quorate_policy::{
@@ -18,12 +18,14 @@ use quorate_policy::{
         budget::{BudgetCharge, budget_of},
         standing,
     },
-    quota_share::QuotaShare,
 };
 use quorate_proto::v1::{self, BudgetList, BudgetStatus, Failure};
 
 use super::{Queries, limits::CheckedBound};
-use crate::{clock, division::budget_queue::BudgetQueue};
+use crate::{
+    clock,
+    division::{QuotaPlanner, Usage},
+};
 
 /// The most counters in one answer. Reading them occupies the store's only writer.
 const MAX_COUNTERS: usize = 1_000;
@@ -59,11 +61,10 @@ pub(super) fn single_payment_status(charge: &BudgetCharge<'_>) -> BudgetStatus {
 
 /// Returns the status of a counter with the maximum `max`; `None` unless it is a budget's.
 pub(super) fn counter_status(
-    case: &Case<'_>,
     document: &Document,
-    queue: &BudgetQueue,
     counter: &LimitCounter,
     max: Amount,
+    usage: &Usage,
 ) -> Option<BudgetStatus> {
     let (budget, name) = budget_of(document, counter)?;
     let mut status = match counter.counted() {
@@ -79,25 +80,12 @@ pub(super) fn counter_status(
         status.initiator = name;
     }
 
-    let start_ms = window_start(case.now_ms, counter.window());
-    let booked = case.books.booked(counter, None, start_ms);
-    let queued = queue.total(counter, None);
-    let used = |since_ms: u64| {
-        // A restored coordinator has lost its own total, and knows only the nodes' reports.
-        let nodes = booked.steps.keys().filter(|node| **node != EVERYBODY);
-        let reported = nodes.map(|node| booked.since(*node, since_ms));
-        let reported = reported.fold(QuotaShare::ZERO, QuotaShare::saturating_add);
-        reported.max(booked.since(EVERYBODY, since_ms)).floor().saturating_add(queued)
-    };
-    let left = max.saturating_sub(used(start_ms));
-    let has_risen = |since_ms: u64| max.saturating_sub(used(since_ms)) > left;
-
     Some(BudgetStatus {
         window_ms: counter.window().as_ms(),
         max: number(counter, max),
-        used: number(counter, used(start_ms)),
-        left: number(counter, left),
-        refills_ms: unlocks(start_ms, counter.window(), has_risen).unwrap_or_default(),
+        used: number(counter, usage.used()),
+        left: number(counter, usage.left(max)),
+        is_reduced: usage.is_reduced(max),
         ..status
     })
 }
@@ -117,17 +105,26 @@ impl Queries {
         let omitted = counters.len().saturating_sub(MAX_COUNTERS);
         counters.truncate(MAX_COUNTERS);
 
+        let nobody = RequestId::from_bytes([0; 32]);
         let queue = self.requests.budget_queue();
+        let nodes = self.nodes_of(policy.document(), counters.iter().map(|(counter, _)| counter));
         let (sender, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
-            let statuses = counters.iter().filter_map(|(counter, max)| {
-                counter_status(case, policy.document(), &queue, counter, *max)
+            let statuses = counters.iter().zip(&nodes).filter_map(|((counter, max), nodes)| {
+                let planner = QuotaPlanner::new(case, nodes).with_queue(Some((&queue, nobody)));
+                let usage = |since_ms| planner.usage(counter, &[], since_ms);
+                let start_ms = window_start(case.now_ms, counter.window());
+                let now = usage(start_ms);
+                let has_risen = |since_ms| usage(since_ms).left(*max) > now.left(*max);
+                Some(BudgetStatus {
+                    refills_ms: unlocks(start_ms, counter.window(), has_risen).unwrap_or_default(),
+                    ..counter_status(policy.document(), counter, *max, &now)?
+                })
             });
             // The caller may have gone away.
             let _gone = sender.send(Vec::from_iter(statuses));
             Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
         });
-        let nobody = RequestId::from_bytes([0; 32]);
         self.store.weigh(nobody, judge, clock::now_ms()).await.map_err(from_store)?;
 
         Ok(BudgetList {

@@ -14,7 +14,7 @@ use quorate_policy::{
     conflict::ConflictKey,
     document::Document,
     evaluate::{Facts, Fraction, explain},
-    ledger::{LedgerView, ScopeKey},
+    ledger::{LedgerView, ScopeKey, window_start},
     limit_counter::{LimitDemand, LimitOutcome, budget::BudgetCharge},
 };
 use quorate_proto::{
@@ -28,22 +28,24 @@ use super::{
 };
 use crate::{
     clock,
-    division::{QuotaPlanner, budget_queue::BudgetQueue},
+    division::{QuotaPlanner, Usage},
 };
 
 /// A bound that the policy checks for a request.
 pub(super) enum CheckedBound {
-    /// A rule's limit, with its remaining quota.
-    Limit(LimitDemand, Amount),
+    /// A rule's limit, with the use of its counter.
+    Limit(LimitDemand, Usage),
     Budget(Box<BudgetStatus>),
 }
 
 /// A ledger view that reports each bound that the policy checks.
 struct RecordingLedger<'a> {
+    /// Decides as the request's evaluation does.
     planner: QuotaPlanner<'a>,
-    case: &'a Case<'a>,
+    /// Counts only reachable nodes, even while there are too few of them to sign.
+    reachable: QuotaPlanner<'a>,
+    now_ms: u64,
     document: &'a Document,
-    queue: &'a BudgetQueue,
     listener: &'a mpsc::Sender<CheckedBound>,
 }
 
@@ -76,13 +78,12 @@ impl LedgerView for RecordingLedger<'_> {
     }
 
     fn weigh(&self, asked: &LimitDemand, uses: &[ConflictKey]) -> Option<LimitOutcome> {
-        let left = self.planner.left(asked, uses);
         let counter = &asked.meter;
-        let status = counter_status(self.case, self.document, self.queue, counter, asked.limit);
-        self.report(match status {
-            None => CheckedBound::Limit(asked.clone(), left),
+        let usage =
+            self.reachable.usage(counter, uses, window_start(self.now_ms, counter.window()));
+        self.report(match counter_status(self.document, counter, asked.limit, &usage) {
+            None => CheckedBound::Limit(asked.clone(), usage),
             Some(status) => CheckedBound::Budget(Box::new(BudgetStatus {
-                left: number(counter, left),
                 refills_ms: self.planner.fits_at(asked, uses).unwrap_or_default(),
                 asked: number(counter, asked.asked),
                 is_exceeded: self.planner.weigh(asked, uses) != Some(LimitOutcome::Fits),
@@ -100,20 +101,20 @@ impl LedgerView for RecordingLedger<'_> {
 }
 
 impl Queries {
-    /// Returns the limits that a waiting request would count against, each with its remaining
-    /// quota.
+    /// Returns the limits that a waiting request would count against, each with the use of its
+    /// counter.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
     pub(crate) async fn limits_used(
         &self,
         record: &Record,
-    ) -> Result<Vec<(LimitDemand, Amount)>, Failure> {
+    ) -> Result<Vec<(LimitDemand, Usage)>, Failure> {
         // Several rules may have the same limit.
         let mut distinct = BTreeMap::new();
         for bound in self.checked_bounds(record).await? {
-            if let CheckedBound::Limit(asked, left) = bound {
-                distinct.insert((asked.meter.clone(), asked.limit), (asked, left));
+            if let CheckedBound::Limit(asked, usage) = bound {
+                distinct.insert((asked.meter.clone(), asked.limit), (asked, usage));
             }
         }
         Ok(distinct.into_values().collect())
@@ -129,18 +130,21 @@ impl Queries {
         };
 
         let nodes = self.requests.nodes(&intake);
+        let reachable = self.requests.reachable_nodes(Some(&intake.key));
         let queue = self.requests.budget_queue();
         let (listener, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
+            let planner =
+                |nodes| QuotaPlanner::new(case, nodes).with_queue(Some((&queue, intake.id)));
             let facts = Facts {
                 now_ms: case.now_ms,
                 first_seen_ms: Some(case.first_seen_ms),
                 frozen: false,
                 ledger: &RecordingLedger {
-                    planner: QuotaPlanner::new(case, &nodes).with_queue(Some((&queue, intake.id))),
-                    case,
+                    planner: planner(&nodes),
+                    reachable: planner(&reachable),
+                    now_ms: case.now_ms,
                     document: policy.document(),
-                    queue: &queue,
                     listener: &listener,
                 },
                 share_of_limit: Fraction::WHOLE,

@@ -7,7 +7,7 @@ use quorate_coordinator_store::{
     store::{Case, Decision, Judgement, Record, RequestId, bookings::EVERYBODY},
 };
 use quorate_policy::{
-    amount::Amount, ledger::window_start, limit_counter::LimitCounter,
+    amount::Amount, document::Document, ledger::window_start, limit_counter::LimitCounter,
     reading::summary::decode_intent, transaction::Transaction,
 };
 use quorate_proto::{
@@ -16,29 +16,29 @@ use quorate_proto::{
 };
 
 use super::Queries;
-use crate::clock;
+use crate::{
+    clock,
+    division::{Nodes, QuotaPlanner, Usage},
+    intake::wallet,
+};
 
 /// The use of one limit counter in its current window.
 #[derive(Debug)]
 pub struct Spending {
     /// The start of the window, Unix milliseconds.
     pub since_ms: u64,
-    pub used: Amount,
+    pub usage: Usage,
     /// The start of each time bucket, and the amount reserved in it.
     pub buckets: Vec<(u64, Amount)>,
 }
 
-fn spending(case: &Case<'_>, meter: &LimitCounter) -> Spending {
+fn spending(case: &Case<'_>, meter: &LimitCounter, nodes: &Nodes) -> Spending {
     let since_ms = window_start(case.now_ms, meter.window());
     let booked = case.books.booked(meter, None, since_ms);
-    let used = if booked.complete_since.is_some_and(|complete| complete <= since_ms) {
-        booked.since(EVERYBODY, since_ms)
-    } else {
-        case.books.spent_by_payments(meter, None, since_ms)
-    };
+    let usage = QuotaPlanner::new(case, nodes).usage(meter, &[], since_ms);
     let buckets = booked.steps.get(&EVERYBODY).into_iter().flatten();
     let buckets = buckets.map(|(at_ms, part)| (*at_ms, part.floor())).collect();
-    Spending { since_ms, used: used.floor(), buckets }
+    Spending { since_ms, usage, buckets }
 }
 
 impl Queries {
@@ -49,6 +49,21 @@ impl Queries {
         decode_intent(policy.document(), intake.signed.intent(), &keys).ok()
     }
 
+    /// Returns the state of the nodes for each counter. A counter that several wallets share is
+    /// taken to have the cluster's threshold.
+    pub(super) fn nodes_of<'c>(
+        &self,
+        document: &Document,
+        counters: impl Iterator<Item = &'c LimitCounter>,
+    ) -> Vec<Nodes> {
+        let nodes = counters.map(|counter| {
+            let wallet = counter.wallet().and_then(|id| wallet(document, id));
+            let key = wallet.and_then(|wallet| self.key_lifecycle.keys().of_wallet(wallet));
+            self.requests.reachable_nodes(key.as_deref())
+        });
+        nodes.collect()
+    }
+
     /// Returns the spending on each of these counters, in their order.
     ///
     /// # Errors
@@ -57,11 +72,12 @@ impl Queries {
         &self,
         meters: Vec<LimitCounter>,
     ) -> Result<Vec<Spending>, Failure> {
+        let nodes = self.nodes_of(self.governance.policy()?.document(), meters.iter());
         let (sender, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
-            let all = Vec::from_iter(meters.iter().map(|meter| spending(case, meter)));
+            let all = meters.iter().zip(&nodes).map(|(meter, nodes)| spending(case, meter, nodes));
             // The caller may have gone away.
-            let _gone = sender.send(all);
+            let _gone = sender.send(Vec::from_iter(all));
             Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
         });
         // No request has this id, so the store excludes no reservation.

@@ -85,51 +85,57 @@ impl Requests {
     }
 
     /// Collects the acknowledgements that a request still needs to be signed (invariant 1), and
-    /// returns the request with them.
+    /// returns the request with them. The `reserving` holders will sign it or acknowledge it with
+    /// their reservation proofs.
     pub(super) async fn collect_acknowledgements(
         &self,
         record: &Arc<Record>,
         key: &Key,
         approved: &Approved,
+        reserving: &BTreeSet<u16>,
     ) -> Arc<Record> {
-        let Some(links) = self.nodes_to_ask(record, key, approved) else {
-            return Arc::clone(record);
-        };
+        let mut links = self.links.all();
+        links.retain(|link| !has_acknowledged(link, record));
+
+        // Signing may have failed for want of one: a reserving holder can give an invalid one, and an
+        // attempt also needs a quorum of each earlier set of quota holders since its transfers were
+        // created. Only an attempt has obligations.
+        let is_retry = self.live().get(&record.id).is_some_and(|live| live.tries > 0);
+        if !is_retry || obligations(approved).is_none() {
+            let counted_on = if is_retry { &BTreeSet::new() } else { reserving };
+            if self.has_acknowledgement_quorum(record, key, approved, counted_on) {
+                return Arc::clone(record);
+            }
+            let history = self.governance.quota_holders();
+            links.retain(|link| history.since(link.index(), clock::now_ms()).is_some());
+        }
+
         join_all(links.iter().map(|link| self.collect_acknowledgement(link, record))).await;
         self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
     }
 
-    /// Returns the connected nodes whose acknowledgement may be needed and is not stored. Returns
-    /// `None` if the quorum is already certain, or if no quota holders are known.
-    fn nodes_to_ask(
+    /// Returns whether the quorum is certain with any signers, once the `expected` nodes have
+    /// acknowledged the request too.
+    pub(super) fn has_acknowledgement_quorum(
         &self,
         record: &Record,
         key: &Key,
         approved: &Approved,
-    ) -> Option<Vec<Arc<Link>>> {
+        expected: &BTreeSet<u16>,
+    ) -> bool {
         let history = self.governance.quota_holders();
-        let holders = history.at(clock::now_ms())?;
-        // Only an attempt has obligations.
-        let obligations = obligations(approved);
-        let mut links = self.links.all();
-        links.retain(|link| !has_acknowledged(link, record));
-
-        // An attempt also needs a quorum of each earlier set of quota holders since its transfers
-        // were created. That may be why signing has failed before, so every node is then asked.
-        if obligations.is_some() && self.live().get(&record.id).is_some_and(|live| live.tries > 0) {
-            return Some(links);
-        }
+        let Some(holders) = history.at(clock::now_ms()) else {
+            return true;
+        };
 
         let threshold = key.package.params().threshold().max(self.cluster.threshold);
-        let is_strict = obligations.is_some_and(|it| it.is_strict);
+        let is_strict = obligations(approved).is_some_and(|it| it.is_strict);
         let quorum = acknowledgement_quorum(holders.len(), threshold, is_strict);
-        let acknowledged = record.receipts.keys().filter(|node| holders.contains(node)).count();
+        let is_counted =
+            |node: &&u16| record.receipts.contains_key(*node) || expected.contains(*node);
+        let acknowledged = holders.iter().filter(is_counted).count();
         // The two counts cannot be added, because the signers may be the nodes that acknowledged.
-        if acknowledged >= quorum || self.fewest_holders_among_signers(key, holders) >= quorum {
-            return None;
-        }
-        links.retain(|link| holders.contains(&link.index()));
-        Some(links)
+        acknowledged >= quorum || self.fewest_holders_among_signers(key, holders) >= quorum
     }
 
     /// Returns the number of quota holders that every set of signers of this key includes.

@@ -8,7 +8,6 @@ use quorate_coordinator_store::{
     store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
     transfer_machine::{is_being_closed, kind_of},
 };
-use quorate_policy::wallet_selector::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
 use quorate_proto::v1::{Failure, FailureCode};
 
@@ -115,11 +114,16 @@ impl Requests {
         }
     }
 
-    /// Returns the state of the nodes, as input for evaluating a request.
+    /// Returns the state of the nodes that a key's payments need.
+    pub(in crate::engine) fn reachable_nodes(&self, key: Option<&Key>) -> Nodes {
+        self.signing.nodes(key, self.governance.quota_holders(), self.cluster.threshold)
+    }
+
+    /// Returns the state of the nodes, as input for evaluating a request. If too few are connected
+    /// to sign, the request waits for more, so all count as connected.
     pub(in crate::engine) fn nodes(&self, intake: &Intake) -> Nodes {
-        let wallet = wallet_id(&intake.signed.intent().wallet);
-        let holders = self.governance.quota_holders();
-        self.signing.nodes(&intake.key, wallet, holders, self.cluster.threshold)
+        let nodes = self.reachable_nodes(Some(&intake.key));
+        if self.signing.has_quorum(&intake.key) { nodes } else { nodes.all_up(clock::now_ms()) }
     }
 
     pub(super) fn evaluator(

@@ -1,9 +1,6 @@
 //! Queries the nodes' quota reservations. A node's report replaces the coordinator's estimate.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::Ordering},
-};
+use std::sync::{Arc, atomic::Ordering};
 
 use quorate_coordinator_store::{log, store::bookings::Told};
 use quorate_policy::{
@@ -54,24 +51,18 @@ impl Requests {
         self.has_new_node.store(true, Ordering::Relaxed);
     }
 
-    /// Queries every connected node. Returns those that gave no report.
-    pub(super) async fn refresh_quota_usage(&self, counters: &[LimitCounter]) -> BTreeSet<u16> {
+    /// Queries every connected node.
+    pub(super) async fn refresh_quota_usage(&self, counters: &[LimitCounter]) {
         let links = self.links.all();
-        let asked = links.iter().map(|link| async {
-            (link.index(), self.refresh_node_quota_usage(link, counters).await)
-        });
-        let answers: BTreeMap<u16, bool> = join_all(asked).await.into_iter().collect();
-        let silent = answers.into_iter().filter(|(_, has_reported)| !has_reported);
-        silent.map(|(node, _)| node).collect()
+        join_all(links.iter().map(|link| self.refresh_node_quota_usage(link, counters))).await;
     }
 
-    /// Queries and stores a node's reservations. Returns false if it gave no report.
+    /// Queries and stores a node's reservations.
     pub(super) async fn refresh_node_quota_usage(
         &self,
         link: &Arc<Link>,
         counters: &[LimitCounter],
-    ) -> bool {
-        let has_budgets = counters.iter().any(LimitCounter::is_budget);
+    ) {
         for counters in counters.chunks(MAX_COUNTERS) {
             let query = v1::QuotaQuery { meters: counters.iter().map(counter_to_wire).collect() };
             let body = coordinator_frame::Body::QuotaQuery(query);
@@ -82,7 +73,7 @@ impl Requests {
                 Ok(_) => None,
                 Err(error) => {
                     log::info!(node = link.index(), %error, "failed to query the node's quota reservations");
-                    return false;
+                    return;
                 }
             };
 
@@ -91,22 +82,15 @@ impl Requests {
                     node = link.index(),
                     "dropped a quota report that does not match the query"
                 );
-                return false;
+                return;
             };
-            let since_ms = match since_ms {
-                0..=LATEST_MS => since_ms,
-                // A restored node has no quota until it is cleared to sign. Were its share counted,
-                // a request would be reserved and fail instead of waiting for approval.
-                _ if has_budgets => clock::now_ms(),
-                // Without budgets no approval depends on its quota, so the estimate stays.
-                _ => return false,
-            };
+            // A restored node has no quota until it is cleared to sign, and then none for a window.
+            let since_ms = if since_ms > LATEST_MS { clock::now_ms() } else { since_ms };
 
             if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {
                 log::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
-                return false;
+                return;
             }
         }
-        true
     }
 }

@@ -1,9 +1,8 @@
 //! Takes a request from reservation to signature: runs its signing task, divides it again if nodes
-//! have less remaining quota than estimated, and schedules retries.
+//! fail to reserve their quota shares, and schedules retries.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    future::Future,
     sync::Arc,
     time::Instant,
 };
@@ -13,11 +12,10 @@ use quorate_coordinator_store::{
     failure::from_store,
     log,
     state::{Event, State},
-    store::{Decision, Move, Record, RequestId, bookings::Plan},
+    store::{Decision, Move, Record, RequestId},
     transfer_machine::is_being_closed,
 };
 use quorate_policy::limit_counter::LimitCounter;
-use quorate_policy::wallet_selector::wallet_id;
 use quorate_proto::non_signing::max_evidence;
 use quorate_proto::v1::{self, Failure, FailureCode};
 
@@ -28,13 +26,14 @@ use super::{
 };
 use crate::{
     clock,
+    division::Nodes,
     engine::deadlines::Wake,
     intake::{Intake, Stage, is_escalated, is_limit},
-    signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
+    signing::{ProofAnswers, REFUSED_HINT, Signed, SigningFailure, SigningJob, is_final_refusal},
 };
 
-/// Maximum immediate re-divisions of a request before it backs off.
-const MAX_DIVISIONS: usize = 4;
+/// The quota holders that have failed to reserve their share of a request, each with its reason.
+type FailedHolders = BTreeMap<u16, Failure>;
 
 /// The outcome of one attempt to sign a request.
 pub(super) enum AttemptOutcome {
@@ -55,8 +54,8 @@ struct SupportingStatements {
 
 /// The error of one signing run.
 enum SignError {
-    /// Nodes had less remaining quota than estimated. A different division may succeed.
-    InsufficientQuota(Failure),
+    /// A holder of the plan did not reserve its share. A division without it may succeed.
+    Unreserved(Failure),
     /// Any other error.
     Other(SigningFailure),
 }
@@ -72,9 +71,21 @@ fn quota_failure(reasons: &[v1::Reason]) -> Option<Failure> {
     })
 }
 
-/// Returns the nodes to which a plan assigns quota shares.
-fn planned_nodes(plan: &Plan) -> BTreeSet<u16> {
-    plan.divisions.iter().flat_map(|division| division.parts.keys().copied()).collect()
+fn describe_failures(failed: &FailedHolders) -> impl Iterator<Item = String> {
+    failed.iter().flat_map(|(node, failure)| {
+        let reasons = [&failure.message].into_iter().chain(&failure.reasons);
+        reasons.map(move |reason| format!("node {node}: {reason}"))
+    })
+}
+
+/// Returns the code of a refusal if so many of `all` holders refuse the request itself that the rest
+/// can never reserve it.
+fn final_refusal(all: &Nodes, failed: &FailedHolders) -> Option<FailureCode> {
+    let refusals =
+        failed.values().filter(|it| is_final_refusal(it) && it.code() != FailureCode::Limit);
+    let codes: Vec<FailureCode> = refusals.map(Failure::code).collect();
+    let others = all.up.len().saturating_sub(codes.len());
+    if others < usize::from(all.highest) { codes.first().copied() } else { None }
 }
 
 impl Requests {
@@ -157,10 +168,10 @@ impl Requests {
 
         // The transaction that reserves a request may also move it to `Signing`.
         let mut is_first_run = signing_plan.is_some() || record.state == State::Reserved;
-        let mut avoid = BTreeSet::new();
-        let signing_plan = match signing_plan {
+        let mut failed = FailedHolders::new();
+        let mut signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
-            None => match self.divide(&record, &intake, &avoid).await {
+            None => match self.divide(&record, &intake, &failed).await {
                 Ok(signing_plan) => signing_plan,
                 Err(outcome) => return outcome,
             },
@@ -173,38 +184,19 @@ impl Requests {
             };
         }
 
-        record = self.collect_acknowledgements(&record, &intake.key, &signing_plan.approved).await;
-        let statements = match self
-            .supporting_statements(&record, &intake, signing_plan.approved.replaced())
-            .await
-        {
-            Ok(statements) => statements,
-            Err(failure) => return self.retry_or_expire(&record, failure).await,
-        };
-        let turn = match self.store.turn(id).await {
-            Ok(turn) => turn,
-            Err(error) => return self.on_transition_error(id, error).await,
-        };
+        // Each further division leaves out another holder.
+        let mut last = no_longer_allowed(Vec::new());
+        for _ in 0..=self.cluster.nodes.len() {
+            let SigningPlan { approved, plan, .. } = &signing_plan;
+            record = self
+                .collect_acknowledgements(&record, &intake.key, approved, &plan.holders())
+                .await;
+            let job = match self.signing_job(&record, &intake, signing_plan).await {
+                Ok(job) => job,
+                Err(outcome) => return outcome,
+            };
 
-        let mut job = SigningJob {
-            id,
-            key: Arc::clone(&intake.key),
-            signed_intent: record.status.signed_intent.clone(),
-            approvals: statements.approvals,
-            receipts: statements.receipts,
-            replaced: statements.replaced,
-            approved: signing_plan.approved,
-            plan: signing_plan.plan,
-            quota_holders: self.governance.quota_holders(),
-            reservation_proofs: BTreeMap::new(),
-            turn,
-            leads: self.store.leads(),
-            is_retry: self.live().get(&id).is_some_and(|live| live.tries > 0),
-        };
-
-        let mut last = None;
-        for _ in 0..MAX_DIVISIONS {
-            let signed = self.sign_as_planned(&mut job, &mut avoid, is_first_run).await;
+            let signed = self.sign_as_planned(&job, &mut failed, is_first_run).await;
             is_first_run = false;
             if signed.is_err() {
                 // The nodes may know that one of an attempt's transfers has ended.
@@ -220,19 +212,52 @@ impl Requests {
                 Err(SignError::Other(SigningFailure::Permanent(failure))) => {
                     return self.fail(&record, failure).await;
                 }
-                Err(SignError::InsufficientQuota(failure)) => last = Some(failure),
+                Err(SignError::Unreserved(failure)) => last = failure,
             }
 
-            match self.divide(&record, &intake, &avoid).await {
-                Ok(signing_plan) => {
-                    (job.approved, job.plan) = (signing_plan.approved, signing_plan.plan);
-                }
+            signing_plan = match self.divide(&record, &intake, &failed).await {
+                Ok(signing_plan) => signing_plan,
                 Err(outcome) => return outcome,
-            }
+            };
         }
+        self.retry_or_expire(&record, last).await
+    }
 
-        let failure = last.unwrap_or_else(|| no_longer_allowed(Vec::new()));
-        self.retry_or_expire(&record, failure).await
+    /// Gathers everything that the nodes are shown for one division of a request.
+    async fn signing_job(
+        self: &Arc<Self>,
+        record: &Record,
+        intake: &Intake,
+        SigningPlan { approved, plan, .. }: SigningPlan,
+    ) -> Result<SigningJob, AttemptOutcome> {
+        let id = record.id;
+        let statements = match self.supporting_statements(record, intake, approved.replaced()).await
+        {
+            Ok(statements) => statements,
+            Err(failure) => return Err(self.retry_or_expire(record, failure).await),
+        };
+        let turn = match self.store.turn(id).await {
+            Ok(turn) => turn,
+            Err(error) => return Err(self.on_transition_error(id, error).await),
+        };
+
+        let has_quorum =
+            self.has_acknowledgement_quorum(record, &intake.key, &approved, &BTreeSet::new());
+        Ok(SigningJob {
+            id,
+            key: Arc::clone(&intake.key),
+            signed_intent: record.status.signed_intent.clone(),
+            approvals: statements.approvals,
+            receipts: statements.receipts,
+            replaced: statements.replaced,
+            approved,
+            proofs: ProofAnswers::of(&plan),
+            plan,
+            needs_acknowledgements: !has_quorum,
+            turn,
+            leads: self.store.leads(),
+            is_retry: self.live().get(&id).is_some_and(|live| live.tries > 0),
+        })
     }
 
     async fn load_intake(&self, record: &Record) -> Result<Intake, Failure> {
@@ -272,8 +297,10 @@ impl Requests {
         let others = intake.embedded.iter().chain(&earlier).map(Arc::as_ref);
         let approved: Vec<&Record> = others.chain([record]).collect();
         let of_approvals = self.approval_acknowledgements(&approved, &intake.key).await;
-        // Nodes refuse a call with too many, and only a signer that was offline needs these.
-        let space = max_evidence(intake.kind).saturating_sub(statements.receipts.len());
+        // Nodes refuse a call with too many, and only a signer that was offline needs these. Each
+        // reservation proof may add one.
+        let taken = statements.receipts.len().saturating_add(self.cluster.nodes.len());
+        let space = max_evidence(intake.kind).saturating_sub(taken);
         statements.receipts.extend(of_approvals.into_iter().take(space));
         Ok(statements)
     }
@@ -305,112 +332,56 @@ impl Requests {
         Err(self.retry_or_expire(record, failure).await)
     }
 
-    /// Runs one signing round: reservation proofs if the plan needs them, then the signature.
+    /// Signs a request as it is divided, and adds the holders that did not reserve to `failed`.
     async fn sign_as_planned(
         self: &Arc<Self>,
-        job: &mut SigningJob,
-        avoid: &mut BTreeSet<u16>,
+        job: &SigningJob,
+        failed: &mut FailedHolders,
         is_first_run: bool,
     ) -> Result<Signed, SignError> {
         // A plan that counts on a missing node would only make the others reserve or sign in vain.
-        let planned = planned_nodes(&job.plan);
+        let planned = job.plan.holders();
         if !planned.iter().all(|node| self.signing.is_available(*node)) {
             if is_first_run {
                 self.remove_reservations(job.id, &planned).await;
             }
-            return Err(SignError::InsufficientQuota(too_few_nodes()));
+            return Err(SignError::Unreserved(too_few_nodes()));
         }
 
         let begun = Instant::now();
-        job.reservation_proofs = match self.signing.collect_reservation_proofs(job).await {
-            Ok(proofs) => proofs,
-            Err(missing) => return Err(self.on_missing_proofs(job, avoid, missing).await),
-        };
-        let proofs_us = job.plan.vouched.then(|| clock::micros_since(begun));
-
         let outcome = self.signing.sign(job).await;
         self.metrics.run(job.key.package.purpose(), begun, &outcome);
 
         let found = outcome.found;
-        let is_only_run = is_first_run && outcome.result.is_ok();
-        self.correct_reservations(job, &found, is_only_run).await;
+        self.remove_reservations(job.id, &(&found.refused & &planned)).await;
         let alarmed = !found.alarms.is_empty();
         self.record_culprits(job.id, found.culprits).await;
         self.raise_alarm(job.id, &found.alarms).await;
         self.report_unexplained(job.id, found.unexplained).await;
 
+        // A node's own report replaces an estimate that was wrong.
+        if !found.full.is_empty() {
+            let counters = job.plan.divisions.iter().map(|division| division.meter.clone());
+            self.refresh_quota_usage(&counters.collect::<Vec<LimitCounter>>()).await;
+        }
+
+        let before = failed.len();
+        failed.extend(found.unproven);
+        for node in &found.full & &planned {
+            failed.entry(node).or_insert_with(|| Failure::new(FailureCode::Limit, "no quota left"));
+        }
         match outcome.result {
-            Ok(mut signed) => {
-                if !found.full.is_empty() {
-                    self.tasks.spawn(self.refresh_after_refusal(job, found.full));
-                }
-                let proofs_timing = proofs_us.map(|us| ("vouchers".to_owned(), us));
-                signed.timings_us.extend(proofs_timing);
-                Ok(signed)
+            Ok(signed) => Ok(signed),
+            Err(reason) if alarmed => Err(SignError::Other(reason)),
+            Err(SigningFailure::Permanent(failure)) if failure.code() != FailureCode::Limit => {
+                Err(SignError::Other(SigningFailure::Permanent(failure)))
             }
-            Err(reason) if found.full.is_empty() || alarmed => Err(SignError::Other(reason)),
+            Err(reason) if failed.len() == before && found.full.is_empty() => {
+                Err(SignError::Other(reason))
+            }
             Err(SigningFailure::Retryable(failure) | SigningFailure::Permanent(failure)) => {
-                self.refresh_after_refusal(job, found.full).await;
-                Err(SignError::InsufficientQuota(failure))
+                Err(SignError::Unreserved(failure))
             }
-        }
-    }
-
-    async fn on_missing_proofs(
-        self: &Arc<Self>,
-        job: &SigningJob,
-        avoid: &mut BTreeSet<u16>,
-        missing: MissingProofs,
-    ) -> SignError {
-        avoid.extend(missing.others);
-        self.remove_reservations(job.id, &missing.refused).await;
-        self.refresh_after_refusal(job, missing.full).await;
-        let message = "not all nodes reserved their quota share";
-        let failure = Failure::new(FailureCode::Unavailable, message);
-        let failure = failure.hint("signing is retried until the request expires");
-        SignError::InsufficientQuota(failure.reasons(missing.reasons))
-    }
-
-    /// Corrects the stored reservations after signing, and adds those of substitute signers.
-    ///
-    /// A reservation is removed only if the node has none: it refused, or it was not asked in the
-    /// request's only run.
-    async fn correct_reservations(
-        &self,
-        job: &SigningJob,
-        found: &Observations,
-        is_only_run: bool,
-    ) {
-        // With reservation proofs, everything was reserved beforehand.
-        if job.plan.vouched || job.plan.divisions.is_empty() {
-            return;
-        }
-        self.remove_reservations(job.id, &found.refused).await;
-
-        let planned = planned_nodes(&job.plan);
-        let unasked: BTreeSet<u16> = planned.difference(&found.asked).copied().collect();
-        // A coordinator that has taken the request over may have asked these nodes.
-        if is_only_run
-            && !unasked.is_empty()
-            && self.store.turn(job.id).await.is_ok_and(|turn| turn == job.turn)
-        {
-            self.remove_reservations(job.id, &unasked).await;
-        }
-
-        let holders = self.governance.quota_holders();
-        let holders = holders.at(clock::now_ms());
-        let others = found.asked.difference(&found.refused).copied();
-        let others: Vec<u16> = others
-            .filter(|node| !planned.contains(node))
-            .filter(|node| holders.is_some_and(|holders| holders.contains(node)))
-            .collect();
-        if others.is_empty() {
-            return;
-        }
-        let threshold = job.key.package.params().threshold();
-        let plan = job.plan.of_others(&others, threshold);
-        if let Err(error) = self.store.book(job.id, plan, clock::now_ms()).await {
-            log::warn!(request = %job.id, %error, "failed to store the quota reservations of substitute signers");
         }
     }
 
@@ -424,34 +395,12 @@ impl Requests {
         }
     }
 
-    /// Queries all nodes for their reservations on a request's limit counters, after some had no
-    /// remaining quota.
-    fn refresh_after_refusal(
-        self: &Arc<Self>,
-        job: &SigningJob,
-        full: BTreeSet<u16>,
-    ) -> impl Future<Output = ()> + Send + use<> {
-        let requests = Arc::clone(self);
-        let wallet = wallet_id(&job.approved.intent().wallet).to_owned();
-        let metered = job.approved.metered().iter();
-        let counters: Vec<LimitCounter> = metered.map(|asked| asked.meter.clone()).collect();
-        async move {
-            if full.is_empty() {
-                return;
-            }
-            let silent = requests.refresh_quota_usage(&counters).await;
-            let silent = full.intersection(&silent).copied().collect();
-            requests.signing.mark_out_of_quota(&wallet, &silent);
-        }
-    }
-
-    /// Evaluates a reserved request again and divides it by the nodes' current reservations. Nodes
-    /// in `avoid` are not asked for reservation proofs.
+    /// Evaluates a reserved request again, and divides it among the holders that have not `failed`.
     async fn divide(
         self: &Arc<Self>,
         record: &Record,
         intake: &Intake,
-        avoid: &BTreeSet<u16>,
+        failed: &FailedHolders,
     ) -> Result<SigningPlan, AttemptOutcome> {
         let policy = match self.governance.policy_at(clock::now_ms()) {
             Ok(policy) => policy,
@@ -466,7 +415,7 @@ impl Requests {
             }
 
             let mut nodes = self.nodes(intake);
-            nodes.mute.extend(avoid);
+            nodes.failed.extend(failed.keys());
             let everybody = nodes.all_up(clock::now_ms());
             // It is reserved, so it precedes the transfers in the budget queue.
             let evaluator = self.evaluator_with_queue(&policy, intake, Stage::Waiting, nodes, None);
@@ -500,6 +449,13 @@ impl Requests {
                 self.refresh_quota_usage(&self.limit_counters()).await;
                 asked = true;
                 continue;
+            }
+
+            let failure = failure.reasons(describe_failures(failed));
+            if let Some(code) = final_refusal(&everybody, failed) {
+                let failure = Failure::new(code, "too few quota holders accept the request");
+                let failure = failure.reasons(describe_failures(failed)).hint(REFUSED_HINT);
+                return Err(self.fail(record, failure).await);
             }
 
             let evaluator =

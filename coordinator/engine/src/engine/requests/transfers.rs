@@ -309,9 +309,7 @@ impl Requests {
             return None;
         }
         let key = self.key_lifecycle.keys().of_intent(&transfer.signed)?;
-        let holders = self.governance.quota_holders();
-        let wallet = &transfer.request.status.wallet;
-        self.signing.nodes(&key, wallet, holders, self.cluster.threshold).describe_missing()
+        self.reachable_nodes(Some(&key)).describe_missing()
     }
 
     /// Evaluates the ready transfers of a wallet again, in the background. Otherwise the relayer

@@ -1,6 +1,6 @@
 //! Stores quota reservations: rows for requests that may still change, and totals by time bucket.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
 use quorate_policy::{
@@ -393,9 +393,6 @@ impl View<'_> {
         // During a counter's first window, the judge goes on to sum the ledger.
         self.prefetch_window(meter.scope(), since_ms)?;
         self.reads.prefetch(debit_versions::any_versioned_query(version, to_sql(since_ms)?))?;
-        if let Some(version) = &version {
-            self.reads.prefetch(self.nodes_query(version))?;
-        }
 
         let mut steps: BTreeMap<u16, Vec<(u64, QuotaShare)>> = BTreeMap::new();
         for mut row in sums.wait()? {
@@ -438,14 +435,6 @@ impl View<'_> {
         }
         Ok(totals)
     }
-
-    /// Selects the nodes that have reserved quota for other requests of a version.
-    fn nodes_query(&self, version: &[u8; 32]) -> BoundQuery {
-        BoundQuery::new(
-            "SELECT DISTINCT node FROM booked WHERE version = ? AND request <> ? AND node <> ?",
-            params![version, self.own.as_bytes(), EVERYBODY],
-        )
-    }
 }
 
 impl Books for View<'_> {
@@ -470,12 +459,6 @@ impl Books for View<'_> {
 
     fn refundable(&self, meter: &LimitCounter, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
         self.or_full(self.read_refundable(meter, since_ms), BTreeMap::new())
-    }
-
-    fn nodes_of_version(&self, version: &[u8; 32]) -> BTreeSet<u16> {
-        let rows = self.reads.rows(self.nodes_query(version));
-        let nodes = rows.and_then(|rows| rows.into_iter().map(|mut row| row.take(0)).collect());
-        self.or_full(nodes, BTreeSet::new())
     }
 
     fn report_conflict_keys(&self, keys: &[[u8; 32]]) {

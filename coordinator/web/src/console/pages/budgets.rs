@@ -38,6 +38,7 @@ pub(super) struct BudgetRow {
 pub(super) struct BudgetUsage {
     pub(super) used: Rounded,
     pub(super) left: Rounded,
+    pub(super) is_reduced: bool,
     pub(super) percent: usize,
     /// The percentage with the payment's charge.
     pub(super) percent_after: usize,
@@ -76,6 +77,7 @@ impl BudgetRow {
             BudgetUsage {
                 used: Rounded::new(&format(&status.used)),
                 left: Rounded::new(&format(&status.left)),
+                is_reduced: status.is_reduced,
                 percent,
                 percent_after: display::percent(used.saturating_add(scaled(&status.asked)), max),
                 tone: Tone::of_use(percent),
@@ -105,6 +107,8 @@ impl BudgetRow {
 pub(super) struct Budgets {
     t: Text,
     rows: Vec<BudgetRow>,
+    /// Whether less is left of a budget than its use explains.
+    is_reduced: bool,
     /// The number of counters that are not shown.
     omitted: usize,
 }
@@ -117,7 +121,8 @@ impl Budgets {
         let unlisted = usize::try_from(list.omitted).unwrap_or(usize::MAX);
         let omitted = rows.len().saturating_sub(MAX_ROWS).saturating_add(unlisted);
         rows.truncate(MAX_ROWS);
-        Self { t, rows, omitted }
+        let is_reduced = rows.iter().flat_map(|row| &row.usage).any(|usage| usage.is_reduced);
+        Self { t, rows, is_reduced, omitted }
     }
 }
 

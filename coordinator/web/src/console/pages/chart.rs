@@ -50,7 +50,8 @@ impl Chart {
         let sums = Vec::from_iter(sums.filter(|(.., sum)| !sum.is_zero()));
 
         let peak = sums.iter().map(|(.., sum)| *sum).max()?;
-        let omitted = sums.iter().fold(spending.used, |rest, (.., sum)| rest.saturating_sub(*sum));
+        let omitted =
+            sums.iter().fold(spending.usage.used(), |rest, (.., sum)| rest.saturating_sub(*sum));
         let bar = |(x, from_ms, sum)| {
             // The smallest amount stays visible.
             let height = percent(sum, peak).max(2);

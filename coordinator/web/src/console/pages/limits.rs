@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use askama::Template;
-use quorate_coordinator_engine::api::Spending;
+use quorate_coordinator_engine::api::{Spending, Usage};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
@@ -32,6 +32,8 @@ const COUNTERS: usize = 24;
 pub(super) struct Limits {
     t: Text,
     rows: Vec<LimitRow>,
+    /// Whether less is left of a limit than its use explains.
+    is_reduced: bool,
     /// The chart, and the title of its limit.
     chart: Option<(Chart, String)>,
     /// The id of the row whose chart is shown.
@@ -53,6 +55,7 @@ struct LimitRow {
     tone: Tone,
     used: Rounded,
     left: Rounded,
+    is_reduced: bool,
 }
 
 /// A limit counter that applies to a wallet or to a whole chain.
@@ -112,7 +115,7 @@ impl<'d> Counter<'d> {
     }
 
     /// Returns one row for each maximum that rules set for this counter.
-    fn rows(&self, t: Text, document: &Document, counter: usize, used: Amount) -> Vec<LimitRow> {
+    fn rows(&self, t: Text, document: &Document, counter: usize, usage: &Usage) -> Vec<LimitRow> {
         let mut maxima = BTreeMap::<Amount, Vec<&RuleId>>::new();
         for rule in document.rules().iter().chain(document.bounds()) {
             if let Some(most) = self.maximum(document, rule) {
@@ -120,6 +123,7 @@ impl<'d> Counter<'d> {
             }
         }
 
+        let used = usage.used();
         let format = |amount| self.format(t, document, amount);
         let window = display::period(t, self.meter.window());
         let row = |(most, rules): (Amount, Vec<&RuleId>)| {
@@ -136,7 +140,8 @@ impl<'d> Counter<'d> {
                 percent,
                 tone: Tone::of_use(percent),
                 used: Rounded::new(&format(used)),
-                left: Rounded::new(&format(most.saturating_sub(used))),
+                left: Rounded::new(&format(usage.left(most))),
+                is_reduced: usage.is_reduced(most),
             })
         };
         maxima.into_iter().filter_map(row).collect()
@@ -170,7 +175,7 @@ impl Limits {
         selected: Option<String>,
     ) -> Self {
         let rows = counters.iter().enumerate().filter_map(|(at, (meter, spending))| {
-            Some(Counter::new(document, meter)?.rows(t, document, at, spending.used))
+            Some(Counter::new(document, meter)?.rows(t, document, at, &spending.usage))
         });
         let mut rows = Vec::from_iter(rows.flatten());
         rows.sort_by_key(|row| Reverse(row.percent));
@@ -184,6 +189,7 @@ impl Limits {
             Some((Chart::new(spending, meter.window(), format)?, title))
         });
         let selected = chosen.map(|row| row.id.clone()).unwrap_or_default();
-        Self { t, rows, chart, selected, first: 0, previous: None, next: None }
+        let is_reduced = rows.iter().any(|row| row.is_reduced);
+        Self { t, rows, is_reduced, chart, selected, first: 0, previous: None, next: None }
     }
 }

@@ -7,13 +7,12 @@ use std::{
 };
 
 use askama::Template;
-use quorate_coordinator_engine::clock;
+use quorate_coordinator_engine::{api::Usage, clock};
 use quorate_coordinator_store::{
     state::State,
     store::{Record, RequestId, search::Payment},
 };
 use quorate_policy::{
-    amount::Amount,
     chain::{Asset, Chain},
     document::{Document, Scope, units::format::format_amount},
     evaluate::Code,
@@ -234,14 +233,14 @@ fn limits(
     t: Text,
     document: &Document,
     payment: &Payment,
-    used: &[(LimitDemand, Amount)],
+    used: &[(LimitDemand, Usage)],
 ) -> Vec<Limit> {
     let Some(chain) = payment.chain else {
         return Vec::new();
     };
 
     let scopes = scopes(payment, chain);
-    let limit = |(metered, left): &(LimitDemand, Amount)| {
+    let limit = |(metered, usage): &(LimitDemand, Usage)| {
         let LimitDemand { meter, asked, limit, .. } = metered;
         let (scope, asset) = scopes.get(meter.scope())?;
         let said = |amount| match (meter.counted(), asset) {
@@ -253,7 +252,8 @@ fn limits(
 
         let percent =
             |left| (0..100).filter(|part| limit.scaled_floor(*part, 100) >= Some(left)).count();
-        let after = left.saturating_sub(*asked);
+        let left = usage.left(*limit);
+        let after = usage.left_after(*asked, *limit);
         Some(Limit {
             name: t.fill(
                 "value.limit_in",
@@ -263,14 +263,10 @@ fn limits(
                     &display::period(t, meter.window()),
                 ],
             ),
-            percent_before: percent(*left),
+            percent_before: percent(left),
             percent_after: percent(after),
-            amounts: [
-                ("request.left", *left),
-                ("request.uses", *asked),
-                ("request.remains", after),
-            ]
-            .map(|(key, amount)| (t.say(key), Rounded::new(&said(amount)))),
+            amounts: [("request.left", left), ("request.uses", *asked), ("request.remains", after)]
+                .map(|(key, amount)| (t.say(key), Rounded::new(&said(amount)))),
         })
     };
 

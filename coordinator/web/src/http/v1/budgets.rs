@@ -48,9 +48,12 @@ struct BudgetStatus {
     /// Includes transfers that are about to be signed. Left out for `each`.
     #[serde(skip_serializing_if = "Option::is_none")]
     used: Option<String>,
-    /// Left out for `each`.
+    /// The largest payment that fits now. Left out for `each`.
     #[serde(skip_serializing_if = "Option::is_none")]
     left: Option<String>,
+    /// `left` is below `max` less `used`: a quota holder is away or has no quota, or was away for a
+    /// payment in the window.
+    reduced: bool,
     /// The time at which `left` next rises. With `request`, the time from which the request fits if
     /// nothing else is paid.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,6 +79,7 @@ impl From<v1::BudgetStatus> for BudgetStatus {
             max: present(wire.max),
             used: present(wire.used),
             left: present(wire.left),
+            reduced: wire.is_reduced,
             refills_ms: present(wire.refills_ms),
             hard_cap: wire.is_hard_cap,
             asked: present(wire.asked),

@@ -6,7 +6,7 @@
 use super::attempt::FirstSeen;
 use super::conditions::Evaluation;
 use super::reason::{Code, Reason};
-use super::{Approved, Decision, Denied, Facts, Verdict, decide};
+use super::{Approved, Decision, Denied, Facts, Verdict, decide, limits};
 use crate::base::time::format_utc;
 use crate::base::wallet_selector::wallet_id;
 use crate::chains::intent::SignedIntent;
@@ -57,6 +57,7 @@ pub fn evaluate_with(
             signed: intent.clone(),
             digest: intent.digest(),
             policy: *hash,
+            counted: limits::counted(installed.document(), &pass.outline.debits, &pass.demands),
             pass: *pass,
         })),
     }

@@ -15,10 +15,11 @@ use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use crate::base::amount::Amount;
+use crate::base::id::WalletId;
 use crate::base::time::{Period, format_utc};
 use crate::chains::types::{Address, Asset};
-use crate::rules::document::{Limit, Scope};
-use crate::rules::ledger::{unlocks, window_start};
+use crate::rules::document::{Document, Limit, Scope};
+use crate::rules::ledger::{Debit, unlocks, window_start};
 use crate::rules::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
 use crate::rules::scope_key::ScopeKey;
 
@@ -42,7 +43,7 @@ pub(super) fn check(
         known.limit = known.limit.min(asked.limit);
     };
 
-    let outflows = outflows(request);
+    let outflows = outflows(&request.debits);
     for found in matched.allow().iter().filter(|found| !found.rule.limits.is_empty()) {
         let destinations = Matched::destinations(found, request);
         for limit in &found.rule.limits {
@@ -54,6 +55,62 @@ pub(super) fn check(
         }
     }
     demands.into_values().collect()
+}
+
+/// Returns the amounts that a request's debits add to the counters of the policy's limits, except
+/// those of its `demands`.
+pub(super) fn counted(
+    document: &Document,
+    debits: &[Debit],
+    demands: &[LimitDemand],
+) -> BTreeMap<LimitCounter, Amount> {
+    let Some(Debit { wallet, chain, .. }) = debits.first() else {
+        return BTreeMap::new();
+    };
+    let is_on_chain =
+        |id: &WalletId| document.wallets().get(id).is_some_and(|it| it.chain == *chain);
+
+    // Many rules repeat one limit, and a batch has many scopes, so each kind is matched only once.
+    let mut kinds = BTreeSet::new();
+    for rule in document.rules().iter().chain(document.bounds()) {
+        for limit in &rule.limits {
+            let Some(window) = limit.window else { continue };
+            let is_shared = match (&rule.matches.wallets, limit.scope) {
+                (None, _) => true,
+                (Some(selected), Scope::Wallet) => selected.contains(wallet),
+                (Some(selected), _) => selected.iter().any(is_on_chain),
+            };
+            if is_shared && limit.max.is_some() {
+                kinds.insert((limit.scope, limit.asset, window, CountedQuantity::Amounts));
+            }
+            if is_shared && limit.count.is_some() {
+                kinds.insert((limit.scope, limit.asset, window, CountedQuantity::Requests));
+            }
+        }
+    }
+
+    let mut counted = BTreeMap::new();
+    for (key, sum) in outflows(debits) {
+        let of_key = match key {
+            ScopeKey::Asset { asset, .. } => (Scope::Asset, Some(asset)),
+            ScopeKey::Wallet { asset, .. } => (Scope::Wallet, asset),
+            ScopeKey::Destination { asset, .. } => (Scope::Destination, asset),
+        };
+        for &(scope, asset, window, quantity) in &kinds {
+            if (scope, asset) == of_key {
+                let amount = match quantity {
+                    CountedQuantity::Amounts => sum,
+                    CountedQuantity::Requests => Amount::from_u64(1),
+                };
+                counted.insert(LimitCounter::new(&key, window, quantity), amount);
+            }
+        }
+    }
+    for demand in demands {
+        counted.remove(&demand.meter);
+    }
+    counted.retain(|_, amount| !amount.is_zero());
+    counted
 }
 
 /// Checks one limit in each of its scopes in which the request spends.
@@ -110,9 +167,9 @@ fn check_transaction(limit: &Limit, request: &Request<'_>) -> Option<Reason> {
 }
 
 /// Adds up the debits. The sum of a scope without an asset is unused: its limits have no `max`.
-fn outflows(request: &Request<'_>) -> Outflows {
+fn outflows(debits: &[Debit]) -> Outflows {
     let mut outflows = Outflows::new();
-    for debit in &request.debits {
+    for debit in debits {
         for scope in debit.scopes() {
             let sum = outflows.entry(scope).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(debit.amount);

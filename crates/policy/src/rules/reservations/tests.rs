@@ -33,7 +33,7 @@ fn units(amount: u64) -> QuotaShare {
 #[test]
 fn a_signer_reserves_its_share_in_every_scope_even_without_a_limit() {
     let mut reservations = QuotaReservations::default();
-    let reservation = QuotaReservation::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
+    let reservation = QuotaReservation::of_debits(5_000, &[debit(9, 60), debit(8, 40)], 2);
     reservations.book([1; 32], [1; 32], reservation);
     assert_eq!(reservations.used(&wallet(CountedQuantity::Amounts), 0), units(50));
     assert_eq!(
@@ -82,10 +82,10 @@ fn a_limit_with_another_window_counts_explicit_shares() {
 fn an_explicit_share_replaces_the_default_only_on_its_counter() {
     let mut reservations = QuotaReservations::default();
     let counter = wallet(CountedQuantity::Amounts);
-    let mut reservation = QuotaReservation::of_signer(5_000, &[debit(9, 100)], 2);
+    let mut reservation = QuotaReservation::of_debits(5_000, &[debit(9, 100)], 2);
     reservation.parts.insert(counter.clone(), units(7));
     reservations.book([1; 32], [1; 32], reservation.clone());
-    reservations.book([2; 32], [2; 32], QuotaReservation::of_signer(6_000, &[debit(9, 10)], 2));
+    reservations.book([2; 32], [2; 32], QuotaReservation::of_debits(6_000, &[debit(9, 10)], 2));
     assert_eq!(reservations.used(&counter, 0), units(12));
     let hour =
         LimitCounter::named(counter.scope(), Period::from_ms(3_600_000), CountedQuantity::Amounts)
@@ -104,7 +104,7 @@ fn an_explicit_share_replaces_the_default_only_on_its_counter() {
 fn conflicting_requests_count_as_the_largest_at_the_latest_time() {
     let mut reservations = QuotaReservations::default();
     let counter = wallet(CountedQuantity::Amounts);
-    let pay = |at_ms, amount| QuotaReservation::of_signer(at_ms, &[debit(9, amount)], 2);
+    let pay = |at_ms, amount| QuotaReservation::of_debits(at_ms, &[debit(9, amount)], 2);
     reservations.book([1; 32], [9; 32], pay(5_000, 100));
     reservations.book([2; 32], [9; 32], pay(90_000, 60));
     assert_eq!(reservations.used(&counter, 80_000), units(50));
@@ -130,7 +130,7 @@ fn conflicting_requests_count_as_the_largest_at_the_latest_time() {
 fn a_settled_request_still_counts_after_conflicting_ones_are_refunded() {
     let mut reservations = QuotaReservations::default();
     let counter = wallet(CountedQuantity::Amounts);
-    let pay = |at_ms, amount| QuotaReservation::of_signer(at_ms, &[debit(9, amount)], 2);
+    let pay = |at_ms, amount| QuotaReservation::of_debits(at_ms, &[debit(9, amount)], 2);
     reservations.book([1; 32], [9; 32], pay(5_000, 100));
     reservations.book([2; 32], [9; 32], pay(6_000, 60));
     // The first request may have been signed, and the chain may accept it.
@@ -163,7 +163,7 @@ proptest! {
                 bookings.give_back(&[request; 32]);
                 plain.remove(&request);
             } else {
-                bookings.book([request; 32], [request; 32], QuotaReservation::of_signer(at, &[debit(9, amount)], 1));
+                bookings.book([request; 32], [request; 32], QuotaReservation::of_debits(at, &[debit(9, amount)], 1));
                 plain.insert(request, (at, amount));
             }
         }

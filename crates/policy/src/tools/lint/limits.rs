@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::units::Units;
 use super::{Advice, Level, Lint, Nodes, Warning, entries_for, undecoded_wallets, wallets_of};
 use crate::base::amount::Amount;
-use crate::base::quota_share::QuotaShare;
 use crate::chains::types::{Asset, Chain, Kind};
 use crate::governance::classify::rule_contains;
+use crate::rules::division::Divisor;
 use crate::rules::document::{Destinations, Document, Effect, Limit, Rule, Scope};
 
 /// Warns about outflow that an allow rule does not limit.
@@ -187,7 +187,7 @@ pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warn
                     describe(limit),
                     write(whole)
                 ),
-                details: outcomes(whole, holders, nodes.threshold, write),
+                details: outcomes(whole, Divisor { holders, threshold: nodes.threshold }, write),
             });
         };
 
@@ -201,30 +201,16 @@ pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warn
     notes
 }
 
-/// Describes how much of a limit can be spent with all nodes up, with one down, and with hostile
-/// nodes.
-fn outcomes(
-    whole: Amount,
-    holders: u16,
-    threshold: u16,
-    write: &dyn Fn(Amount) -> String,
-) -> Vec<String> {
-    let each = QuotaShare::of(whole, holders);
-    let others = holders.saturating_sub(1);
-    let without_one =
-        if others < threshold { "nothing".to_owned() } else { write(each.times(others).floor()) };
-    let mut outcomes = vec![
+/// Describes how much of a limit can be spent with all nodes up, and with one down.
+fn outcomes(whole: Amount, divisor: Divisor, write: &dyn Fn(Amount) -> String) -> Vec<String> {
+    let others = (1..divisor.holders).map(|holder| (holder, divisor.quota(whole))).collect();
+    let without_one = if divisor.holders > divisor.threshold {
+        write(divisor.largest_payment(&others))
+    } else {
+        "nothing".to_owned()
+    };
+    vec![
         "the full limit is available while all are up".to_owned(),
         format!("{without_one} with one of them down"),
-    ];
-    // An honest signer has seen reservations from all but the hostile nodes.
-    let hostile = threshold.saturating_sub(1);
-    let bound = each.times(holders.saturating_sub(hostile)).times(threshold);
-    if bound.floor() > whole {
-        outcomes.push(format!(
-            "at most {} if {hostile} of them and the coordinator are hostile",
-            write(bound.floor())
-        ));
-    }
-    outcomes
+    ]
 }

@@ -1,9 +1,9 @@
 //! Checks one request against the limits that this node shares with the other quota holders.
 //!
-//! Every quota holder has an equal quota share of each windowed limit. As a signer, a node reserves
-//! its share of a request, or the remainder if reservation proofs show that others have reserved
-//! the rest. When issuing a proof, it reserves the requested amount. A node that is not a quota
-//! holder reserves nothing, and signs only if proofs cover the whole amount.
+//! Every quota holder has an equal quota of each windowed limit. A signer counts the holders that
+//! reserve the request: the signers, and those whose reservation proofs it is shown. The more there
+//! are, the smaller is the share that each must reserve; see [`Divisor`]. When issuing a proof, a
+//! holder reserves the requested share. A node that is not a quota holder reserves nothing.
 //!
 //! The policy evaluator calls [`LedgerView::weigh`] with one *demand* for each limit: the amount
 //! (`asked`) that the request adds to a limit counter (`meter`). It also asks who holds a *conflict
@@ -12,25 +12,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_policy::amount::Amount;
 use quorate_policy::conflict::{self, ConflictKey, is_held};
-use quorate_policy::division::{most_believed, own_part};
+use quorate_policy::division::Divisor;
+use quorate_policy::evaluate::Approved;
 use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start};
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
 use quorate_policy::quota_holders::QuotaHolderHistory;
-use quorate_policy::quota_share::QuotaShare;
+use quorate_policy::quota_share::{MAX_DIVISOR, QuotaShare};
 use quorate_policy::time::format_utc;
 use quorate_proto::clock::Now;
-use quorate_proto::link::ReservationProof;
 
 use super::Ledger;
 use crate::id::RequestDigest;
+use crate::limits::proofs::VerifiedProofs;
 use crate::time::{NowExt as _, WallTime, WitnessedTime};
 
 /// This node's role in a request.
 #[derive(Clone, Debug)]
 pub enum LimitRole<'a> {
-    /// A signer, given the reservation proofs of other nodes.
-    Signer(&'a [ReservationProof]),
+    /// A signer.
+    Signer {
+        /// The numbers of the nodes that take part in each signature for which it gives a share.
+        signers: &'a BTreeSet<u16>,
+        /// The verified reservation proofs of other nodes.
+        proofs: &'a VerifiedProofs,
+    },
     /// The issuer of a reservation proof for these amounts.
     ProofIssuer(&'a BTreeMap<LimitCounter, QuotaShare>),
 }
@@ -44,13 +51,9 @@ pub(crate) struct LimitCheck<'a> {
     pub(crate) own_index: u16,
     pub(crate) intent: RequestDigest,
     pub(crate) now: Now,
-    /// The key's threshold.
-    pub(crate) threshold: u16,
     /// The higher of the key's and the cluster's thresholds.
     pub(crate) higher_threshold: u16,
     pub(crate) role: LimitRole<'a>,
-    /// Set if this node has its own record of the key.
-    pub(crate) is_member: bool,
     /// An earlier version of the request, as presented in the call.
     pub(crate) earlier: Option<EarlierRequest>,
     /// The time that has certainly been reached since the policy was accepted.
@@ -66,109 +69,178 @@ pub(crate) fn holder_since(
     holders.since(node, now.witnessed_ms).map(WitnessedTime::from_ms)
 }
 
+/// The quota shares of a request, as its ledger row states them.
+#[derive(Clone, Debug)]
+pub(crate) struct RowShares {
+    /// The row implies `1/divisor` of the request's debits on every counter; nothing if it is zero.
+    pub(crate) divisor: u16,
+    /// The counters on which the share is another one.
+    pub(crate) explicit: BTreeMap<LimitCounter, QuotaShare>,
+}
+
+/// A request's amount on one counter, and the share of it that this node reserves.
+struct CounterShare<'a> {
+    counter: &'a LimitCounter,
+    amount: Amount,
+    share: QuotaShare,
+}
+
 impl LimitCheck<'_> {
     /// Returns the request's version id. Requests with the same id count once, because their chain
-    /// accepts at most one of them. If this node does not know the key, the caller could present a
-    /// different key with different addresses, so each request counts separately.
+    /// accepts at most one of them.
     pub(crate) fn version(&self, conflict_keys: &[ConflictKey]) -> [u8; 32] {
-        let own = *self.intent.as_bytes();
-        if !self.is_member {
-            return own;
-        }
         let held_version =
             |conflict_key: &[u8; 32]| self.held_version(conflict_key, self.now.wall_ms);
-        conflict::version(conflict_keys, held_version).unwrap_or(own)
+        conflict::version(conflict_keys, held_version).unwrap_or(*self.intent.as_bytes())
     }
 
-    /// Returns whether this node is a quota holder.
-    pub(crate) fn is_quota_holder(&self) -> bool {
-        holder_since(self.holders, self.own_index, self.now).is_some()
+    fn is_holder(&self, node: u16) -> bool {
+        self.holders.at(self.now.witnessed_ms).is_some_and(|holders| holders.contains(&node))
     }
 
-    /// Returns the amount that other nodes have reserved, as far as it is trusted: the largest
-    /// proven amount of each.
-    fn reserved_by_others(&self, demand: &LimitDemand, proofs: &[ReservationProof]) -> QuotaShare {
-        let counter = demand.meter.digest();
-        // One node's proof counts for at most `1/higher_threshold` of the amount.
-        let max_trusted = most_believed(demand.asked, self.higher_threshold);
-        let mut reserved_by_others: BTreeMap<&[u8; 32], QuotaShare> = BTreeMap::new();
-        for proof in proofs {
-            let quota_share = reserved_by_others.entry(&proof.node_id).or_default();
-            *quota_share = proof.part(&counter).min(max_trusted).max(*quota_share);
-        }
-        reserved_by_others.into_values().fold(QuotaShare::ZERO, QuotaShare::saturating_add)
+    fn count_holders(&self, nodes: &BTreeSet<u16>) -> u16 {
+        let count = nodes.iter().filter(|node| self.is_holder(**node)).count();
+        u16::try_from(count).unwrap_or(u16::MAX)
     }
 
-    /// Returns the amount that this node must reserve.
-    fn needed(&self, demand: &LimitDemand) -> QuotaShare {
-        match self.role {
-            LimitRole::Signer(proofs) => {
-                let others = self.reserved_by_others(demand, proofs);
-                own_part(demand.asked, self.threshold, others)
+    /// Returns the divisor for a window that begins at a witnessed time.
+    fn divisor(&self, start: WitnessedTime) -> Divisor {
+        // A removed holder may have spent its quota in this window, so the largest set divides.
+        let holders = self.holders.most(start.as_ms(), self.now.witnessed_ms);
+        Divisor { holders, threshold: self.higher_threshold }
+    }
+
+    fn current_divisor(&self, counter: &LimitCounter) -> Divisor {
+        let start_ms = window_start(self.now.wall_ms, counter.window());
+        self.divisor(self.now.to_witnessed(WallTime::from_ms(start_ms)))
+    }
+
+    /// Returns the share that this node reserves under a limit, or `None` if too few holders reserve
+    /// the request for it to sign. An earlier reservation for the request is never lowered.
+    fn bounded_share(&self, demand: &LimitDemand) -> Option<QuotaShare> {
+        let LimitDemand { meter: counter, asked: amount, .. } = demand;
+        let needed = match self.role {
+            _ if amount.is_zero() => QuotaShare::ZERO,
+            LimitRole::Signer { signers, proofs } => {
+                let divisor = self.current_divisor(counter);
+                self.signer_share(divisor, *amount, signers, &proofs.shares(counter))?
             }
-            LimitRole::ProofIssuer(quota_shares) => {
-                let quota_share =
-                    quota_shares.get(&demand.meter).copied().unwrap_or(QuotaShare::ZERO);
-                quota_share.min(most_believed(demand.asked, self.higher_threshold))
+            LimitRole::ProofIssuer(asked) => self.asked_share(asked, counter, *amount),
+        };
+        Some(needed.max(self.ledger.reserved(&self.intent, counter)))
+    }
+
+    /// Returns the share that this node records on a counter that does not bound the request. It may
+    /// exceed the quota, so no proof states it, and a signer counts the issuer of any proof.
+    fn counted_share(&self, counter: &LimitCounter, amount: Amount) -> QuotaShare {
+        let needed = match self.role {
+            _ if !self.is_holder(self.own_index) => QuotaShare::ZERO,
+            LimitRole::Signer { signers, proofs } => {
+                let nodes: BTreeSet<u16> =
+                    proofs.issuers().chain(signers.iter().copied()).collect();
+                self.current_divisor(counter).share(amount, self.count_holders(&nodes))
             }
-        }
+            LimitRole::ProofIssuer(asked) => self.asked_share(asked, counter, amount),
+        };
+        needed.max(self.ledger.reserved(&self.intent, counter))
     }
 
-    /// Returns the amount that this node reserves on a limit counter: the required amount or the
-    /// request's earlier reservation, whichever is larger.
-    pub(crate) fn quota_share(&self, demand: &LimitDemand) -> QuotaShare {
-        let before = self.ledger.reservations.booking(self.intent.as_bytes());
-        let before = before.map_or(QuotaShare::ZERO, |reservation| reservation.part(&demand.meter));
-        self.needed(demand).max(before)
-    }
-
-    /// Returns whether this signer's reservation and the proofs shown to it cover the whole amount.
-    pub(crate) fn is_covered(&self, demand: &LimitDemand) -> bool {
-        let LimitRole::Signer(proofs) = self.role else { return false };
-        let others = self.reserved_by_others(demand, proofs);
-        QuotaShare::of(demand.asked, 1) <= self.quota_share(demand).saturating_add(others)
-    }
-
-    /// Returns the amounts that the request's ledger row must list.
-    ///
-    /// A row implies a signer's share on every counter: `1/threshold` of the request, or nothing if
-    /// `threshold` is zero. It lists all counters of a scope in which any amount differs from that
-    /// share. It also keeps earlier reservations on counters that the policy no longer limits.
-    ///
-    /// That share follows from the row's debits, and no debit names a budget. A budget's counters
-    /// are therefore always listed.
-    pub(crate) fn quota_shares(
+    /// Returns the share that a caller asks for, up to the largest that a signer can need.
+    fn asked_share(
         &self,
-        demands: &[LimitDemand],
-        threshold: u16,
-    ) -> BTreeMap<LimitCounter, QuotaShare> {
-        let before = self.ledger.reservations.booking(self.intent.as_bytes());
-        let mut quota_shares =
-            before.map_or_else(BTreeMap::new, |reservation| reservation.parts.clone());
-        let amounts: Vec<(&LimitDemand, QuotaShare)> =
-            demands.iter().map(|demand| (demand, self.quota_share(demand))).collect();
+        asked: &BTreeMap<LimitCounter, QuotaShare>,
+        counter: &LimitCounter,
+        amount: Amount,
+    ) -> QuotaShare {
+        let asked = asked.get(counter).copied().unwrap_or(QuotaShare::ZERO);
+        asked.min(self.current_divisor(counter).largest_share(amount))
+    }
 
-        let scope_of =
-            |demand: &LimitDemand| (demand.meter.scope().to_owned(), demand.meter.counted());
+    /// Returns a signer's share for the largest group of holders that is known to reserve the
+    /// request. `proven` has the shares that other holders have proved.
+    fn signer_share(
+        &self,
+        divisor: Divisor,
+        amount: Amount,
+        signers: &BTreeSet<u16>,
+        proven: &BTreeMap<u16, QuotaShare>,
+    ) -> Option<QuotaShare> {
+        let has_group = |size: u16, signers: &BTreeSet<u16>| {
+            let share = divisor.share(amount, size);
+            let provers = proven.iter().filter(|(_, proven)| **proven >= share);
+            let group = provers.map(|(node, _)| node).chain(signers).copied().collect();
+            self.count_holders(&group) >= size
+        };
+
+        // Proofs alone need no signer's promise, so a holder without quota can still sign.
+        if divisor.group_sizes().any(|size| has_group(size, &BTreeSet::new())) {
+            return Some(QuotaShare::ZERO);
+        }
+        // Each other signer counts at most as many holders, and so reserves at least as much, or
+        // else its own count covers the signature.
+        let size = divisor.group_sizes().rev().find(|size| has_group(*size, signers))?;
+        let is_holder = self.is_holder(self.own_index);
+        Some(if is_holder { divisor.share(amount, size) } else { QuotaShare::ZERO })
+    }
+
+    /// Returns the quota shares for the ledger row of an approved request. `threshold` is its key's.
+    ///
+    /// The row lists all counters of a scope in which any share differs from the implied one. It
+    /// also keeps earlier reservations on counters that the policy no longer limits. No debit names
+    /// a budget, so a budget's counters are always listed.
+    pub(crate) fn row_shares(&self, approved: &Approved, threshold: u16) -> RowShares {
+        let mut shares = Vec::new();
+        for demand in approved.metered() {
+            // The evaluation has refused a request without a share.
+            let share = self.bounded_share(demand).unwrap_or(QuotaShare::ENDLESS);
+            shares.push(CounterShare { counter: &demand.meter, amount: demand.asked, share });
+        }
+        for (counter, &amount) in approved.counted() {
+            shares.push(CounterShare {
+                counter,
+                amount,
+                share: self.counted_share(counter, amount),
+            });
+        }
+
+        let is_holder = self.is_holder(self.own_index);
+        let divisor = if is_holder { self.implied_divisor(&shares, threshold) } else { 0 };
+        let divisor = self.ledger.effective_divisor(&self.intent, divisor);
+        let scope_of = |counter: &LimitCounter| (counter.scope().to_owned(), counter.counted());
         let mut explicit_scopes: BTreeSet<(String, CountedQuantity)> = BTreeSet::new();
-        for &(demand, quota_share) in &amounts {
-            let signer_share = match threshold {
+        for &CounterShare { counter, amount, share } in &shares {
+            let implied = match divisor {
                 0 => QuotaShare::ZERO,
-                threshold => QuotaShare::of(demand.asked, threshold),
+                divisor => QuotaShare::of(amount, divisor),
             };
-            if quota_share != signer_share || demand.meter.is_budget() {
-                explicit_scopes.insert(scope_of(demand));
+            if share != implied || counter.is_budget() {
+                explicit_scopes.insert(scope_of(counter));
             }
         }
 
-        for (demand, quota_share) in amounts {
-            if explicit_scopes.contains(&scope_of(demand)) {
-                quota_shares.insert(demand.meter.clone(), quota_share);
+        let before = self.ledger.reservations.booking(self.intent.as_bytes());
+        let mut explicit = before.map_or_else(BTreeMap::new, |before| before.parts.clone());
+        for CounterShare { counter, share, .. } in shares {
+            if explicit_scopes.contains(&scope_of(counter)) {
+                explicit.insert(counter.clone(), share);
             } else {
-                quota_shares.remove(&demand.meter);
+                explicit.remove(counter);
             }
         }
-        quota_shares
+        RowShares { divisor, explicit }
+    }
+
+    /// Returns the divisor for the counters that the policy does not limit yet. It follows the shares
+    /// on the others, so that the holders together count the whole request there, and little more.
+    fn implied_divisor(&self, shares: &[CounterShare<'_>], threshold: u16) -> u16 {
+        if shares.iter().all(|it| it.share.is_zero()) {
+            let is_signer = matches!(self.role, LimitRole::Signer { .. });
+            let is_left_to_others = shares.iter().any(|it| !it.amount.is_zero());
+            return if is_signer && !is_left_to_others { threshold } else { 0 };
+        }
+        let covers =
+            |divisor: &u16| shares.iter().all(|it| QuotaShare::of(it.amount, *divisor) >= it.share);
+        (threshold..=MAX_DIVISOR).take_while(covers).last().unwrap_or(threshold)
     }
 
     /// Checks that an amount fits in a window that begins at a witnessed time. The error is this
@@ -192,9 +264,7 @@ impl LimitCheck<'_> {
             reservations.used_beside(&demand.meter, self.intent.as_bytes(), version, start.as_ms());
         let used = used.saturating_add(self.ledger.archive.used(&demand.meter, start));
 
-        // A removed holder may have spent its quota in this window, so the largest set divides.
-        let holder_count = self.holders.most(start.as_ms(), self.now.witnessed_ms);
-        let limit = QuotaShare::of(demand.limit, holder_count);
+        let limit = self.divisor(start).quota(demand.limit);
 
         // The chain accepts only one version of a request, so only the largest counts.
         if quota_share.max(other_versions).fits(used, limit) {
@@ -206,9 +276,9 @@ impl LimitCheck<'_> {
 }
 
 impl LedgerView for LimitCheck<'_> {
-    fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> quorate_policy::amount::Amount {
+    fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> Amount {
         // Never called: `weigh` handles every windowed limit.
-        quorate_policy::amount::Amount::MAX
+        Amount::MAX
     }
 
     fn count(&self, _scope: &ScopeKey, _since_ms: u64) -> u64 {
@@ -258,20 +328,17 @@ impl LedgerView for LimitCheck<'_> {
     }
 
     fn weigh(&self, demand: &LimitDemand, conflict_keys: &[ConflictKey]) -> Option<LimitOutcome> {
-        let quota_share = self.quota_share(demand);
-        if quota_share.is_zero() {
-            return Some(LimitOutcome::Fits);
-        }
-
         let name = &demand.name;
         let window = demand.meter.window();
-        if !self.is_quota_holder() {
+        let Some(quota_share) = self.bounded_share(demand) else {
+            let needed = self.higher_threshold;
             return Some(LimitOutcome::Exceeds {
-                message: format!(
-                    "{name}: this node is not a quota holder, and no other nodes have reserved {quota_share} of it"
-                ),
-                remedy: Some("ask the quota holders to reserve the rest".to_owned()),
+                message: format!("{name}: fewer than {needed} quota holders reserve the request"),
+                remedy: Some("present the reservation proofs of more quota holders".to_owned()),
             });
+        };
+        if quota_share.is_zero() {
+            return Some(LimitOutcome::Fits);
         }
 
         let version = self.version(conflict_keys);
@@ -287,11 +354,11 @@ impl LedgerView for LimitCheck<'_> {
         let later = unlocks(start, window, |since_ms| fits(since_ms).is_ok());
         Some(LimitOutcome::Exceeds {
             message: format!(
-                "{name}: this node has {left} left of its quota share, and {quota_share} would be needed"
+                "{name}: this node has {left} left of its quota, and {quota_share} would be needed"
             ),
             remedy: later.map(|at_ms| {
                 format!(
-                    "ask nodes with remaining quota to reserve it, or wait until {} while nothing else is spent",
+                    "ask more quota holders to reserve it, or wait until {} while nothing else is spent",
                     format_utc(at_ms)
                 )
             }),

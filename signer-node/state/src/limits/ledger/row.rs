@@ -63,9 +63,9 @@ pub struct Reservation {
     pub(crate) version: [u8; 32],
     /// Gross outflow.
     pub(crate) debits: Vec<Debit>,
-    /// The number of signers; zero if this node reserved no signer's share.
-    pub(crate) threshold: u16,
-    /// Limit counters on which it reserved an amount other than a signer's share.
+    /// The node reserved `1/divisor` of the debits in every scope; nothing if it is zero.
+    pub(crate) divisor: u16,
+    /// Limit counters on which it reserved another amount.
     pub(crate) quota_shares: BTreeMap<LimitCounter, QuotaShare>,
     /// The sharing for which it issued a reservation proof, if any.
     pub(crate) proof_scope: Option<ProofScope>,
@@ -190,11 +190,9 @@ impl Reservation {
 
     /// Returns the reservation as it counts towards limits.
     pub fn booking(&self) -> QuotaReservation {
-        let shares = match self.threshold {
+        let shares = match self.divisor {
             0 => QuotaReservation::default(),
-            threshold => {
-                QuotaReservation::of_signer(self.reserved_at.as_ms(), &self.debits, threshold)
-            }
+            divisor => QuotaReservation::of_debits(self.reserved_at.as_ms(), &self.debits, divisor),
         };
         QuotaReservation {
             at_ms: self.reserved_at.as_ms(),
@@ -231,7 +229,7 @@ impl Reservation {
             .list(&self.conflicts)
             .fixed(&self.version)
             .list(&debits)
-            .u16(self.threshold)
+            .u16(self.divisor)
             .list(&quota_shares)
             .bytes(&proof_scope.unwrap_or_default())
             .finish()
@@ -251,7 +249,7 @@ impl Reservation {
             conflicts: digests(reader)?,
             version: reader.array()?,
             debits: debits(reader)?,
-            threshold: reader.u16()?,
+            divisor: reader.u16()?,
             quota_shares: quota_shares(reader)?,
             proof_scope: match reader.bytes()? {
                 [] => None,
