@@ -2,7 +2,7 @@
 """Compares builds in turn: their waits for a PostgreSQL that is 1 ms away, their rates, and their memory on SQLite.
 
 Prints a Markdown table of medians, with ratios to the last build. Requires Linux, PostgreSQL 15 or later, and anvil
-(on the PATH, or in $QUORATE_ANVIL). `report.py deployment` measures one build with distant nodes too.
+(on the PATH, or in $QUORATE_ANVIL). `report.py deployment` measures one build for the benchmarks page.
 """
 
 import argparse
@@ -248,6 +248,15 @@ def compare(builds: dict[str, str], load: Load) -> None:
         print_rows("PostgreSQL, one Solana payment", pay_alone, load.runs, metrics)
         print_rows(f"PostgreSQL, {busy}", partial(pay, seconds=load.seconds), load.runs, metrics)
         print_rows("PostgreSQL, relayed transfers", partial(Deployment.transfer, count=load.transfers), 1, metrics)
+
+    with ExitStack() as cleanup:
+        clusters = {name: Deployment(program, cleanup, True, NODES_MS) for name, program in builds.items()}
+        for scheme, label in SCHEMES.items():
+            pay_with = partial(Deployment.pay, scheme=scheme, seconds=load.seconds)
+            title = f"Nodes {NODES_MS} ms away, {label}"
+            print_rows(f"{title}, one payment", partial(pay_with, requests=load.sequential), load.runs, ["ms"])
+            under_load = partial(pay_with, in_flight=load.in_flight)
+            print_rows(f"{title}, {load.in_flight} in flight", under_load, load.runs, ["per second"])
 
     with ExitStack() as cleanup:
         clusters = {name: Deployment(program, cleanup, has_postgres=False) for name, program in builds.items()}

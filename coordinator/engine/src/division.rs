@@ -163,12 +163,14 @@ impl<'a> QuotaPlanner<'a> {
     pub(crate) fn divide(&self, approved: &Approved) -> Option<Plan> {
         let version = self.version(approved.conflicts());
         let now_ms = self.case.now_ms;
-        let mut divisions = Vec::new();
+        let mut plan = Plan { version, ..Plan::default() };
 
         for LimitDemand { meter, asked, limit, .. } in approved.metered() {
             let account = self.account(meter, version);
-            let parts = account.usage(self.nodes, account.start_ms()).divide(*asked, *limit)?;
-            divisions.push(Division { meter: meter.clone(), asked: *asked, parts });
+            let usage = account.usage(self.nodes, account.start_ms());
+            let parts = usage.divide(*asked, *limit)?;
+            plan.needs_every_holder |= usage.needs_every_holder(*asked, *limit);
+            plan.divisions.push(Division { meter: meter.clone(), asked: *asked, parts });
         }
 
         // No quota bounds these amounts, so every reachable holder records them.
@@ -178,9 +180,9 @@ impl<'a> QuotaPlanner<'a> {
             let divisor = self.nodes.divisor(window_start(now_ms, meter.window()), now_ms);
             let share = divisor.share(asked, count);
             let parts = holders.iter().map(|node| (*node, share)).collect();
-            divisions.push(Division { meter: meter.clone(), asked, parts });
+            plan.divisions.push(Division { meter: meter.clone(), asked, parts });
         }
-        Some(Plan { divisions, version })
+        Some(plan)
     }
 }
 

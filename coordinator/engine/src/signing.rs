@@ -56,7 +56,7 @@ use dissent::Dissenters;
 use entries::Entries;
 use pools::Pools;
 pub(crate) use reservations::{ProofAnswers, counter_to_wire};
-pub(crate) use tally::{REFUSED_HINT, is_final_refusal};
+pub(crate) use tally::{ALARM_HINT, REFUSED_HINT, is_final_refusal};
 
 /// Signatures of one request that are produced concurrently, unless they fill whole batches.
 const SMALL_GROUP: usize = 4;
@@ -100,6 +100,8 @@ pub(crate) struct SigningJob {
     pub(crate) proofs: ProofAnswers,
     /// Whether the signers need the acknowledgements that come with those proofs.
     pub(crate) needs_acknowledgements: bool,
+    /// Nodes that have raised an alarm for the request, and are not asked again.
+    pub(crate) alarmed: BTreeSet<u16>,
     /// The number of times that coordinators have taken the request over from each other.
     pub(crate) turn: u32,
     /// Whether this is the first of the coordinators that share a store.
@@ -148,7 +150,7 @@ pub(crate) struct Observations {
     /// Quota holders that were asked for a reservation proof and gave none, with the reason.
     pub(crate) unproven: BTreeMap<u16, v1::Failure>,
     /// Nodes that returned a signature share or a reservation proof.
-    gave: BTreeSet<u16>,
+    pub(crate) gave: BTreeSet<u16>,
     /// Nodes that refused and reserved nothing.
     pub(crate) refused: BTreeSet<u16>,
     /// The refusing nodes that have no remaining quota.
@@ -545,8 +547,7 @@ fn merge(ended: Vec<TaskOutcome>, mut found: Observations) -> Outcome {
     signed.signers.sort_unstable();
     signed.signers.dedup();
     // A node that refused one task may have reserved quota for another task of the request.
-    let gave = core::mem::take(&mut found.gave);
-    found.refused.retain(|node| !gave.contains(node));
+    found.refused = &found.refused - &found.gave;
     found.alarms.sort_unstable();
     found.alarms.dedup();
     Outcome { result: failure.map_or(Ok(signed), Err), found }

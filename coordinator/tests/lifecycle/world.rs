@@ -443,9 +443,19 @@ impl World {
     /// Pays this many lamports and returns the final status. Verifies the signature, if there is
     /// one.
     pub(crate) async fn pay_much(&mut self, key: &v1::KeyInfo, lamports: u64) -> v1::RequestStatus {
+        self.pay_from("hot", key, lamports).await
+    }
+
+    /// Like [`Self::pay_much`], from any wallet.
+    pub(crate) async fn pay_from(
+        &mut self,
+        wallet: &str,
+        key: &v1::KeyInfo,
+        lamports: u64,
+    ) -> v1::RequestStatus {
         self.payments += 1;
         let public: [u8; 32] = key.public_key.as_ref().try_into().expect("32 bytes");
-        let intent = transfer(key, lamports, self.payments);
+        let intent = Intent { wallet: wallet.to_owned(), ..transfer(key, lamports, self.payments) };
         let message = intent.raw_tx.clone();
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
         let submit = submission(intent);

@@ -39,7 +39,7 @@ mod blame;
 use super::{
     cluster::{Cluster, Running, start_again, start_with, submission, vote},
     node::{VERSION, answer_query, greet, unsolicited, wait_connected},
-    quota::{LIMIT, QuotaLedger},
+    quota::{LIMIT, QuotaLedger, prove},
 };
 
 const QUICK: &str = "[limits]\nsubmit_wait = \"20s\"\n[signing]\nretry_first = \"50ms\"\n[links]\nheartbeat = \"100ms\"\n";
@@ -174,12 +174,22 @@ impl Actor {
                     ..Default::default()
                 })
             }
+            Call::Announce(announce) if !announce.parts.is_empty() => match script {
+                Script::Silent => return None,
+                Script::Refuses(code) => no(code, Vec::new()),
+                _ => {
+                    let signers = &self.peers.signers;
+                    let proof =
+                        prove(signers.committee.identity(self.index), &signers.public, &announce);
+                    Answer::Receipt(v1::Receipt { voucher: proof.into(), ..Default::default() })
+                }
+            },
             Call::Announce(_) => no(FailureCode::Unavailable, Vec::new()),
             Call::EcdsaOpen(open) => {
                 self.opened.fetch_add(1, Ordering::Relaxed);
                 match script {
-                    // It needs reservation proofs from both other nodes.
-                    Script::Keeps if open.vouchers.len() < 2 => no(FailureCode::Limit, Vec::new()),
+                    // Its share for two holders would not fit.
+                    Script::Keeps if open.vouchers.is_empty() => no(FailureCode::Limit, Vec::new()),
                     Script::Keeps => self.open(&open),
                     Script::Silent | Script::LacksPresignatures => return None,
                     Script::SpeaksLater => match self.open(&open) {
@@ -448,7 +458,7 @@ async fn a_request_gets_version_2_of_the_summary_and_an_approval_of_version_1_co
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
+async fn the_last_of_a_limit_is_signed_with_the_proof_of_the_third_node() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
@@ -459,28 +469,23 @@ async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_reservation_proofs_only_quota_holders_are_asked_to_sign() {
+async fn a_member_without_quota_signs_with_the_proofs_of_all_holders() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install(&running, cluster.policy() + "\n[ledger]\nnodes = [1, 2]\n", 1).await;
-    let scripts = [Script::Honest, Script::Refuses(FailureCode::Unavailable), Script::Honest];
-    let nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
-    let recover = async {
-        eventually("the refusal", || opened(&nodes)[1] >= 1).await;
-        *nodes[1].script.lock().expect("lock") = Script::Honest;
-    };
-    let (status, ()) = tokio::join!(pay(&cluster, &running, 1), recover);
-    assert_eq!(status.signers, [1, 2], "{status:?}");
-    assert_eq!(opened(&nodes)[2], 0);
+    let scripts = [Script::Honest, Script::LacksPresignatures, Script::Honest];
+    let _nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
+    let status = pay(&cluster, &running, 1).await;
+    assert_eq!(status.signers, [1, 3], "{status:?}");
+    assert!(status.timings_us.contains_key("vouchers"), "{status:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_planned_signer_that_is_not_asked_has_reserved_nothing() {
+async fn a_holder_that_cannot_sign_still_reserves_its_share() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let scripts = [Script::LacksPresignatures, Script::Honest, Script::Honest];
     let nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
 
-    // Node 1 has the most remaining quota after the first payment, so a plan includes it.
     for number in 1..=3 {
         let status = pay(&cluster, &running, number).await;
         assert_eq!(status.signers, [2, 3], "{status:?}");

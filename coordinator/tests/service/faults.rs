@@ -102,7 +102,7 @@ async fn a_lying_node_is_named_with_evidence_and_the_signature_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_without_quota_is_replaced_and_two_end_the_request() {
+async fn one_node_without_quota_is_replaced_and_two_hold_the_request_up() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
@@ -117,7 +117,8 @@ async fn one_node_without_quota_is_replaced_and_two_end_the_request() {
     nodes[1].play(Script::Refuses(FailureCode::Limit));
     let status =
         client.submit(submission(cluster.intent(9, 1_000))).await.expect("answers").into_inner();
-    assert_eq!(status.state(), RequestState::Failed);
+    // They report no usage, so nothing shows that the request cannot fit.
+    assert_eq!(status.state(), RequestState::Signing);
     assert_eq!(status.failure.expect("a reason").code(), FailureCode::Limit);
     assert!(status.signature.is_empty() && status.signed_tx.is_empty());
 }
@@ -165,7 +166,7 @@ async fn a18_one_false_alarm_is_recorded_but_cannot_veto() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
     let wolf = Script::Refuses(FailureCode::SecurityAbort);
-    let nodes = connect_all(&cluster, &running, [wolf, Script::Honest, Script::Honest]).await;
+    let _nodes = connect_all(&cluster, &running, [wolf, Script::Honest, Script::Honest]).await;
     let mut client = cluster.client(&running).await;
     for number in 1..=3 {
         let intent = cluster.intent(number, 1_000);
@@ -173,11 +174,9 @@ async fn a18_one_false_alarm_is_recorded_but_cannot_veto() {
         assert_released(&cluster, &status, &intent.raw_tx);
         assert_eq!(status.signers, [2, 3]);
     }
-    let cries = nodes[0].times_asked();
-    assert!(cries >= 1);
     running.stop().await;
     let events = cluster.store().events(0, 1_000).await.expect("read");
-    assert_eq!(events.iter().filter(|row| row.kind == "alert").count(), cries);
+    assert_eq!(events.iter().filter(|row| row.kind == "alert").count(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -248,8 +247,8 @@ async fn a_request_without_a_quorum_waits_reserved_and_is_signed_when_nodes_come
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a86_the_limit_holds_for_many_callers_at_once() {
-    // A substitute for a late signer also reserves a quota share. Long timeouts prevent that, so
-    // the whole limit can be spent.
+    // A payment without a node that has timed out counts twice. Long timeouts prevent that, so the
+    // whole limit can be spent.
     let (cluster, running) = start("[signing]\nanswer_timeout = \"20s\"\nlate_after = \"20s\"\n");
     cluster.install_policy(&running).await;
     let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
@@ -322,7 +321,10 @@ async fn a_late_signer_is_replaced_although_its_partner_was_late_too() {
 async fn sign_beside_a_stalled_node(others: Script) {
     // Longer than a submission waits.
     let (cluster, running) = start("[signing]\nanswer_timeout = \"40s\"\nlate_after = \"200ms\"\n");
-    cluster.install_policy(&running).await;
+    // Under a limit the substitutes would wait for the late node's reservation proof.
+    let policy = cluster.policy();
+    let unlimited = policy.lines().filter(|line| !line.starts_with("limits = "));
+    cluster.install(&running, Vec::from_iter(unlimited).join("\n"), 1).await;
     let nodes = connect_all(&cluster, &running, [Script::Stalls, others, others]).await;
     let mut client = cluster.client(&running).await;
     for number in (1..=200).take_while(|_| nodes[0].times_asked() == 0) {

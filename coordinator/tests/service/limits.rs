@@ -7,7 +7,7 @@ use quorate_policy::{
     quota_share::QuotaShare,
 };
 use quorate_proto::v1::{self, FailureCode, RequestState, quorate_client::QuorateClient};
-use quorate_testkit::wait::Deadline;
+use quorate_testkit::{edit::EditText as _, wait::Deadline};
 use tonic::transport::Channel;
 
 use super::{
@@ -165,11 +165,13 @@ async fn a_faulty_holder_costs_the_others_no_more_than_its_absence() {
     let codes = [FailureCode::Denied, FailureCode::Limit, FailureCode::Unavailable];
     let faults = codes.map(Script::KeepsAndRefuses).into_iter();
     for fault in faults.chain([Script::KeepsAndForges, Script::KeepsAndHangs, Script::Silent]) {
-        let (cluster, running) = start(QUICK);
+        let (cluster, running) = start(
+            &QUICK.edit("[signing]", "[signing]\nanswer_timeout = \"2s\"\nlate_after = \"1s\""),
+        );
         let policy = cluster.install_policy(&running).await;
         let _nodes = connect_all(&cluster, &running, [Script::Keeps, Script::Keeps, fault]).await;
-        for number in 1..=10 {
-            let intent = cluster.intent(number, LIMIT / 20 - FEE);
+        for number in 1..=5 {
+            let intent = cluster.intent(number, LIMIT / 10 - FEE);
             let paid = pay(&cluster, &running, &policy, &intent).await;
             assert_eq!(paid.state(), RequestState::Released, "{fault:?}: {paid:?}");
         }

@@ -28,6 +28,8 @@ use super::cluster::FEE;
 /// The limit of the test policy, which three nodes share.
 pub(crate) const LIMIT: u64 = 20_000_000;
 
+const SCOPE: &str = "wallet/hot/native";
+
 /// One node's reservations on the test policy's only limit counter, by request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QuotaLedger {
@@ -62,7 +64,11 @@ fn share_of(part: &v1::Part) -> QuotaShare {
 }
 
 /// Signs a proof of the shares that a call asks for.
-pub(crate) fn prove(identity: &IdentityKey, key: &PublicKeyPackage, announce: &v1::Announce) -> Vec<u8> {
+pub(crate) fn prove(
+    identity: &IdentityKey,
+    key: &PublicKeyPackage,
+    announce: &v1::Announce,
+) -> Vec<u8> {
     let stated = |part: &v1::Part| {
         let v1::Meter { scope, window_ms, requests } = part.meter.clone().expect("a meter");
         let counted = if requests { CountedQuantity::Requests } else { CountedQuantity::Amounts };
@@ -124,10 +130,8 @@ impl QuotaLedger {
     ) -> Result<Vec<u8>, Failure> {
         self.asked += 1;
         let signed = SignedIntent::decode(&announce.signed_intent).expect("decodes");
-        let [wanted] = &announce.parts[..] else {
-            panic!("the policy has one limit: {:?}", announce.parts);
-        };
-        assert_eq!(wanted.meter.as_ref().expect("a meter").scope, "wallet/hot/native");
+        let is_limit = |part: &&v1::Part| part.meter.as_ref().expect("a meter").scope == SCOPE;
+        let wanted = announce.parts.iter().find(is_limit).expect("a share of the limit");
         self.book(signed.digest(), share_of(wanted))?;
         Ok(prove(identity, key, announce))
     }

@@ -38,7 +38,7 @@ use super::{
     cluster::{
         Cluster, Running, cancellation, freeze, signed, start, start_again, submission, vote,
     },
-    node::{Script, connect_all, wait_connected},
+    node::{Node, Script, connect_all, wait_connected},
 };
 
 mod budgets;
@@ -556,8 +556,9 @@ async fn a_strict_rule_needs_more_acknowledgements() {
     let client = Client::new(&cluster, &running, policy).await;
     let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
     let transfer = client.sign(&transfer, 0).await;
-    // Each node has acknowledged the transfer and the attempt.
-    assert!(nodes.iter().all(|node| node.announced.load(Ordering::Relaxed) >= 2));
+    // Each node has acknowledged the transfer, and has signed the attempt or proved its share of it.
+    let calls = |node: &Node| node.announced.load(Ordering::Relaxed) + node.times_asked();
+    assert!(nodes.iter().all(|node| calls(node) >= 2));
     nodes.pop();
     wait_connected(&cluster, &running, 2).await;
     assert_eq!(code(client.attempt(&transfer, 1).await), Some(FailureCode::Unavailable));

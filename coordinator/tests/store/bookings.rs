@@ -43,7 +43,7 @@ fn plan(asked: u64, parts: &[(u16, u64)]) -> Plan {
     let parts = parts.iter().map(|(node, part)| (*node, units(*part)));
     let division =
         Division { meter: counter(), asked: Amount::from_u64(asked), parts: parts.collect() };
-    Plan { divisions: vec![division], version: None }
+    Plan { divisions: vec![division], ..Plan::default() }
 }
 
 fn approve_as(plan: Plan, conflicts: Vec<[u8; 32]>) -> Judge {

@@ -82,6 +82,16 @@ impl Usage {
         Some(group.into_iter().map(|node| (node, share)).collect())
     }
 
+    /// Returns whether the loss of one holder could leave enough of them, but too little quota for
+    /// an amount.
+    pub(super) fn needs_every_holder(&self, amount: Amount, limit: Amount) -> bool {
+        let mut others = self.remaining(limit);
+        let richest = others.iter().max_by_key(|(_, left)| **left).map(|(node, _)| *node);
+        others.retain(|node, _| Some(*node) != richest);
+        others.len() >= usize::from(self.divisor.threshold)
+            && self.divisor.largest_payment(&others) < amount
+    }
+
     fn remaining(&self, limit: Amount) -> BTreeMap<u16, QuotaShare> {
         let quota = self.divisor.quota(limit);
         self.reserved.iter().map(|(node, used)| (*node, quota.saturating_sub(*used))).collect()

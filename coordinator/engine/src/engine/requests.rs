@@ -53,6 +53,7 @@ mod approve;
 mod budgets;
 mod decide;
 mod expiry;
+mod holder_history;
 mod load;
 mod metrics;
 mod peers;

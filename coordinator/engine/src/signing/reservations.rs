@@ -97,10 +97,12 @@ impl Signing {
         job: &SigningJob,
         signers: &[u16],
     ) -> Option<SignerEvidence> {
-        // A signer without a share of its own signs only if the proofs alone cover the request.
-        let all_reserve = signers.iter().all(|signer| job.plan.reserves_everywhere(*signer));
-        let provers =
-            job.proofs.0.iter().filter(|(node, _)| !all_reserve || !signers.contains(node));
+        // A signer without a share of its own signs only if the proofs alone cover the request. And if
+        // no holder can be spared, a signer that fails must not strand the others' released shares:
+        // before its proof they are refundable, and after it another node can sign.
+        let all_prove = job.plan.needs_every_holder
+            || !signers.iter().all(|signer| job.plan.reserves_everywhere(*signer));
+        let provers = job.proofs.0.iter().filter(|(node, _)| all_prove || !signers.contains(node));
         let answers = provers.map(|(node, answer)| async move {
             (*node, answer.get_or_init(|| self.request_proof(job, *node)).await)
         });

@@ -83,7 +83,8 @@ impl Signing {
     pub(super) fn rank_members(&self, job: &SigningJob) -> Vec<Arc<Link>> {
         let now_ms = clock::now_ms();
         let members = job.key.package.nodes();
-        let links = self.members(&job.key);
+        let mut links = self.members(&job.key);
+        links.retain(|link| !job.alarmed.contains(&link.index()));
         let far_us = far_us(&links);
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
 

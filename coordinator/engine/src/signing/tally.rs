@@ -16,6 +16,10 @@ use crate::{
 pub(crate) const REFUSED_HINT: &str =
     "see each node's reason: this request, or one that they name, may have been paid";
 
+/// The hint for a request that is not signed after a node's security abort.
+pub(crate) const ALARM_HINT: &str =
+    "find out what happened before anything is signed again; this is never retried";
+
 /// The failures of one run.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
@@ -109,9 +113,7 @@ impl Tally {
         let mut failure = Failure::new(code, "too few nodes gave a share").reasons(reasons);
         failure.culprits = liars.into_iter().collect();
         if alarmed {
-            let hint =
-                "find out what happened before anything is signed again; this is never retried";
-            SigningFailure::Permanent(failure.hint(hint))
+            SigningFailure::Permanent(failure.hint(ALARM_HINT))
         } else if never {
             SigningFailure::Permanent(failure.hint(REFUSED_HINT))
         } else {

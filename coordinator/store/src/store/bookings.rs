@@ -32,6 +32,9 @@ pub struct Division {
 pub struct Plan {
     /// The limit counters that bound or count the request.
     pub divisions: Vec<Division>,
+    /// Whether the request would no longer fit if a holder of the plan failed, although the others
+    /// could sign smaller ones.
+    pub needs_every_holder: bool,
     /// Identifies the versions of one payment, which count once because the chain confirms at most
     /// one. `None` if there can be no other version.
     pub version: Option<[u8; 32]>,

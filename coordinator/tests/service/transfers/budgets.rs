@@ -141,12 +141,15 @@ async fn a_transfer_that_needs_an_offline_node_waits_for_it_or_for_approval() {
     wait_connected(&cluster, &running, 2).await;
 
     let transfers = client.send_several(4).await;
-    assert_eq!(Vec::from_iter(transfers.iter().map(missing_groups)), [0, 0, 1, 1]);
+    assert_eq!(Vec::from_iter(transfers.iter().map(missing_groups)), [0, 1, 1, 1]);
+    let listed = client.budgets(&Bytes::new()).await.remove(0);
+    assert_eq!((&*listed.used, &*listed.left, listed.is_reduced), ("1", "0", true));
     client.approve(&transfers[2].transfer_id).await;
     client.until(&transfers[2], "approved", "coordinator").await;
 
     let _returned = Node::connect(&cluster, &running, 3, Script::Keeps).await;
     client.until(&transfers[3], "approved", "coordinator").await;
+    assert!(!client.budgets(&Bytes::new()).await.remove(0).is_reduced);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

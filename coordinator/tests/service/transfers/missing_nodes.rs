@@ -70,7 +70,7 @@ async fn silent_nodes_are_not_chosen_as_signers_so_the_quota_is_refunded() {
     let nodes = connect_all(&cluster, &running, scripts).await;
     let client = Client::new(&cluster, &running, policy).await;
 
-    // Two nodes could sign half the limit alone, but proofs are preferred.
+    // With its fee the transfer needs every holder, so all give proofs before any node signs.
     let transfer = client.send(client.intent(1, LIMIT / 2)).await.expect("accepted");
     client.approve(&transfer.transfer_id).await;
     client.until(&transfer, "approved", "coordinator").await;

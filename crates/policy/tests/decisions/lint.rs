@@ -178,8 +178,7 @@ fn the_spendable_amount_of_a_limit_is_reported() {
         print(&good, 2, 3),
         [
             "rule pay: 1d wallet limit of 3 SOL (3000000000 lamports), shared among 3 nodes: the full limit is available while all are up; \
-             2 SOL (2000000000 lamports) with one of them down; \
-             at most 4 SOL (4000000000 lamports) if 1 of them and the coordinator are hostile"
+             1.5 SOL (1500000000 lamports) with one of them down"
         ]
     );
     assert_eq!(
@@ -196,7 +195,7 @@ fn the_spendable_amount_of_a_limit_is_reported() {
         print(&counted, 2, 32),
         [
             "rule pay: 1d wallet limit of 9 transactions, shared among 5 nodes: the full limit is available while all are up; \
-             7 transactions with one of them down; at most 14 transactions if 1 of them and the coordinator are hostile"
+             6 transactions with one of them down"
         ]
     );
 }

@@ -1,11 +1,7 @@
 //! Takes a request from reservation to signature: runs its signing task, divides it again if nodes
 //! fail to reserve their quota shares, and schedules retries.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Instant,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Instant};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
@@ -22,18 +18,15 @@ use quorate_proto::v1::{self, Failure, FailureCode};
 use super::{
     Requests,
     decide::SigningPlan,
+    holder_history::HolderHistory,
     release::{no_longer_allowed, too_few_nodes},
 };
 use crate::{
     clock,
-    division::Nodes,
     engine::deadlines::Wake,
     intake::{Intake, Stage, is_escalated, is_limit},
-    signing::{ProofAnswers, REFUSED_HINT, Signed, SigningFailure, SigningJob, is_final_refusal},
+    signing::{ProofAnswers, Signed, SigningFailure, SigningJob},
 };
-
-/// The quota holders that have failed to reserve their share of a request, each with its reason.
-type FailedHolders = BTreeMap<u16, Failure>;
 
 /// The outcome of one attempt to sign a request.
 pub(super) enum AttemptOutcome {
@@ -69,23 +62,6 @@ fn quota_failure(reasons: &[v1::Reason]) -> Option<Failure> {
             .hint(first.remedy.clone())
             .reasons(messages)
     })
-}
-
-fn describe_failures(failed: &FailedHolders) -> impl Iterator<Item = String> {
-    failed.iter().flat_map(|(node, failure)| {
-        let reasons = [&failure.message].into_iter().chain(&failure.reasons);
-        reasons.map(move |reason| format!("node {node}: {reason}"))
-    })
-}
-
-/// Returns the code of a refusal if so many of `all` holders refuse the request itself that the rest
-/// can never reserve it.
-fn final_refusal(all: &Nodes, failed: &FailedHolders) -> Option<FailureCode> {
-    let refusals =
-        failed.values().filter(|it| is_final_refusal(it) && it.code() != FailureCode::Limit);
-    let codes: Vec<FailureCode> = refusals.map(Failure::code).collect();
-    let others = all.up.len().saturating_sub(codes.len());
-    if others < usize::from(all.highest) { codes.first().copied() } else { None }
 }
 
 impl Requests {
@@ -167,11 +143,13 @@ impl Requests {
         }
 
         // The transaction that reserves a request may also move it to `Signing`.
-        let mut is_first_run = signing_plan.is_some() || record.state == State::Reserved;
-        let mut failed = FailedHolders::new();
+        let is_first_run = signing_plan.is_some() || record.state == State::Reserved;
+        let nodes = self.cluster.nodes.iter().map(|node| node.index);
+        let mut holders =
+            HolderHistory::new(if is_first_run { nodes.collect() } else { BTreeSet::new() });
         let mut signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
-            None => match self.divide(&record, &intake, &failed).await {
+            None => match self.divide(&record, &intake, &holders).await {
                 Ok(signing_plan) => signing_plan,
                 Err(outcome) => return outcome,
             },
@@ -191,13 +169,12 @@ impl Requests {
             record = self
                 .collect_acknowledgements(&record, &intake.key, approved, &plan.holders())
                 .await;
-            let job = match self.signing_job(&record, &intake, signing_plan).await {
+            let job = match self.signing_job(&record, &intake, signing_plan, &holders).await {
                 Ok(job) => job,
                 Err(outcome) => return outcome,
             };
 
-            let signed = self.sign_as_planned(&job, &mut failed, is_first_run).await;
-            is_first_run = false;
+            let signed = self.sign_as_planned(&job, &mut holders).await;
             if signed.is_err() {
                 // The nodes may know that one of an attempt's transfers has ended.
                 for embedded in &intake.embedded {
@@ -207,7 +184,7 @@ impl Requests {
             match signed {
                 Ok(signed) => return self.release(&record, &job, signed).await,
                 Err(SignError::Other(SigningFailure::Retryable(failure))) => {
-                    return self.retry_or_expire(&record, failure).await;
+                    return self.retry_unless_final(&record, &intake, &holders, failure).await;
                 }
                 Err(SignError::Other(SigningFailure::Permanent(failure))) => {
                     return self.fail(&record, failure).await;
@@ -215,12 +192,26 @@ impl Requests {
                 Err(SignError::Unreserved(failure)) => last = failure,
             }
 
-            signing_plan = match self.divide(&record, &intake, &failed).await {
+            signing_plan = match self.divide(&record, &intake, &holders).await {
                 Ok(signing_plan) => signing_plan,
                 Err(outcome) => return outcome,
             };
         }
-        self.retry_or_expire(&record, last).await
+        self.retry_unless_final(&record, &intake, &holders, last).await
+    }
+
+    /// Schedules a retry, unless the holders' answers end the request.
+    async fn retry_unless_final(
+        self: &Arc<Self>,
+        record: &Record,
+        intake: &Intake,
+        holders: &HolderHistory,
+        failure: Failure,
+    ) -> AttemptOutcome {
+        match holders.final_failure(&self.nodes(intake).all_up(clock::now_ms())) {
+            Some(failure) => self.fail(record, failure).await,
+            None => self.retry_or_expire(record, holders.explain(failure)).await,
+        }
     }
 
     /// Gathers everything that the nodes are shown for one division of a request.
@@ -229,6 +220,7 @@ impl Requests {
         record: &Record,
         intake: &Intake,
         SigningPlan { approved, plan, .. }: SigningPlan,
+        holders: &HolderHistory,
     ) -> Result<SigningJob, AttemptOutcome> {
         let id = record.id;
         let statements = match self.supporting_statements(record, intake, approved.replaced()).await
@@ -254,6 +246,7 @@ impl Requests {
             proofs: ProofAnswers::of(&plan),
             plan,
             needs_acknowledgements: !has_quorum,
+            alarmed: holders.alarmed().clone(),
             turn,
             leads: self.store.leads(),
             is_retry: self.live().get(&id).is_some_and(|live| live.tries > 0),
@@ -332,19 +325,16 @@ impl Requests {
         Err(self.retry_or_expire(record, failure).await)
     }
 
-    /// Signs a request as it is divided, and adds the holders that did not reserve to `failed`.
+    /// Signs a request as it is divided, and adds the nodes' answers to `holders`.
     async fn sign_as_planned(
         self: &Arc<Self>,
         job: &SigningJob,
-        failed: &mut FailedHolders,
-        is_first_run: bool,
+        holders: &mut HolderHistory,
     ) -> Result<Signed, SignError> {
         // A plan that counts on a missing node would only make the others reserve or sign in vain.
         let planned = job.plan.holders();
         if !planned.iter().all(|node| self.signing.is_available(*node)) {
-            if is_first_run {
-                self.remove_reservations(job.id, &planned).await;
-            }
+            self.remove_reservations(job.id, &(&planned & holders.unreserved())).await;
             return Err(SignError::Unreserved(too_few_nodes()));
         }
 
@@ -353,36 +343,28 @@ impl Requests {
         self.metrics.run(job.key.package.purpose(), begun, &outcome);
 
         let found = outcome.found;
-        self.remove_reservations(job.id, &(&found.refused & &planned)).await;
-        let alarmed = !found.alarms.is_empty();
+        let has_failed_holder = holders.add(&found);
+        let unreserved = holders.unreserved() | &found.refused;
+        self.remove_reservations(job.id, &(&planned & &unreserved)).await;
         self.record_culprits(job.id, found.culprits).await;
         self.raise_alarm(job.id, &found.alarms).await;
         self.report_unexplained(job.id, found.unexplained).await;
 
-        // A node's own report replaces an estimate that was wrong.
+        // The nodes' own reports replace an estimate that was wrong.
         if !found.full.is_empty() {
             let counters = job.plan.divisions.iter().map(|division| division.meter.clone());
             self.refresh_quota_usage(&counters.collect::<Vec<LimitCounter>>()).await;
         }
 
-        let before = failed.len();
-        failed.extend(found.unproven);
-        for node in &found.full & &planned {
-            failed.entry(node).or_insert_with(|| Failure::new(FailureCode::Limit, "no quota left"));
-        }
-        match outcome.result {
-            Ok(signed) => Ok(signed),
-            Err(reason) if alarmed => Err(SignError::Other(reason)),
-            Err(SigningFailure::Permanent(failure)) if failure.code() != FailureCode::Limit => {
-                Err(SignError::Other(SigningFailure::Permanent(failure)))
+        // Too many signers have refused for good, unless an alarm or a share's size was the cause.
+        let is_refused = found.full.is_empty() && found.alarms.is_empty();
+        outcome.result.map_err(|error| match error {
+            error if !has_failed_holder => SignError::Other(error),
+            SigningFailure::Permanent(_) if is_refused => SignError::Other(error),
+            SigningFailure::Retryable(failure) | SigningFailure::Permanent(failure) => {
+                SignError::Unreserved(failure)
             }
-            Err(reason) if failed.len() == before && found.full.is_empty() => {
-                Err(SignError::Other(reason))
-            }
-            Err(SigningFailure::Retryable(failure) | SigningFailure::Permanent(failure)) => {
-                Err(SignError::Unreserved(failure))
-            }
-        }
+        })
     }
 
     async fn remove_reservations(&self, id: RequestId, nodes: &BTreeSet<u16>) {
@@ -395,12 +377,12 @@ impl Requests {
         }
     }
 
-    /// Evaluates a reserved request again, and divides it among the holders that have not `failed`.
+    /// Evaluates a reserved request again, and divides it among the holders that have not failed.
     async fn divide(
         self: &Arc<Self>,
         record: &Record,
         intake: &Intake,
-        failed: &FailedHolders,
+        holders: &HolderHistory,
     ) -> Result<SigningPlan, AttemptOutcome> {
         let policy = match self.governance.policy_at(clock::now_ms()) {
             Ok(policy) => policy,
@@ -415,7 +397,7 @@ impl Requests {
             }
 
             let mut nodes = self.nodes(intake);
-            nodes.failed.extend(failed.keys());
+            nodes.failed = holders.failed();
             let everybody = nodes.all_up(clock::now_ms());
             // It is reserved, so it precedes the transfers in the budget queue.
             let evaluator = self.evaluator_with_queue(&policy, intake, Stage::Waiting, nodes, None);
@@ -451,20 +433,17 @@ impl Requests {
                 continue;
             }
 
-            let failure = failure.reasons(describe_failures(failed));
-            if let Some(code) = final_refusal(&everybody, failed) {
-                let failure = Failure::new(code, "too few quota holders accept the request");
-                let failure = failure.reasons(describe_failures(failed)).hint(REFUSED_HINT);
-                return Err(self.fail(record, failure).await);
-            }
-
             let evaluator =
                 self.evaluator_with_queue(&policy, intake, Stage::Waiting, everybody, None);
             let evaluated = self.store.weigh(record.id, evaluator, clock::now_ms()).await;
             return Err(match evaluated.map(|evaluation| evaluation.decision) {
-                // The disconnected nodes have the remaining quota.
-                Ok(Decision::Approve(..)) => self.retry_or_expire(record, failure).await,
-                Ok(Decision::Wait(..) | Decision::Deny(_)) => self.fail(record, failure).await,
+                // It fits with the holders that are missing or have failed.
+                Ok(Decision::Approve(..)) => {
+                    self.retry_unless_final(record, intake, holders, failure).await
+                }
+                Ok(Decision::Wait(reasons, _) | Decision::Deny(reasons)) => {
+                    self.fail(record, quota_failure(&reasons).unwrap_or(failure)).await
+                }
                 Err(error) => AttemptOutcome::Retry(from_store(error)),
             });
         }

@@ -19,8 +19,8 @@ const DAILY: u64 = 15 * SOL;
 /// Amount of the single large payment.
 const MOST: u64 = DAILY / 10 * 9;
 const LEFT: u64 = DAILY - MOST;
-/// Each of the three nodes has a quota of one third of the limit.
-const WITHOUT_ONE: u64 = LEFT / 3 * 2;
+/// Two nodes cannot tell that the third is down, so each assumes that the other may be dishonest.
+const WITHOUT_ONE: u64 = LEFT / 2;
 /// The fee of a transfer.
 const FEE: u64 = 5_000;
 
@@ -34,7 +34,7 @@ pub(super) fn vault(key: &Key) -> SampleWallet {
 }
 
 impl Story<'_> {
-    /// Makes a payment for which every node must reserve quota, not only the signers.
+    /// Makes one payment of most of the limit.
     pub(super) async fn nearly_all(&mut self) -> Result<(), Fail> {
         self.report.title("13.5 SOL in one payment, against a limit of 15 SOL in 24 hours, needs 2 of 3 approvals");
         let raw = self.vault_payment(MOST).await?;
@@ -55,12 +55,11 @@ impl Story<'_> {
         Ok(())
     }
 
-    /// With one of three nodes down, two thirds of the remaining limit is available. The denial of
-    /// a larger payment says so.
+    /// With one of three nodes down, half of the remaining limit is available. The denial of a larger
+    /// payment says so.
     pub(super) async fn rest_without_a_node(&mut self) -> Result<(), Fail> {
-        self.report.title(
-            "1.5 SOL of the vault's limit remains; without node 3, two thirds of it is available",
-        );
+        self.report
+            .title("1.5 SOL of the vault's limit remains; without node 3, half of it is available");
         let started = Instant::now();
         let raw = self.vault_payment(LEFT).await?;
         let prepared = self.prepared("rest-too-large", VAULT, &raw).await?;
@@ -69,17 +68,16 @@ impl Story<'_> {
         let reasons = reasons.map(|reason| format!("{reason}: {}", reason.remedy));
         let why = reasons.collect::<Vec<_>>().join("; ");
         self.report.refused("rest-too-large", CHAIN, &raw, &prepared, &why, started);
-        let told = ["1.5 SOL left", "at most 1 SOL"].map(|figure| why.contains(figure));
+        let told = ["1.5 SOL left", "at most 0.75 SOL"].map(|figure| why.contains(figure));
         let refused = status.state == State::Denied && told == [true; 2];
         self.report.check("rest-too-large", refused, why);
         self.report.summary(
-            "the last 1.5 SOL of the vault wallet's limit, of which node 3 holds a third: denied",
+            "the last 1.5 SOL of the vault wallet's limit, which needs node 3 too: denied",
         );
 
         let raw = self.vault_payment(WITHOUT_ONE).await?;
         self.pay("rest-without-node-3", VAULT, raw).await?;
-        self.report
-            .summary("1 SOL from the vault, the two thirds that nodes 1 and 2 may spend: signed");
+        self.report.summary("0.75 SOL from the vault, the half that two nodes may sign: signed");
         Ok(())
     }
 
