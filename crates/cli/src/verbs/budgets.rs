@@ -94,7 +94,8 @@ pub(super) fn objects(budgets: &[BudgetStatus]) -> Value {
         json!({
             "budget": it.budget, "bound": it.bound, "unit": it.unit, "initiator": it.initiator,
             "wallet": it.wallet, "window_ms": it.window_ms, "max": it.max, "used": it.used,
-            "left": it.left, "reduced": it.is_reduced, "refills_ms": it.refills_ms,
+            "left": it.left, "reduced": it.is_reduced.then_some(true),
+            "refills_ms": it.refills_ms,
             "hard_cap": it.is_hard_cap, "asked": it.asked, "exceeded": it.is_exceeded,
         })
     };

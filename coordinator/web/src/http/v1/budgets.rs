@@ -52,8 +52,9 @@ struct BudgetStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     left: Option<String>,
     /// `left` is below `max` less `used`: a quota holder is away or has no quota, or was away for a
-    /// payment in the window.
-    reduced: bool,
+    /// payment in the window. Left out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reduced: Option<bool>,
     /// The time at which `left` next rises. With `request`, the time from which the request fits if
     /// nothing else is paid.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -79,7 +80,7 @@ impl From<v1::BudgetStatus> for BudgetStatus {
             max: present(wire.max),
             used: present(wire.used),
             left: present(wire.left),
-            reduced: wire.is_reduced,
+            reduced: present(wire.is_reduced),
             refills_ms: present(wire.refills_ms),
             hard_cap: wire.is_hard_cap,
             asked: present(wire.asked),
