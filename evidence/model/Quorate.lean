@@ -1,4 +1,4 @@
 import Quorate.Cluster.Conflict
-import Quorate.Cluster.Overspending
+import Quorate.Cluster.Spending
 import Quorate.Examples
 import Quorate.Theorems

@@ -42,15 +42,31 @@ variable (c : Setting)
 def holders : Nat := count c.nodes c.holder
 /-- The window slides in sixtieths of its length. -/
 def windowStart (now : Nat) : Nat := now - c.window - (now - c.window) % ((c.window + 59) / 60)
-def mostTrusted (r : Nat) : Nat := part (c.amount r) (max (c.threshold r) c.clusterThreshold)
+def higherThreshold (r : Nat) : Nat := max (c.threshold r) c.clusterThreshold
 
-def proved (e : Call) (proofs : List Nat) : Nat := sum c.nodes fun i =>
-  if i ≠ e.node ∧ c.holder i then min (proofs.getD i 0) (c.mostTrusted e.request) else 0
+/-- The quota share of each of `m` holders that reserve request `r`: `a (N - f) / (N (m - f))`, rounded up. -/
+def share (r m : Nat) : Nat :=
+  let f := c.higherThreshold r - 1
+  (part (c.amount r) c.holders * (c.holders - f) + (m - f - 1)) / (m - f)
+
+/-- The numbers of holders that may reserve a request, largest first. -/
+def sizes (r : Nat) : List Nat := (List.range (c.holders + 1)).reverse.filter (c.higherThreshold r ≤ ·)
+
+/-- Node `i` is another holder, and its proof states the quota share of one of `m` holders. -/
+def proved (e : Call) (proofs : List Nat) (m i : Nat) : Bool :=
+  i ≠ e.node ∧ c.holder i ∧ c.share e.request m ≤ proofs.getD i 0
+
+/-- The quota share that a signer must reserve, or `none` if it knows too few holders. It needs none
+if the proofs alone suffice. Otherwise it also counts the holders among the signers. -/
+def signerShare (e : Call) (signers proofs : List Nat) : Option Nat :=
+  let sizes := c.sizes e.request
+  let known m := count c.nodes fun i => c.proved e proofs m i || (c.holder i && i ∈ signers)
+  if c.amount e.request = 0 ∨ ∃ m ∈ sizes, m ≤ count c.nodes (c.proved e proofs m) then some 0
+  else (sizes.find? fun m => m ≤ known m).map fun m => if c.holder e.node then c.share e.request m else 0
 
 def needed (e : Call) : Nat := match e.action with
-  | .prove asked => min asked (c.mostTrusted e.request)
-  | .sign _ proofs => min (part (c.amount e.request) (c.threshold e.request))
-      (part (c.amount e.request) 1 - c.proved e proofs)
+  | .prove asked => min asked (c.share e.request (c.higherThreshold e.request))
+  | .sign signers proofs => (c.signerShare e signers proofs).getD 0
   | _ => 0
 
 /-- The ledger: node `n`'s quota share for request `r`, and the time of its last use. -/
@@ -77,16 +93,16 @@ def committed (n r : Nat) (past : List Call) : Bool :=
 /-- The rules of an honest node. Signatures cannot be forged, so a proof or a commitment in an honest
 node's name is in the history. -/
 def accepts (past : List Call) (e : Call) : Bool :=
-  let share := (c.held e.node e.request (e :: past)).1
+  let reserved := (c.held e.node e.request (e :: past)).1
   (∀ earlier ∈ past, earlier.time ≤ e.time) &&
-  (e.reserves → ¬ committed e.node e.request past ∧ (share = 0 ∨ c.holder e.node ∧
+  (e.reserves → ¬ committed e.node e.request past ∧ (reserved = 0 ∨ c.holder e.node ∧
     c.used e.node (c.windowStart e.time) (e :: past) ≤ part c.limit c.holders)) &&
   match e.action with
   | .prove _ => true
   | .sign signers proofs => c.member e.request e.node ∧
     (∀ i < c.nodes, ¬ c.malicious i →
       proofs.getD i 0 ≤ c.peak i e.request (e.time - proofAge) e.time past) ∧
-    ((∀ i ∈ signers, c.holder i) ∨ part (c.amount e.request) 1 ≤ share + c.proved e proofs)
+    e.node ∈ signers ∧ (c.signerShare e signers proofs).isSome
   | .commit => ∀ s ∈ past, ¬ (s.node = e.node ∧ s.request = e.request ∧ s.signs)
   | .refund => ∀ i < c.nodes, c.member e.request i → c.malicious i ∨ committed i e.request past
 
