@@ -49,6 +49,9 @@ def share (r m : Nat) : Nat :=
   let f := c.higherThreshold r - 1
   (part (c.amount r) c.holders * (c.holders - f) + (m - f - 1)) / (m - f)
 
+/-- The most that a holder reserves for a proof. It is `a / N` if there are too few holders to sign. -/
+def largestShare (r : Nat) : Nat := max (c.share r (c.higherThreshold r)) (part (c.amount r) c.holders)
+
 /-- The numbers of holders that may reserve a request, largest first. -/
 def sizes (r : Nat) : List Nat := (List.range (c.holders + 1)).reverse.filter (c.higherThreshold r ≤ ·)
 
@@ -65,7 +68,7 @@ def signerShare (e : Call) (signers proofs : List Nat) : Option Nat :=
   else (sizes.find? fun m => m ≤ known m).map fun m => if c.holder e.node then c.share e.request m else 0
 
 def needed (e : Call) : Nat := match e.action with
-  | .prove asked => min asked (c.share e.request (c.higherThreshold e.request))
+  | .prove asked => min asked (c.largestShare e.request)
   | .sign signers proofs => (c.signerShare e signers proofs).getD 0
   | _ => 0
 
