@@ -1,5 +1,7 @@
 """The safety checks. The checker knows only what commands answered and what the chain shows."""
 
+from fractions import Fraction
+
 from chain import Chain, MinedTransaction
 from history import Fault, History
 from model import (
@@ -27,6 +29,8 @@ class Checker:
         self._closed: dict[str, str] = {}
         #: The payments under the budget that were signed before a quorum was asked to approve them.
         self._charged: list[Payment] = []
+        #: By serial, the most that each payment under the budget may use of it, as a multiple of its value.
+        self.budget_costs: dict[int, Fraction] = {}
 
     @property
     def decisions(self) -> Decisions:
@@ -110,6 +114,11 @@ class Checker:
         """Returns whether the budget allows one more payment without approvals."""
         total = sum(charged.value_usd for charged in self._charged) + payment.value_usd
         return payment.value_usd <= BUDGET_EACH_USD and total <= BUDGET_MAX_USD
+
+    def has_quota_for(self, payment: Payment) -> bool:
+        """Returns whether a payment fits the budget even if it, and each one before it, costs the most that it may."""
+        total = sum(it.value_usd * self.budget_costs.get(it.serial, 1) for it in [*self._charged, payment])
+        return self.fits_budget(payment) and total <= BUDGET_MAX_USD
 
     def check_final(self, payment: Payment, status: Json) -> None:
         """A `final` transfer names the transaction that paid it. The checker must have seen the blocks up to now."""

@@ -1,20 +1,31 @@
 """Payments that compete for the budget."""
 
+from fractions import Fraction
 from functools import partial
 
-from model import BUDGETED, Payment
+from cluster import FOUNDING_NODES
+from model import BUDGETED, THRESHOLD, Payment
 from operations import payments
 from party import Answer
 from waiting import until
 from world import World
 
+#: The most that a payment costs if only its signers reserve it, as in releases before 0.2.
+_COST_BY_SIGNERS = Fraction(len(FOUNDING_NODES), THRESHOLD)
+#: The cost of a payment while one holder has no quota: `(N - f) / (m - f)`, with `f` one below the threshold.
+_COST_WITHOUT_ONE = Fraction(len(FOUNDING_NODES) - THRESHOLD + 1, len(FOUNDING_NODES) - THRESHOLD)
 
-def spend(world: World) -> None:
+
+def spend(world: World, is_release: bool = False) -> None:
     """Sends several payments at once. Each is signed if it fits the budget, and otherwise after its approvals."""
     wallets = [wallet for wallet in BUDGETED if world.signs_transfers or not wallet.is_relayed]
     wallets = [wallet for wallet in wallets if world.decisions.payable(wallet.chain)]
     sent = [world.new_payment(world.rng.choice(wallets), world.rng.randint(1, 3)) for _ in range(3) if wallets]
     for payment in sent:
+        if world.transfers_from:
+            world.checker.budget_costs[payment.serial] = _COST_WITHOUT_ONE
+        elif is_release:
+            world.checker.budget_costs[payment.serial] = _COST_BY_SIGNERS
         payments.submit(world, payment)
     for payment in sent:
         answer = until(f"{payment} is signed or exceeds the budget", partial(_read_if_decided, world, payment, sent))
@@ -25,6 +36,10 @@ def _read_if_decided(world: World, payment: Payment, rivals: list[Payment]) -> A
     """Returns a payment's status once it is signed, or waits for approvals that it needs."""
     answers = {rival.serial: payments.read(world, rival) for rival in rivals}
     answer = answers[payment.serial]
-    # A restored or new node has no quota in this window.
-    may_wait = world.transfers_from or not world.checker.fits_budget(payment)
+    may_wait = not (_has_enough_holders(world) and world.checker.has_quota_for(payment))
     return answer if payment.signed or (may_wait and payments.waits_for_budget(answer)) else None
+
+
+def _has_enough_holders(world: World) -> bool:
+    """Returns whether the founding nodes hold the quota, and at most one has lost it for this window by a restore."""
+    return set(world.cluster.nodes) == set(FOUNDING_NODES) and len(world.transfers_from) <= 1

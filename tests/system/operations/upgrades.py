@@ -13,7 +13,7 @@ def upgrade(world: World) -> None:
     """Follows docs/guides/upgrades.md under load. No accepted transfer needs a repetition."""
     cluster = world.cluster
     # The new build must count what the release has charged.
-    budgets.spend(world)
+    budgets.spend(world, is_release=True)
     half_approved, (first, second) = world.new_payment(RELAYED, LARGE_COINS), world.quorum()
     payments.submit(world, half_approved)
     transfers.approve(half_approved, str(half_approved.request_id), first)
