@@ -12,7 +12,7 @@ const WEEKLY: &str = r#"[[rule]]
 id = "pay"
 effect = "allow"
 match = { wallet = "hot", to = "allowlist" }
-limits = [{ scope = "wallet", window = "7d", asset = "native", max = "3000000000" }]
+limits = [{ scope = "wallet", window = "7d", asset = "native", max = "4000000000" }]
 "#;
 
 impl Cluster {
@@ -43,8 +43,8 @@ async fn a87_spending_counts_after_the_payment_is_archived() {
     cluster.generate("hot", "ed25519").await;
     let policy = cluster.document(&[WEEKLY]);
     cluster.install(&policy, &["erin", "frank"]).await;
-    // Each of three nodes has a quota of one SOL, and each of two signers reserves half of a
-    // payment.
+    // Each of three nodes has a third of 4 SOL, and without proofs each of two signers reserves two
+    // thirds of a payment.
     let first = cluster.pay(19 * SOL / 10, 1);
     cluster.sign(&[0, 1], &first, &[]).await.unwrap();
     cluster.engine(0).tick().await.unwrap();

@@ -278,7 +278,7 @@ async fn a85_the_coordinator_cannot_authorise_a_request() {
 #[tokio::test]
 async fn a88_counters_survive_everything() {
     let (mut cluster, policy, _, _) = setting().await;
-    // One node lets two thirds of 3 SOL go in a day.
+    // Without reservation proofs, one node lets half of 4 SOL go in a day.
     for salt in 10..12 {
         let signed = cluster.pay(9 * SOL / 10, salt);
         let approval = cluster.approve(&signed, &policy, "alice");

@@ -135,7 +135,7 @@ async fn limits_and_idempotency_keys_hold_within_a_batch() {
     let mut twin = cluster.intent("hot", place(9), SOL / 100, 5);
     twin.idempotency_key = "payout 1".to_owned();
     let twin = SignedIntent::sign(twin, &key("svc:payout")).unwrap();
-    // Of the limit of 3 SOL, one node signs at most 2.
+    // Of the limit of 4 SOL, one node signs at most 2 without reservation proofs.
     let large = [1, 2, 3].map(|salt| cluster.pay(9 * SOL / 10, salt));
     let mut calls = Vec::new();
     for signed in large.iter().chain([&twin, &cluster.pay(SOL / 10, 4)]) {

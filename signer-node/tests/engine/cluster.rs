@@ -410,13 +410,13 @@ pub(crate) fn reasons<T: core::fmt::Debug>(outcome: Result<T, Failure>) -> Strin
     outcome.expect_err("a refusal").reasons.join("\n")
 }
 
-/// Up to 1 SOL with one approval, above that two approvals and half an hour; 3 SOL a day, of which
-/// one node signs at most two.
+/// Up to 1 SOL with one approval, above that two approvals and half an hour; 4 SOL a day, of which
+/// one node signs at most two without reservation proofs.
 pub(crate) const WALLET_RULES: &str = r#"[[rule]]
 id = "pay"
 effect = "allow"
 match = { wallet = "hot", to = "allowlist", initiator = ["svc:payout"] }
-limits = [{ scope = "tx", asset = "native", max = "2500000000" }, { scope = "wallet", window = "24h", asset = "native", max = "3000000000" }]
+limits = [{ scope = "tx", asset = "native", max = "2500000000" }, { scope = "wallet", window = "24h", asset = "native", max = "4000000000" }]
 require = [{ group = "treasury", min = 1 }]
 [[rule]]
 id = "large"

@@ -44,7 +44,7 @@ usable_after = "2026-11-02T00:00:00Z"
 id = "pay"
 effect = "allow"
 match = { wallet = "eth", to = "allowlist", initiator = ["svc:payout"] }
-limits = [{ scope = "wallet", window = "24h", asset = "native", max = "30000000000000000" }]
+limits = [{ scope = "wallet", window = "24h", asset = "native", max = "40000000000000000" }]
 require = [{ group = "treasury", min = 1 }]
 "#;
 

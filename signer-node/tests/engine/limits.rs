@@ -196,17 +196,17 @@ async fn a_whole_limit_passes_in_one_payment_and_nothing_after_it() {
 }
 
 #[tokio::test]
-async fn without_reservation_proofs_two_of_three_signers_spend_two_thirds() {
+async fn without_reservation_proofs_two_of_three_signers_spend_half() {
     let cluster = Cluster::limited(3, 3).await;
-    for salt in 1..=4 {
+    for salt in 1..=3 {
         let signed = cluster.pay(SOL / 2 - FEE, salt);
         cluster.sign(&[0, 1], &signed, &[]).await.unwrap();
     }
-    assert_eq!(cluster.booked(0).await, share(2 * SOL - FEE, 2));
+    assert_eq!(cluster.booked(0).await, share(LIMIT - FEE, 3));
     let signed = cluster.pay(1, 5);
     let refused = cluster.sign(&[0, 1], &signed, &[]).await;
     assert!(reasons(refused).contains("1d limit of wallet hot for native"));
-    // The third node still has its quota share.
+    // The third node still has its quota.
     assert_eq!(cluster.booked(2).await, QuotaShare::ZERO);
 }
 
@@ -273,7 +273,7 @@ async fn a_malicious_signer_without_quota_cannot_spend_the_limit_with_each_holde
         let answer = cluster.share(holder, &request).await;
         answers.push((answer.err().map(|refusal| refusal.code()), cluster.booked(holder).await));
     }
-    assert_eq!(answers, [(Some(FailureCode::NotYet), QuotaShare::ZERO); 2]);
+    assert_eq!(answers, [(Some(FailureCode::Limit), QuotaShare::ZERO); 2]);
 }
 
 #[tokio::test]
@@ -353,14 +353,14 @@ async fn a_share_that_may_be_released_is_never_waived_or_refunded() {
     assert_eq!(code(cluster.waive(0, &signed).await), FailureCode::Conflict);
     let until_ms = cluster.refund(0, &signed, &[]).await.unwrap();
     assert!(until_ms > cluster.now() + 24 * HOUR);
-    assert_eq!(cluster.booked(0).await, share(SOL, 2));
+    assert_eq!(cluster.booked(0).await, share(SOL, 3).times(2));
 }
 
 #[tokio::test]
 async fn a_reshare_keeps_limits_and_invalidates_old_reservation_proofs() {
     let mut cluster = Cluster::limited(4, 3).await;
     for (salt, quorum) in [(1, [0, 1]), (2, [1, 2]), (3, [0, 2])] {
-        let signed = cluster.pay(SOL / 2 - FEE, salt);
+        let signed = cluster.pay(SOL / 4 - FEE, salt);
         cluster.sign(&quorum, &signed, &[]).await.unwrap();
     }
     let signed = cluster.pay(SOL / 2, 4);
@@ -368,11 +368,11 @@ async fn a_reshare_keeps_limits_and_invalidates_old_reservation_proofs() {
     let wish = Wish { members: vec![2, 3], ..Wish::refresh(&[0, 1, 2]) };
     cluster.reshare("hot", &wish).await;
     assert!(cluster.asking().is_empty());
-    assert_eq!(cluster.booked(2).await, share(SOL - FEE, 2));
+    assert_eq!(cluster.booked(2).await, share(SOL / 2 - FEE, 4).times(3));
     let refused = cluster.share_with(2, &[2, 3], &signed, &[old]).await;
     assert_eq!(code(refused), FailureCode::Stale);
-    // Each of four nodes has a quota of three quarters of a SOL, so the old member has one quarter
-    // left.
+    // Each of four nodes has a quota of three quarters of a SOL, and each of two signers reserves
+    // three quarters of a payment. So the old member can sign another half.
     let next = cluster.pay(SOL / 2 - FEE, 5);
     cluster.sign(&[2, 3], &next, &[]).await.unwrap();
     let next = cluster.pay(1, 6);
@@ -417,6 +417,24 @@ async fn a_presented_key_record_cannot_substitute_members() {
         commitments.push(cluster.waive(node, &signed).await.unwrap());
     }
     assert_eq!(cluster.refund(3, &signed, &commitments).await, Ok(0));
+}
+
+#[tokio::test]
+async fn a_node_without_a_share_is_refunded_without_the_retired_nodes() {
+    let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 4, 2).await;
+    cluster.generate("hot", "ed25519").await;
+    let policy = cluster.document(&["[ledger]\nnodes = [1, 2, 4]\n", RULES]);
+    cluster.install(&format!("retired_nodes = [3]\n{policy}"), &["erin", "frank"]).await;
+    let signed = cluster.pay(SOL, 1);
+    cluster.reserve_quota(3, &signed, share(SOL, 3)).await.unwrap();
+
+    let mut commitments = Vec::new();
+    for node in [0, 1] {
+        assert_eq!(code(cluster.refund(3, &signed, &commitments).await), FailureCode::NotYet);
+        commitments.push(cluster.waive(node, &signed).await.unwrap());
+    }
+    assert_eq!(cluster.refund(3, &signed, &commitments).await, Ok(0));
+    assert_eq!(cluster.booked(3).await, QuotaShare::ZERO);
 }
 
 #[tokio::test]

@@ -128,7 +128,7 @@ impl Cluster {
     }
 
     fn tightening(&self, first: &str) -> String {
-        let tighter = WALLET_RULES.edit("\"3000000000\"", "\"1000000000\"");
+        let tighter = WALLET_RULES.edit("\"4000000000\"", "\"1000000000\"");
         self.document_version(2, Some(first), &[&tighter])
     }
 }
@@ -244,7 +244,7 @@ async fn a_running_node_without_shares_is_not_silent() {
 async fn a_loosening_that_waited_at_the_backup_is_not_revived() {
     let mut cluster = Cluster::ready().await;
     let first = cluster.document(&[WALLET_RULES]);
-    let looser = WALLET_RULES.edit("\"3000000000\"", "\"9000000000\"");
+    let looser = WALLET_RULES.edit("\"4000000000\"", "\"9000000000\"");
     let looser = cluster.document_version(2, Some(&first), &[&looser]);
     assert_eq!(cluster.install(&looser, &["erin", "frank"]).await.pending_version, 2);
     let (restore, signed) = (cluster.back_up(0), cluster.as_file(&looser));

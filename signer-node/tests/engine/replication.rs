@@ -37,7 +37,7 @@ async fn behind() -> (Cluster, v1::InstallPolicy) {
     let mut cluster = Cluster::ready().await;
     cluster.keep_apart();
     let one = cluster.document(&[WALLET_RULES]);
-    let tighter = WALLET_RULES.edit("\"3000000000\"", "\"1000000000\"");
+    let tighter = WALLET_RULES.edit("\"4000000000\"", "\"1000000000\"");
     let two = cluster.document_version(2, Some(&one), &[&tighter]);
     cluster.stop(2).await;
     let signed = cluster.signed_policy(&two, &["erin"]);

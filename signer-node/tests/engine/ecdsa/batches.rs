@@ -58,7 +58,7 @@ async fn open_batch(cluster: &Cluster, policy: &str, count: usize) -> Vec<Opened
 async fn entries_made_in_bulk_sign_in_a_batch_and_each_is_spent_once() {
     let mut cluster = Cluster::new().await;
     cluster.generate("eth", "ecdsa").await;
-    let policy = cluster.document(&[&RULES.edit("30000000000000000", "300000000000000000")]);
+    let policy = cluster.document(&[&RULES.edit("40000000000000000", "300000000000000000")]);
     cluster.install(&policy, &["erin", "frank"]).await;
     let opened = open_batch(&cluster, &policy, 18).await;
     let mut calls: Vec<Call> = opened.iter().map(Opened::finish).collect();

@@ -1,6 +1,7 @@
 #![expect(clippy::arithmetic_side_effects, reason = "small numbers of a test")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use quorate_core::id::{KeyId, NodeId};
 use quorate_policy::amount::Amount;
@@ -20,6 +21,7 @@ use super::{ENTRY_RETENTION, Ledger, RefundStatus};
 use crate::codec::Writer;
 use crate::id::RequestDigest;
 use crate::legacy::convert_ledger_row;
+use crate::limits::proofs::VerifiedProofs;
 use crate::time::{NowExt as _, WallTime, WitnessedTime};
 
 const DAY_MS: u64 = 86_400_000;
@@ -56,7 +58,7 @@ fn units(amount: u64) -> QuotaShare {
     QuotaShare::of(Amount::from_u64(amount), 1)
 }
 
-/// Returns the reservation of one of two signers for `amount`, with a share that may be released.
+/// Returns the reservation of half of `amount`, with a share that may be released.
 fn signed(intent: u8, package: u8, at_ms: u64, amount: u64) -> Reservation {
     Reservation {
         intent: request(intent),
@@ -68,7 +70,7 @@ fn signed(intent: u8, package: u8, at_ms: u64, amount: u64) -> Reservation {
         conflicts: vec![[package; 32], [0xee; 32]],
         version: [intent; 32],
         debits: vec![debit(amount)],
-        threshold: 2,
+        divisor: 2,
         quota_shares: BTreeMap::new(),
         proof_scope: None,
     }
@@ -77,7 +79,7 @@ fn signed(intent: u8, package: u8, at_ms: u64, amount: u64) -> Reservation {
 fn proof_scope(intent: u8, at_ms: u64, amount: u64) -> Reservation {
     Reservation {
         package: None,
-        threshold: 0,
+        divisor: 0,
         quota_shares: BTreeMap::from([(demand(0, 0).meter, units(amount))]),
         proof_scope: Some(ProofScope {
             key: KeyId::from_bytes([7; 32]),
@@ -98,38 +100,55 @@ fn three() -> QuotaHolderHistory {
     holders
 }
 
+/// Returns the check of node 1, which signs with node 2 and is shown no proofs. Of three holders, it
+/// reserves two thirds of a payment.
 fn limit_check<'a>(
     ledger: &'a Ledger,
     holders: &'a QuotaHolderHistory,
     intent: u8,
     now: Now,
-    proofs: &'a [ReservationProof],
 ) -> LimitCheck<'a> {
+    static SIGNERS: LazyLock<BTreeSet<u16>> = LazyLock::new(|| BTreeSet::from([1, 2]));
+    static NO_PROOFS: LazyLock<VerifiedProofs> = LazyLock::new(VerifiedProofs::default);
     LimitCheck {
         ledger,
         holders,
         own_index: 1,
         intent: request(intent),
         now,
-        threshold: 2,
         higher_threshold: 2,
-        role: LimitRole::Signer(proofs),
-        is_member: true,
+        role: LimitRole::Signer { signers: &SIGNERS, proofs: &NO_PROOFS },
         earlier: None,
         reached_at: now.wall_time(),
     }
 }
 
-fn proof(node: u8, amount: QuotaShare) -> ReservationProof {
-    ReservationProof {
+fn proof(node: u8, amount: u64) -> (u16, ReservationProof) {
+    let proof = ReservationProof {
         intent: [1; 32],
         node_id: [node; 32],
         key_id: [7; 32],
         sharing: (0, 0),
         given_ms: 0,
-        parts: vec![(demand(0, 0).meter.digest(), amount)],
+        parts: vec![(demand(0, 0).meter.digest(), units(amount))],
         signature: [0; 64],
-    }
+    };
+    (node.into(), proof)
+}
+
+/// Returns the share of a payment of 90 that the first signer reserves, beside the holders 1 to 3;
+/// `None` if no quota would let it sign. `proofs` has nodes and the amounts that they prove.
+fn share_of_90(signers: [u16; 2], proofs: &[(u8, u64)]) -> Option<u64> {
+    let ledger = Ledger::default();
+    let holders = three();
+    let valid = proofs.iter().map(|(node, amount)| proof(*node, *amount)).collect();
+    let proofs = VerifiedProofs { valid, refusal: None };
+    let limit_check = LimitCheck {
+        own_index: signers[0],
+        role: LimitRole::Signer { signers: &signers.into(), proofs: &proofs },
+        ..limit_check(&ledger, &holders, 1, now(START_MS, START_MS))
+    };
+    (0..=90).find(|quota| fits(&limit_check, 90, 3 * quota))
 }
 
 fn fits(limit_check: &LimitCheck<'_>, asked: u64, limit: u64) -> bool {
@@ -200,62 +219,63 @@ fn a89_a_second_share_of_one_intent_moves_its_reservation_without_a_refund() {
     ledger.record(&LedgerRow::Reserved(signed(1, 2, START_MS + DAY_MS / 2, 40)));
     let later = now(START_MS + DAY_MS + DAY_MS / 4, START_MS + DAY_MS + DAY_MS / 4);
     // 20 of this node's 30 are reserved, and count from the second share on.
-    let other = limit_check(&ledger, &holders, 2, later, &[]);
-    assert!(fits(&other, 20, 90) && !fits(&other, 21, 90));
+    let other = limit_check(&ledger, &holders, 2, later);
+    assert!(fits(&other, 15, 90) && !fits(&other, 16, 90));
     // The request itself may go on.
-    assert!(fits(&limit_check(&ledger, &holders, 1, later, &[]), 40, 90));
+    assert!(fits(&limit_check(&ledger, &holders, 1, later), 40, 90));
     assert!(ledger.released(&request(1), &[2; 32]) && !ledger.released(&request(1), &[3; 32]));
     assert_eq!(ledger.refund_status(&request(1)), RefundStatus::Stays);
     ledger.compact(WallTime::MAX, later.witnessed_time());
-    assert!(!fits(&limit_check(&ledger, &holders, 2, later, &[]), 21, 90));
+    assert!(!fits(&limit_check(&ledger, &holders, 2, later), 16, 90));
 }
 
 #[test]
 fn signing_again_with_more_signers_reserves_no_less_on_future_limits() {
     let mut ledger = Ledger::default();
-    assert_eq!(ledger.effective_threshold(&request(1), 3), 3);
+    assert_eq!(ledger.effective_divisor(&request(1), 3), 3);
     ledger.record(&LedgerRow::Reserved(signed(1, 1, START_MS, 60)));
-    let threshold = ledger.effective_threshold(&request(1), 3);
-    ledger.record(&LedgerRow::Reserved(Reservation { threshold, ..signed(1, 2, START_MS, 60) }));
+    let divisor = ledger.effective_divisor(&request(1), 3);
+    ledger.record(&LedgerRow::Reserved(Reservation { divisor, ..signed(1, 2, START_MS, 60) }));
     assert_eq!(ledger.reserved(&request(1), &demand(0, 0).meter), units(30));
     // A node that has since left the committee still counts what it signed.
-    assert_eq!(ledger.effective_threshold(&request(1), 0), 2);
+    assert_eq!(ledger.effective_divisor(&request(1), 0), 2);
 }
 
 #[test]
-fn a_reservation_proof_counts_only_for_its_quota_share() {
-    let ledger = Ledger::default();
-    let holders = three();
-    let at = now(START_MS, START_MS);
-    // Each quota holder has 30 of a limit of 90, so a single payment of 90 needs all three.
-    let quota_share = |proofs: &[ReservationProof]| {
-        limit_check(&ledger, &holders, 1, at, proofs).quota_share(&demand(90, 90))
-    };
-    assert_eq!(quota_share(&[]), units(45));
-    assert_eq!(quota_share(&[proof(2, units(30))]), units(45));
-    assert_eq!(quota_share(&[proof(2, units(30)), proof(3, units(30))]), units(30));
-    // One node counts once, and for half of the request at most.
-    assert_eq!(quota_share(&[proof(2, units(30)), proof(2, units(30))]), units(45));
-    assert_eq!(quota_share(&[proof(2, units(90)), proof(3, units(30))]), units(15));
-    let both = [proof(2, units(30)), proof(3, units(30))];
-    assert!(!fits(&limit_check(&ledger, &holders, 1, at, &[]), 90, 90));
-    assert!(fits(&limit_check(&ledger, &holders, 1, at, &both), 90, 90));
-    assert!(!fits(&limit_check(&ledger, &holders, 1, at, &both), 91, 90));
+fn a_reservation_proof_counts_only_if_it_states_the_whole_share() {
+    assert_eq!(share_of_90([1, 2], &[]), Some(60));
+    assert_eq!(share_of_90([1, 2], &[(3, 29)]), Some(60));
+    assert_eq!(share_of_90([1, 2], &[(3, 30)]), Some(30));
+    // A node counts once, whether it signs, proves or does both.
+    assert_eq!(share_of_90([1, 2], &[(2, 90)]), Some(60));
+    assert_eq!(share_of_90([1, 2], &[(3, 15), (3, 15)]), Some(60));
+    assert_eq!(share_of_90([1, 2], &[(3, 90), (3, 90)]), Some(30));
 }
 
 #[test]
-fn a_node_without_quota_signs_only_what_others_have_reserved() {
+fn a_signer_reserves_nothing_if_the_proofs_alone_suffice() {
+    assert_eq!(share_of_90([1, 2], &[(2, 60), (3, 60)]), Some(0));
+    assert_eq!(share_of_90([1, 2], &[(2, 59), (3, 90)]), Some(30));
+}
+
+#[test]
+fn only_quota_holders_count_among_the_signers() {
+    assert_eq!(share_of_90([1, 4], &[]), None);
+    assert_eq!(share_of_90([1, 4], &[(2, 59)]), None);
+    assert_eq!(share_of_90([1, 4], &[(2, 60)]), Some(60));
+    assert_eq!(share_of_90([4, 1], &[]), None);
+    assert_eq!(share_of_90([4, 1], &[(2, 60)]), Some(0));
+    assert_eq!(share_of_90([4, 5], &[(2, 30), (3, 30)]), None);
+    assert_eq!(share_of_90([4, 5], &[(1, 30), (2, 30), (3, 30)]), Some(0));
+}
+
+#[test]
+fn an_amount_of_zero_needs_no_holders() {
     let ledger = Ledger::default();
-    let holders = three();
-    let at = now(START_MS, START_MS);
-    let stranger = |proofs: &[ReservationProof]| {
-        let mut limit_check = limit_check(&ledger, &holders, 1, at, &[]);
-        limit_check.own_index = 4;
-        limit_check.role = LimitRole::Signer(proofs);
-        fits(&limit_check, 40, 90)
-    };
-    assert!(!stranger(&[]) && !stranger(&[proof(2, units(20))]));
-    assert!(stranger(&[proof(2, units(20)), proof(3, units(20))]));
+    let mut holders = QuotaHolderHistory::default();
+    holders.change(0, BTreeSet::from([3, 4]));
+    let limit_check = limit_check(&ledger, &holders, 1, now(START_MS, START_MS));
+    assert!(fits(&limit_check, 0, 90) && !fits(&limit_check, 1, 90));
 }
 
 #[test]
@@ -265,12 +285,12 @@ fn a_reservation_without_a_share_can_be_refunded() {
     let at = now(START_MS, START_MS);
     ledger.record(&LedgerRow::Reserved(proof_scope(1, START_MS, 30)));
     assert!(matches!(ledger.refund_status(&request(1)), RefundStatus::Refundable(_)));
-    assert!(!fits(&limit_check(&ledger, &holders, 2, at, &[]), 1, 90));
-    assert!(limit_check(&ledger, &holders, 2, at, &[]).conflict(&[1; 32]).is_some());
+    assert!(!fits(&limit_check(&ledger, &holders, 2, at), 1, 90));
+    assert!(limit_check(&ledger, &holders, 2, at).conflict(&[1; 32]).is_some());
     ledger.record(&LedgerRow::Refunded { intent: request(1), number: 1 });
     assert_eq!(ledger.refund_status(&request(1)), RefundStatus::Nothing);
-    let other = limit_check(&ledger, &holders, 2, at, &[]);
-    assert!(fits(&other, 60, 90) && other.conflict(&[1; 32]).is_none());
+    let other = limit_check(&ledger, &holders, 2, at);
+    assert!(fits(&other, 45, 90) && other.conflict(&[1; 32]).is_none());
     assert_eq!(other.holder(&[0xee; 32], START_MS), None);
     // Not with two sharings: the members of one cannot commit for the other.
     let mut second = proof_scope(1, START_MS, 30);
@@ -304,7 +324,7 @@ fn a96_a_request_holds_its_conflict_keys_until_it_expires() {
     ledger.record(&LedgerRow::Reserved(signed(1, 7, 1_000, 1)));
     let end = 1_010 + quorate_policy::conflict::MARGIN_MS;
     let holder = |ledger: &Ledger, intent: u8, now_ms: u64| {
-        limit_check(ledger, &holders, intent, now(0, 0), &[]).holder(&[7; 32], now_ms)
+        limit_check(ledger, &holders, intent, now(0, 0)).holder(&[7; 32], now_ms)
     };
     assert_eq!(holder(&ledger, 2, end - 1), Some([1; 32]));
     assert_eq!(holder(&ledger, 1, end - 1), None);
@@ -324,9 +344,9 @@ fn a90_a_wall_clock_set_ahead_frees_no_quota() {
     ledger.record(&LedgerRow::Reserved(signed(1, 1, START_MS, 60)));
     // The wall says that two days passed, the boot clock says one second.
     let ahead = now(START_MS + 2 * DAY_MS, START_MS + 1_000);
-    assert!(!fits(&limit_check(&ledger, &holders, 2, ahead, &[]), 1, 90));
+    assert!(!fits(&limit_check(&ledger, &holders, 2, ahead), 1, 90));
     let later = now(START_MS + 2 * DAY_MS, START_MS + 2 * DAY_MS);
-    assert!(fits(&limit_check(&ledger, &holders, 2, later, &[]), 60, 90));
+    assert!(fits(&limit_check(&ledger, &holders, 2, later), 45, 90));
 }
 
 #[test]
@@ -334,7 +354,7 @@ fn a_new_or_restored_node_has_no_quota_for_one_window() {
     let mut ledger = Ledger::default();
     let mut holders = three();
     let one_more = |ledger: &Ledger, holders: &QuotaHolderHistory, at_ms: u64| {
-        fits(&limit_check(ledger, holders, 2, now(at_ms, at_ms), &[]), 1, 90)
+        fits(&limit_check(ledger, holders, 2, now(at_ms, at_ms)), 1, 90)
     };
     assert!(one_more(&ledger, &holders, START_MS));
     ledger.mark_lost_before(WitnessedTime::from_ms(START_MS));
@@ -356,7 +376,7 @@ fn an_overflowing_amount_exhausts_the_limit() {
     let mut entry = signed(1, 1, START_MS, 0);
     entry.debits[0].amount = Amount::MAX;
     ledger.record(&LedgerRow::Reserved(entry));
-    let other = limit_check(&ledger, &holders, 2, at, &[]);
+    let other = limit_check(&ledger, &holders, 2, at);
     let mut endless = demand(1, 0);
     endless.limit = Amount::MAX;
     assert!(matches!(other.weigh(&endless, &[]), Some(LimitOutcome::Exceeds { .. })));
@@ -381,19 +401,19 @@ fn equal_bytes_are_duplicates_only_for_the_same_sender() {
             ..signed(intent, intent, START_MS, 1)
         }));
     }
-    let view = limit_check(&ledger, &holders, 9, at, &[]);
+    let view = limit_check(&ledger, &holders, 9, at);
     let duplicate = |raw: u8, sender: u8| view.duplicate(&[raw; 32], &[nonce(sender)]);
     assert_eq!(duplicate(7, 1), Some([1; 32]));
     assert_eq!(duplicate(7, 2), Some([2; 32]));
     assert_eq!(duplicate(7, 3), None);
     assert_eq!(duplicate(8, 3), Some([3; 32]), "the sender is unknown");
     assert!(view.conflict(&[7; 32]).is_some(), "a lookup without a nonce matches every sender");
-    let own = limit_check(&ledger, &holders, 1, at, &[]);
+    let own = limit_check(&ledger, &holders, 1, at);
     assert_eq!(own.duplicate(&[7; 32], &[nonce(1)]), None);
     assert_eq!(own.conflict(&[7; 32]), Some([2; 32]));
 
     ledger.record(&LedgerRow::Refunded { intent: request(1), number: 1 });
-    let view = limit_check(&ledger, &holders, 9, at, &[]);
+    let view = limit_check(&ledger, &holders, 9, at);
     assert_eq!(view.duplicate(&[7; 32], &[nonce(1)]), None);
     assert_eq!(view.duplicate(&[7; 32], &[nonce(2)]), Some([2; 32]));
 }
@@ -410,19 +430,13 @@ fn a_budget_share_is_stored_and_counts_after_a_restart_and_under_another_window(
     let mut ledger = Ledger::default();
 
     // The debit implies the share of the limit, and nothing implies that of the budget.
-    let demands = [demand(40, 90), budget(40, 1)];
-    let quota_shares = limit_check(&ledger, &holders, 1, start, &[]).quota_shares(&demands, 2);
-    assert_eq!(quota_shares, BTreeMap::from([(budget(40, 1).meter, units(20))]));
+    let quota_shares = BTreeMap::from([(budget(40, 1).meter, units(20))]);
     let row = LedgerRow::Reserved(Reservation { quota_shares, ..signed(1, 1, START_MS, 40) });
     ledger.record(&LedgerRow::decode(&row.encode()).unwrap());
 
-    let other = limit_check(&ledger, &holders, 2, start, &[]);
+    let other = limit_check(&ledger, &holders, 2, start);
     for days in [1, 7] {
-        assert_eq!(other.weigh(&budget(20, days), &[]), Some(LimitOutcome::Fits));
-        assert_ne!(other.weigh(&budget(21, days), &[]), Some(LimitOutcome::Fits));
+        assert_eq!(other.weigh(&budget(15, days), &[]), Some(LimitOutcome::Fits));
+        assert_ne!(other.weigh(&budget(16, days), &[]), Some(LimitOutcome::Fits));
     }
-
-    // A later approval ends the demand, but a share that may have been released stays charged.
-    let approved = limit_check(&ledger, &holders, 1, start, &[]).quota_shares(&demands[..1], 2);
-    assert_eq!(approved, BTreeMap::from([(budget(40, 1).meter, units(20))]));
 }
