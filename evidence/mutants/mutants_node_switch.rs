@@ -8,7 +8,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::amount::Amount;
 use quorate_policy::governance::Installed;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::limit_counter::LimitDemand;
+use quorate_policy::limit_counter::LimitCounter;
 use quorate_policy::transfers::initiator::embedded_intents;
 
 type PolicySource = fn(&PublicKeyPackage) -> &'static Installed;
@@ -37,14 +37,14 @@ pub fn permissive_policy(public: &PublicKeyPackage) -> &'static Installed {
     PERMISSIVE_POLICY.get().expect("a rule is selected")(public)
 }
 
-/// Notes the request that this thread evaluates, for [`asked_of_one_transfer`].
+/// Notes the request that this thread evaluates, for [`of_one_transfer`].
 pub fn note_request(signed: &SignedIntent) {
     BATCH_SIZE.set(embedded_intents(signed.intent()).len().max(1) as u64);
 }
 
 /// Returns what a budget is asked if the evaluator does not sum a batch: the demand of one of its
 /// transfers, which are all equal in the simulator.
-pub fn asked_of_one_transfer(demand: &LimitDemand) -> Amount {
-    let transfers = if demand.meter.is_budget() { BATCH_SIZE.get() } else { 1 };
-    demand.asked.scaled_floor(1, transfers).expect("the divisor is positive")
+pub fn of_one_transfer(counter: &LimitCounter, amount: Amount) -> Amount {
+    let transfers = if counter.is_budget() { BATCH_SIZE.get() } else { 1 };
+    amount.scaled_floor(1, transfers).expect("the divisor is positive")
 }

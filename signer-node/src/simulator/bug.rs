@@ -38,8 +38,7 @@ pub(crate) enum Bug {
     TrustsBackups,
     /// Limits are reset by a restore from backup.
     ForgetsWindows,
-    /// A signer with insufficient quota reserves what it can, and signs whether or not others have
-    /// reserved the rest.
+    /// A signer reserves only `1 / N` of a request, whether or not all other holders reserve it.
     SignsUnreserved,
     /// A reservation proof is sent before its reservation is on disk.
     ProvesBeforeSync,

@@ -1,7 +1,7 @@
 //! The calls about signing and limits. Each runs the methods of the real state in the engine's
 //! order, and returns the rows to write instead of writing them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::keys::PublicKeyPackage;
@@ -11,6 +11,7 @@ use quorate_node_state::id::RequestDigest;
 use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::limits::ledger::row::ProofScope;
+use quorate_node_state::limits::proofs::VerifiedProofs;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::amount::Amount;
 use quorate_policy::intent::SignedIntent;
@@ -69,6 +70,11 @@ pub(crate) fn key_record(
     }
 }
 
+/// Returns the numbers that the cluster file gives to nodes, which the simulator counts from 0.
+pub(crate) fn node_numbers(nodes: &[usize]) -> BTreeSet<u16> {
+    nodes.iter().map(|node| *node as u16 + 1).collect()
+}
+
 impl StateNode {
     /// Returns the share that may sign for a call.
     pub(crate) fn share_for(
@@ -85,7 +91,7 @@ impl StateNode {
         public: &PublicKeyPackage,
         proofs: &[Bytes],
         now: Now,
-    ) -> Result<Vec<ReservationProof>, NodeRefusal> {
+    ) -> Result<VerifiedProofs, NodeRefusal> {
         self.state.limits.verify_proofs(now, call.intent, public, proofs, &mut PeerTimes::new())
     }
 
@@ -117,7 +123,7 @@ impl StateNode {
         let key = public.key_id();
         let position = position_of(&public);
         let proof_scope =
-            ProofScope { key, position, members: self.state.keyring.members_of(&public) };
+            ProofScope { key, position, members: self.state.possible_signers(now, &public) };
         let (approved, effects) =
             self.state.reserve(authorization, &[], Some(proof_scope), Vec::new());
         Ok((self.state.limits.sign_proof(&*self.local, now, &approved, position), effects))

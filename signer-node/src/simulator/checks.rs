@@ -384,7 +384,7 @@ impl Checks {
         let mut missing = attempted.signers.difference(&attempted.released);
         if missing.all(|node| malicious.contains(node)) {
             let digest = attempted.digest;
-            self.on_signable(&digest, (amount, released.threshold), now_ms)?;
+            self.on_signable(&digest, amount, now_ms)?;
         }
         Ok(())
     }

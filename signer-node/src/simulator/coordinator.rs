@@ -389,10 +389,7 @@ impl Coordinator {
             let key = package.key_id();
             let spare = usize::from(package.params().threshold()) - 1;
             let members = self.cluster.members_of(&package);
-            let chosen = self.reservations.get(&digest);
-            let chosen = chosen.and_then(reservation::QuotaReservation::signers);
-            let request = request.clone();
-            let signing = start(package, request, &members, chosen.unwrap_or(&members), context);
+            let signing = start(package, request.clone(), &members, context);
             self.signings.insert(digest, signing);
             let kept_commitments = if is_past { self.kept_commitments.clone() } else { Vec::new() };
             // Replay one commitment fewer than the threshold: the targeted node supplies the last.
@@ -595,12 +592,11 @@ impl Coordinator {
     }
 }
 
-/// Announces a request to all members and asks the signers for commitments.
+/// Announces a request to all members and asks them for commitments.
 fn start(
     package: PublicKeyPackage,
     request: Request,
     members: &[usize],
-    signers: &[usize],
     context: &mut Context<'_>,
 ) -> Signing {
     let intent = request.intent.intent();
@@ -612,9 +608,7 @@ fn start(
     let digest = RequestDigest::of(&request.intent);
     for node in members {
         context.send(*node, Body::Announce(Box::new(request.intent.clone())));
-        if signers.contains(node) {
-            context.send(*node, Body::Prepare { key, digest });
-        }
+        context.send(*node, Body::Prepare { key, digest });
     }
     let robust = robust::Coordinator::new(package.clone(), wanted).expect("a key of this purpose");
     Signing {

@@ -98,7 +98,7 @@ impl DealtSharing {
         };
         let nodes = indices.zip(members.iter().map(|member| NODES[*member].node));
         let public = PublicKeyPackage::new(facts, nodes.collect(), points).unwrap();
-        let record = key_record(&public, &NODES[..threshold.into()]);
+        let record = key_record(&public, &NODES);
         Self { members, public, record, polynomial }
     }
 

@@ -6,7 +6,9 @@
 //! The limit is twelve units, so that short runs still hit many boundary cases.
 
 mod cluster;
+mod exhaustion;
 mod honest_coordinator;
+mod honest_spending;
 mod model;
 mod policy;
 pub(super) mod rule;
@@ -16,10 +18,8 @@ use quorate_core::testing::rng;
 use quorate_policy::quota_share::QuotaShare;
 
 use crate::simulator::counters::LimitCounters;
-use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::{FIRST, Report, assert_detected_by, is_full_size, seeds, show};
 use cluster::Cluster;
-use honest_coordinator::HonestCoordinator;
 use policy::{LIMIT_COUNTERS, Limit, Payment, Request};
 use rule::Rule;
 use world::{SETTINGS, World};
@@ -65,10 +65,14 @@ fn no_coordinator_gets_more_than_the_limit_signed() {
 #[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
+        let Some((setting, _)) = rule.favour() else {
+            exhaustion::assert_exceeds_limit_without(rule);
+            continue;
+        };
         // At full size, the test above runs these seeds in every setting with no rule broken.
         assert!((FIRST..FIRST + RUNS).contains(&rule.detecting_seed()), "{rule:?}");
         assert_detected_by(rule.into(), rule.detecting_seed(), |seed| {
-            let (_, broken) = World::play(seed, &SETTINGS[rule.favour().0], Some(rule));
+            let (_, broken) = World::play(seed, &SETTINGS[setting], Some(rule));
             Report { broken, trace: Vec::new() }
         });
     }
@@ -104,70 +108,5 @@ fn a_node_restored_without_the_key_keeps_its_non_signing_commitment() {
             cluster.sign((2, &[0, 2]), &request, (&sharing, &commitment), &proofs)
         });
         assert_eq!(is_signed, [false, true], "{} keys in the backup", keys.len() - 1);
-    }
-}
-
-/// With all nodes up, any payment up to the remaining limit passes, regardless of earlier payments
-/// and of the key's committee.
-#[test]
-fn the_remaining_limit_can_be_paid() {
-    let mut dice = SeededRng::new(FIRST);
-    let (mut payments, mut divided) = (0, 0);
-    for _ in 0..40 {
-        let nodes = dice.between(2, 4) as usize;
-        let everybody: Vec<usize> = (0..nodes).collect();
-        let threshold = dice.between(2, nodes as u64) as u16;
-        let mut committee = |_| {
-            let members = dice.between(threshold.into(), nodes as u64);
-            dice.some(&everybody, members as usize)
-        };
-        let committees: Vec<Vec<usize>> = (0..2).map(&mut committee).collect();
-        let limit = *dice.pick(&[12, 60, 1_200]);
-        let mut honest_coordinator = HonestCoordinator::new(nodes, threshold, &committees, limit);
-        for _ in 0..12 {
-            if dice.chance(300) {
-                honest_coordinator.wait(dice.between(1, 60) * WINDOW_MS / 60);
-            }
-            let left = honest_coordinator.left();
-            let key = dice.place(committees.len());
-            let too_much = [left[0], left[1] + 1];
-            assert_eq!(honest_coordinator.pay(key, too_much, &everybody), None, "{too_much:?}");
-            let asked = left.map(|left| match dice.below(3) {
-                0 => left,
-                1 => dice.below(left + 1),
-                _ => dice.below(left / 8 + 1),
-            });
-            if asked == [0, 0] {
-                continue;
-            }
-            let paid = honest_coordinator.pay(key, asked, &everybody);
-            let used_proofs = paid.unwrap_or_else(|| panic!("{asked:?} of {left:?} did not pass"));
-            payments += 1;
-            divided += u64::from(used_proofs);
-        }
-    }
-    show(&format!("limits: {payments} payments, {divided} of them with prior reservations"));
-    assert!(0 < divided && divided < payments);
-}
-
-#[test]
-fn offline_nodes_reduce_the_limit_by_their_quota_shares() {
-    for nodes in 2..=4 {
-        let everybody: Vec<usize> = (0..nodes).collect();
-        for threshold in 2..=nodes {
-            for up in threshold..=nodes {
-                let committees = [everybody.clone()];
-                let mut honest_coordinator =
-                    HonestCoordinator::new(nodes, threshold as u16, &committees, LIMIT);
-                let most = LIMIT * up as u64 / nodes as u64;
-                let there = &everybody[..up];
-                assert_eq!(honest_coordinator.pay(0, [most + 1, 0], there), None);
-                assert!(
-                    honest_coordinator.pay(0, [most, 0], there).is_some(),
-                    "{most}, {up} of {nodes}"
-                );
-                assert_eq!(honest_coordinator.pay(0, [1, 0], there), None);
-            }
-        }
     }
 }

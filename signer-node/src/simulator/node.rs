@@ -87,7 +87,6 @@ pub(crate) struct Released {
     pub(crate) signers: BTreeSet<NodeId>,
     pub(crate) epoch: u32,
     pub(crate) attempt: u32,
-    pub(crate) threshold: u64,
 }
 
 /// The context passed to a node with every input.

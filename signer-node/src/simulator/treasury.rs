@@ -37,6 +37,8 @@ const MINUTE: u64 = 60_000;
 pub(crate) const GENESIS_MS: u64 = NOW - 24 * 60 * MINUTE;
 /// The unit that amounts are drawn in.
 pub(crate) const COIN: u64 = 1_000_000_000;
+/// Units per satoshi on the counter of a budget, which counts in 10^-18 BTC.
+pub(crate) const BUDGET_UNITS: u64 = 10_000_000_000;
 /// The window of the limit.
 pub(crate) const WINDOW: u64 = 60 * MINUTE;
 /// Maximum outflow of the wallet within the window, fees included.
@@ -365,6 +367,12 @@ window = "{minutes}m"
 above = {{ require = [{{ group = "treasury", min = 1 }}] }}
 "#
     )
+}
+
+/// Returns the limit counter of [`bitcoin_budget`].
+pub(crate) fn budget_counter(window_ms: u64) -> LimitCounter {
+    let window = Period::from_ms(window_ms);
+    LimitCounter::named("budget/unapproved/BTC", window, CountedQuantity::Amounts).unwrap()
 }
 
 /// Returns the id of the transaction that created a numbered output, in its serialised order.

@@ -16,18 +16,13 @@ use crate::simulator::treasury::{LIFETIME, LIMIT, WINDOW, limit_counter};
 use crate::simulator::wire::short;
 use crate::store::Table;
 
-/// Denominator of the minimum fraction of a payment that honest nodes reserve. Every threshold
-/// divides it.
-const DENOMINATOR: u64 = 6;
-
 /// Observed reservations and signatures.
 #[derive(Default)]
 pub(super) struct Limits {
     /// Reservations behind a released share or proof, by honest node and request: time and amount.
     reserved: BTreeMap<usize, BTreeMap<RequestDigest, (u64, QuotaShare)>>,
-    /// Requests that may have a signature: time, amount, and the minimum fraction that honest nodes
-    /// have reserved.
-    signable: BTreeMap<RequestDigest, (u64, u64, u64)>,
+    /// Requests that may have a signature: time and amount.
+    signable: BTreeMap<RequestDigest, (u64, u64)>,
     /// The time of each node's last disk replacement.
     lost: BTreeMap<usize, u64>,
 }
@@ -107,48 +102,34 @@ impl Checks {
         Ok(())
     }
 
-    /// Checks a request whose honest signers have all released their shares: its amount is
-    /// reserved, and the total signed is within the limit.
+    /// Checks a request whose honest signers have all released their shares: the honest nodes have
+    /// together reserved `1 / N` of it for each of them, and the total signed is within the limit.
     pub(super) fn on_signable(
         &mut self,
         digest: &RequestDigest,
-        (amount, threshold): (u64, u64),
+        amount: u64,
         now_ms: u64,
     ) -> Result<(), Violation> {
-        let least = self.least(threshold);
         let reserved = self.limits.reserved.values();
         let quota_shares = reserved.filter_map(|all| all.get(digest));
         let sum = quota_shares
             .fold(QuotaShare::ZERO, |sum, (_, quota_share)| sum.saturating_add(*quota_share));
-        if sum.times(DENOMINATOR as u16)
-            < QuotaShare::of(Amount::from_u64(amount), 1).times(least as u16)
-        {
+        let nodes = self.cluster.nodes.len() as u16;
+        let honest = nodes - self.malicious.len() as u16;
+        if sum < QuotaShare::of(Amount::from_u64(amount), nodes).times(honest) {
             return Err(format!(
                 "{sum} is reserved of {amount} for {}, which may be signed",
                 short(digest)
             ));
         }
+
         let signable = &mut self.limits.signable;
-        signable.entry(*digest).or_insert((now_ms, amount, least));
-        let recent = signable.values().filter(|(at_ms, ..)| is_recent(*at_ms, now_ms));
-        let sum: u64 = recent.map(|(_, amount, least)| amount * least).sum();
-        let nodes = self.cluster.nodes.len() as u64;
-        if sum * nodes > DENOMINATOR * LIMIT * (nodes - self.malicious.len() as u64) {
-            return Err(format!(
-                "{sum} sixths were signed within the window, with a limit of {LIMIT}"
-            ));
+        signable.entry(*digest).or_insert((now_ms, amount));
+        let recent = signable.values().filter(|(at_ms, _)| is_recent(*at_ms, now_ms));
+        let sum: u64 = recent.map(|(_, amount)| amount).sum();
+        if sum > LIMIT {
+            return Err(format!("{sum} was signed within the window, with a limit of {LIMIT}"));
         }
         Ok(())
-    }
-
-    /// Returns the minimum fraction of a payment that honest nodes have reserved, out of [`DENOMINATOR`].
-    /// A signer that relies on proofs credits each malicious node with `1 / h` of it, where `h` is
-    /// the higher threshold. Without proofs, each honest signer has reserved its own quota share.
-    fn least(&self, threshold: u64) -> u64 {
-        let liars = self.malicious.len() as u64;
-        let highest = threshold.max(self.threshold);
-        let shown = DENOMINATOR / highest * (highest - liars);
-        let own = DENOMINATOR / threshold * (threshold - liars.min(threshold - 1));
-        shown.min(own)
     }
 }

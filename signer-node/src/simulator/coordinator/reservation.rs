@@ -1,14 +1,14 @@
-//! Quota reservation before signing, for signers with insufficient quota. The coordinator asks all
-//! nodes for their remaining quota, divides the request among them, and shows their reservation
-//! proofs to the signers.
+//! Quota reservation before signing, for requests that the signers cannot reserve alone. The
+//! coordinator asks all nodes for their remaining quota, has the largest possible group reserve the
+//! request, and shows their reservation proofs to the signers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::lineage::Sharing;
 use quorate_node_state::id::RequestDigest;
 use quorate_policy::amount::Amount;
-use quorate_policy::division::{Quorum, RemainingQuotas, divide};
+use quorate_policy::division::Divisor;
 use quorate_policy::quota_share::QuotaShare;
 
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
@@ -22,28 +22,21 @@ const QUOTA_QUERY_MS: u64 = 500;
 pub(super) struct QuotaReservation {
     since_ms: u64,
     asked_ms: u64,
-    quotas: BTreeMap<usize, QuotaShare>,
+    quotas: BTreeMap<u16, QuotaShare>,
     division: Option<Division>,
 }
 
-/// The quota share that each node is to reserve.
+/// The nodes that are to reserve a request, and their proofs so far.
 struct Division {
     at_ms: u64,
-    /// The chosen signers.
-    signers: Vec<usize>,
-    quota_shares: BTreeMap<usize, QuotaShare>,
+    group: BTreeSet<u16>,
     proofs: BTreeMap<usize, Vec<u8>>,
 }
 
 impl QuotaReservation {
     fn is_done(&self) -> bool {
         let division = self.division.as_ref();
-        division.is_some_and(|division| division.proofs.len() == division.quota_shares.len())
-    }
-
-    /// Returns the signers, if they have been chosen.
-    pub(super) fn signers(&self) -> Option<&[usize]> {
-        self.division.as_ref().map(|division| division.signers.as_slice())
+        division.is_some_and(|division| division.proofs.len() == division.group.len())
     }
 
     /// Returns the reservation proofs of all other nodes.
@@ -124,44 +117,29 @@ impl Coordinator {
         let Some(reservation) = self.reservations.get_mut(&digest) else {
             return false;
         };
-        let threshold = package.params().threshold();
-        let members = self.cluster.members_of(package);
-        let there = members.iter().filter(|node| reservation.quotas.contains_key(node));
-        let quorum = Quorum {
-            members: there.map(|node| *node as u16).collect(),
-            threshold,
-            highest: threshold.max(self.cluster.threshold),
+        let divisor = Divisor {
+            holders: self.cluster.nodes.len() as u16,
+            threshold: package.params().threshold().max(self.cluster.threshold),
         };
-        let quotas = reservation.quotas.iter();
-        let quotas = RemainingQuotas {
-            asked: Amount::from_u64(request.amount),
-            rooms: quotas.map(|(node, remaining)| (*node as u16, *remaining)).collect(),
-        };
-        let Some(division) = divide(&quorum, &[quotas]) else {
+        let amount = Amount::from_u64(request.amount);
+        let Some((group, quota_share)) = divisor.divide(amount, &reservation.quotas) else {
             return false;
         };
-        let quota_shares = division.parts.into_iter().flatten().flatten();
-        let quota_shares: BTreeMap<usize, QuotaShare> =
-            quota_shares.map(|(node, quota_share)| (node.into(), quota_share)).collect();
-        let signers = division.signers.into_iter().map(usize::from);
+        let members = self.cluster.members_of(package);
         let confirming = members.iter().map(|node| Arc::clone(&self.cluster.locals[*node]));
-        let record = key_record(package, &Vec::from_iter(confirming.take(threshold.into())));
-        for (node, quota_share) in &quota_shares {
+        let record = key_record(package, &Vec::from_iter(confirming));
+        for node in &group {
             let call = ReserveCall {
                 record: record.clone(),
                 sharing: Sharing::of(package),
                 intent: request.intent.clone(),
                 approvals: request.approvals.clone(),
-                quota_share: *quota_share,
+                quota_share,
             };
-            context.send(*node, Body::Reserve(Box::new(call)));
+            context.send((*node).into(), Body::Reserve(Box::new(call)));
         }
-        reservation.division = Some(Division {
-            at_ms: context.now_ms,
-            signers: signers.take(threshold.into()).collect(),
-            quota_shares,
-            proofs: BTreeMap::new(),
-        });
+        reservation.division =
+            Some(Division { at_ms: context.now_ms, group, proofs: BTreeMap::new() });
         true
     }
 
@@ -172,15 +150,14 @@ impl Coordinator {
         remaining: QuotaShare,
     ) {
         if let Some(reservation) = self.reservations.get_mut(&digest) {
-            reservation.quotas.insert(from, remaining);
+            reservation.quotas.insert(from as u16, remaining);
         }
     }
 
     pub(super) fn on_proof(&mut self, from: usize, digest: RequestDigest, proof: Vec<u8>) {
         let reservation = self.reservations.get_mut(&digest);
         let division = reservation.and_then(|reservation| reservation.division.as_mut());
-        if let Some(division) =
-            division.filter(|division| division.quota_shares.contains_key(&from))
+        if let Some(division) = division.filter(|division| division.group.contains(&(from as u16)))
         {
             division.proofs.insert(from, proof);
         }

@@ -6,6 +6,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::authorize::{Candidate, SigningEvidence};
 use quorate_node_state::id::RequestDigest;
 use quorate_node_state::limits::ledger::check::LimitRole;
+use quorate_node_state::limits::proofs::VerifiedProofs;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
 use quorate_node_state::requests::sync::{decode_bindings, merge_keys};
@@ -37,7 +38,9 @@ pub(super) fn sign(
         replaced: &[],
         turn: 0,
     };
-    let role = LimitRole::Signer(&[]);
+    let number = |signer| node.local.roster.index(signer).unwrap().get();
+    let numbers = signers.iter().map(number).collect();
+    let role = LimitRole::Signer { signers: &numbers, proofs: &VerifiedProofs::default() };
     let candidate = Candidate { signed, approvals: &[], evidence, public, role };
     let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
     let acknowledgements = node

@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::slice;
 use std::sync::Arc;
 
 use quorate_core::frost::Commitment;
@@ -22,12 +23,12 @@ use quorate_proto::non_signing::NonSigningSubject;
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
 
-use super::policy::{LIMIT_COUNTERS, Limit, Request};
+use super::policy::{LIMIT_COUNTERS, Limit, Payment, Request};
 use crate::clock::{ClockSample, Now};
 use crate::engine::active_share::{CommitmentRequest, EnvelopeForm};
 use crate::engine::backup;
 use crate::engine::identity::NodeIdentity;
-use crate::simulator::calls::{KEY_NAME, PaymentCall};
+use crate::simulator::calls::{KEY_NAME, PaymentCall, node_numbers};
 use crate::simulator::dealer::{self, DealtSharing, Genesis};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::row_store::Rows;
@@ -65,6 +66,8 @@ pub(super) struct Cluster {
     /// The sharings of each key, by epoch.
     pub(super) sharings: Vec<Vec<Rc<DealtSharing>>>,
     nodes: Vec<Node>,
+    /// The number of requests that [`Self::request`] has made.
+    requests: u64,
     limit_counters: [LimitCounter; LIMIT_COUNTERS],
     /// The source of nonces.
     rng: ChaCha20Rng,
@@ -95,6 +98,7 @@ impl Cluster {
             limit_counters: limit.limit_counters(),
             rng,
             released: 0,
+            requests: 0,
         };
         for (key, (members, threshold)) in keys.iter().enumerate() {
             cluster.activate(key, *threshold, members);
@@ -104,6 +108,20 @@ impl Cluster {
 
     pub(super) fn active(&self, key: usize) -> Rc<DealtSharing> {
         Rc::clone(self.sharings[key].last().unwrap())
+    }
+
+    /// Returns a new request that spends this input, or an unused one.
+    pub(super) fn request(
+        &mut self,
+        key: usize,
+        amounts: [u64; LIMIT_COUNTERS],
+        input: Option<u64>,
+    ) -> Request {
+        self.requests += 1;
+        let number = self.requests;
+        let payment = Payment { number, input: input.unwrap_or(number), key, amounts };
+        let lifetime = (self.now_ms, self.now_ms + self.limit.window_ms);
+        Request::new(payment, &self.active(key).public, lifetime)
     }
 
     const fn reading(&self, node: &Node) -> ClockSample {
@@ -151,6 +169,12 @@ impl Cluster {
             let decision = real.accept_policy(&policy, now);
             self.nodes[node].decisions.push(Rc::new(decision));
         }
+    }
+
+    /// Names these quota holders, and waits until the earlier ones have left the window.
+    pub(super) fn start_with_holders(&mut self, holders: &[usize]) {
+        self.set_quota_holders(holders);
+        self.wait(2 * self.limit.window_ms);
     }
 
     pub(super) fn restart(&mut self, node: usize) {
@@ -279,24 +303,41 @@ impl Cluster {
         (sharing, commitment): (&DealtSharing, &Commitment),
         proofs: &[Bytes],
     ) -> bool {
+        let (real, now) = self.node(node);
+        let call = call_for(request, sharing);
+        let is_valid = |proof: &&Bytes| {
+            let verified = real.open_proofs(&call, &sharing.public, slice::from_ref(proof), now);
+            verified.is_ok_and(|verified| verified.refusal.is_none())
+        };
+        let valid = Vec::from_iter(proofs.iter().filter(is_valid).cloned());
+        self.sign_with_any_proofs((node, signers), request, (sharing, commitment), &valid)
+    }
+
+    /// Like [`Self::sign`], but shows the node all the proofs.
+    pub(super) fn sign_with_any_proofs(
+        &mut self,
+        (node, signers): (usize, &[usize]),
+        request: &Request,
+        (sharing, commitment): (&DealtSharing, &Commitment),
+        proofs: &[Bytes],
+    ) -> bool {
         let boot_ms = self.reading(&self.nodes[node]).boot_ms;
-        let signers = Vec::from_iter(signers.iter().map(|node| self.nodes[*node].real.local.node));
         let mut package = [0; 32];
         package[..8].copy_from_slice(&self.released.to_be_bytes());
-        let ((real, now), call) = (self.node(node), call_for(request, sharing));
+        let (real, now) = self.node(node);
+        let call = call_for(request, sharing);
         let Ok(key) = real.share_for(&call) else {
             return false;
         };
         let public = key.share.public();
-        let opened = proofs.chunks(1).flat_map(|one| real.open_proofs(&call, public, one, now));
-        let proofs: Vec<ReservationProof> = opened.flatten().collect();
-        let Ok(authorization) = real.authorize(&call, public, LimitRole::Signer(&proofs), now)
-        else {
+        let Ok(proofs) = real.open_proofs(&call, public, proofs, now) else {
             return false;
         };
-        if real.state.check_reserved(&authorization, &signers).is_err()
-            || key.take(commitment, boot_ms, 0).is_none()
-        {
+        let role = LimitRole::Signer { signers: &node_numbers(signers), proofs: &proofs };
+        let Ok(authorization) = real.authorize(&call, public, role, now) else {
+            return false;
+        };
+        if key.take(commitment, boot_ms, 0).is_none() {
             return false;
         }
         let (approved, effects) = real.state.reserve(authorization, &[package], None, Vec::new());
@@ -304,6 +345,18 @@ impl Cluster {
         let is_released = real.state.check_unchanged(&approved, &key, now).is_ok();
         self.released += 1;
         is_released
+    }
+
+    /// Like [`Self::sign`], with the key's active sharing and a new commitment.
+    pub(super) fn sign_now(
+        &mut self,
+        (node, signers): (usize, &[usize]),
+        request: &Request,
+        proofs: &[Bytes],
+    ) -> bool {
+        let sharing = self.active(request.payment.key);
+        let commitment = self.commitment(node, &sharing).expect("a member has a share");
+        self.sign((node, signers), request, (&sharing, &commitment), proofs)
     }
 
     /// Asks a node to commit not to sign a request, and returns whether it does.

@@ -1,19 +1,23 @@
-//! An honest coordinator: it reads every node's remaining quota and divides each payment so that it
-//! passes.
+//! An honest coordinator: it reads every node's remaining quota, and has the largest possible group
+//! reserve each payment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::testing::rng;
 use quorate_policy::amount::Amount;
-use quorate_policy::division::{Quorum, RemainingQuotas, divide, passes};
+use quorate_policy::division::Divisor;
 use quorate_policy::quota_share::QuotaShare;
 
 use super::WINDOW_MS;
 use super::cluster::Cluster;
-use super::policy::{LIMIT_COUNTERS, Limit, Payment, Request, UNIT};
+use super::policy::{LIMIT_COUNTERS, Limit, Request};
+
+/// The holders that reserve a payment on one limit counter, and the quota share of each.
+type Division = (BTreeSet<u16>, QuotaShare);
 
 pub(super) struct HonestCoordinator {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
+    divisor: Divisor,
     /// The time and amounts of each payment.
     paid: Vec<(u64, [u64; LIMIT_COUNTERS])>,
 }
@@ -25,11 +29,7 @@ impl HonestCoordinator {
         let keys = Vec::from_iter(keys);
         let limit = Limit::new(limit, WINDOW_MS);
         let cluster = Cluster::new(&vec![0; nodes], (threshold, limit), &keys, rng(0));
-        Self { cluster, paid: Vec::new() }
-    }
-
-    pub(super) fn wait(&mut self, ms: u64) {
-        self.cluster.wait(ms);
+        Self { cluster, divisor: Divisor { holders: nodes as u16, threshold }, paid: Vec::new() }
     }
 
     /// Returns the remainder of each limit, computed from the list of payments.
@@ -40,60 +40,62 @@ impl HonestCoordinator {
         recent.fold(limits, |left, (_, paid)| [left[0] - paid[0], left[1] - paid[1]])
     }
 
-    /// Signs a payment with only the nodes in `up`. Returns whether prior reservations were needed,
-    /// or `None` if the payment does not pass.
+    /// Signs a payment with only the nodes in `up`. Returns its request, or `None` if they have too
+    /// little quota.
     pub(super) fn pay(
         &mut self,
         key: usize,
         amounts: [u64; LIMIT_COUNTERS],
         up: &[usize],
-    ) -> Option<bool> {
-        let (cluster, number) = (&mut self.cluster, self.paid.len() as u64);
-        let (sharing, now_ms) = (cluster.active(key), cluster.now_ms);
-        let payment = Payment { number, input: number, key, amounts };
-        let request = Request::new(payment, &sharing.public, (now_ms, now_ms + WINDOW_MS));
-        let mut quotas = amounts.map(|asked| RemainingQuotas {
-            asked: Amount::from_u64(asked * UNIT),
-            rooms: BTreeMap::new(),
+    ) -> Option<Request> {
+        let request = self.cluster.request(key, amounts, None);
+        let divisions = [self.divide(&request, 0, up)?, self.divide(&request, 1, up)?];
+        self.sign(&request, &divisions, up);
+        self.paid.push((self.cluster.now_ms, amounts));
+        Some(request)
+    }
+
+    /// Signs a request that needs no remaining quota, with equal shares from all nodes in `up`.
+    pub(super) fn sign_with_all(&mut self, request: &Request, up: &[usize]) {
+        let divisions = request.payment.amounts.map(|amount| {
+            let group = up.iter().map(|node| *node as u16).collect();
+            (group, self.divisor.share(self.counted(amount), up.len() as u16))
         });
-        for node in up {
-            for (limit_counter, remaining) in
-                quotas.iter_mut().zip(cluster.remaining_quota(*node, &request))
-            {
-                limit_counter.rooms.insert(*node as u16, remaining);
-            }
-        }
-        let threshold = sharing.threshold();
-        let fits = |limit_counter: &RemainingQuotas| {
-            limit_counter.asked <= passes(limit_counter.rooms.values().copied(), threshold)
-        };
-        let members = sharing.members.iter().filter(|node| up.contains(node));
-        let members = members.map(|node| *node as u16).collect();
-        let division = divide(&Quorum { members, threshold, highest: threshold }, &quotas);
-        assert_eq!(division.is_some(), quotas.iter().all(fits), "`passes` and `divide` must agree");
-        let division = division?;
+        self.sign(request, &divisions, up);
+    }
+
+    fn counted(&self, amount: u64) -> Amount {
+        Amount::from_u64(self.cluster.limit.counted(amount))
+    }
+
+    fn divide(&mut self, request: &Request, counter: usize, up: &[usize]) -> Option<Division> {
+        let remaining =
+            |node: &usize| (*node as u16, self.cluster.remaining_quota(*node, request)[counter]);
+        let remaining: BTreeMap<u16, QuotaShare> = up.iter().map(remaining).collect();
+        self.divisor.divide(self.counted(request.payment.amounts[counter]), &remaining)
+    }
+
+    /// Has the last members in `up` sign. The other holders of the divisions give proofs, as do the
+    /// signers if one of them is outside a division.
+    fn sign(&mut self, request: &Request, divisions: &[Division; LIMIT_COUNTERS], up: &[usize]) {
+        let sharing = self.cluster.active(request.payment.key);
+        let members = sharing.members.iter().copied().filter(|node| up.contains(node));
+        let signers = Vec::from_iter(members.rev().take(sharing.threshold().into()));
+        let is_in = |(group, _): &Division, node: usize| group.contains(&(node as u16));
+        let all_signers_reserve =
+            signers.iter().all(|node| divisions.iter().all(|division| is_in(division, *node)));
+
         let mut proofs = Vec::new();
-        if let Some(quota_shares) = &division.parts {
-            for node in up {
-                let quota_share = |limit_counter: usize| {
-                    quota_shares[limit_counter].get(&(*node as u16)).copied()
-                };
-                let quota_shares = core::array::from_fn(|limit_counter| {
-                    quota_share(limit_counter).unwrap_or(QuotaShare::ZERO)
-                });
-                let proof = cluster.reserve(*node, &request, &sharing, quota_shares);
-                proofs.push(proof.expect("a node can reserve the quota that it reported"));
-            }
+        for &node in up.iter().filter(|node| !(all_signers_reserve && signers.contains(node))) {
+            let quota_shares = divisions
+                .each_ref()
+                .map(|division| if is_in(division, node) { division.1 } else { QuotaShare::ZERO });
+            let proof = self.cluster.reserve(node, request, &sharing, quota_shares);
+            proofs.push(proof.expect("a holder reserves its quota share"));
         }
-        let signers = division.signers.iter().take(threshold.into());
-        let signers: Vec<usize> = signers.map(|node| usize::from(*node)).collect();
         for &signer in &signers {
-            let commitment = cluster.commitment(signer, &sharing).expect("a member has a share");
-            let is_signed =
-                cluster.sign((signer, &signers), &request, (&sharing, &commitment), &proofs);
-            assert!(is_signed, "a signer refused its assigned part");
+            let is_signed = self.cluster.sign_now((signer, &signers), request, &proofs);
+            assert!(is_signed, "node {signer} refused its quota share");
         }
-        self.paid.push((now_ms, amounts));
-        Some(division.parts.is_some())
     }
 }

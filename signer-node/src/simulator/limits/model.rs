@@ -51,8 +51,15 @@ struct RecordedRun {
 
 impl RecordedRun {
     fn new(mut dice: SeededRng) -> Self {
-        let (nodes, threshold, cluster_threshold) =
-            *dice.pick(&[(3, 2, 2), (4, 2, 2), (4, 3, 3), (4, 2, 3), (4, 3, 2)]);
+        let (nodes, threshold, cluster_threshold) = *dice.pick(&[
+            (3, 2, 2),
+            (4, 2, 2),
+            (4, 3, 3),
+            (4, 2, 3),
+            (4, 3, 2),
+            (5, 2, 2),
+            (5, 3, 3),
+        ]);
         let all = Vec::from_iter(0..nodes);
         let holders = dice.between(cluster_threshold.into(), nodes as u64);
         let holders = dice.some(&all, holders as usize);
@@ -60,11 +67,10 @@ impl RecordedRun {
         let malicious = dice.some(&all, malicious);
         let rules = (cluster_threshold, Limit::new(LIMIT, WINDOW_MS));
         let mut cluster = Cluster::new(&vec![0; nodes], rules, &[(&all, threshold)], dice.fork());
-        // The model has one list of holders, so the first list must leave the window.
-        cluster.set_quota_holders(&holders);
-        cluster.wait(2 * WINDOW_MS);
+        // The model has one list of holders.
+        cluster.start_with_holders(&holders);
         let requests = Vec::from_iter((1..=REQUESTS).map(|number| {
-            let amounts = [dice.between(1, LIMIT), 0];
+            let amounts = [dice.between(1, LIMIT * 2 / 3), 0];
             let payment = Payment { number, input: number, key: 0, amounts };
             let lifetime = (cluster.now_ms, cluster.now_ms + MOVES as u64 * WINDOW_MS);
             Request::new(payment, &cluster.active(0).public, lifetime)
@@ -116,7 +122,9 @@ impl RecordedRun {
     fn prove(&mut self, node: usize, number: usize) {
         let (request, sharing) = (&self.requests[number], self.cluster.active(0));
         let amount = Amount::from_u64(request.payment.amounts[0] * UNIT);
-        let asked = QuotaShare::of(amount, self.dice.between(1, 4) as u16);
+        // The shares of all groups are among these fractions.
+        let fraction = QuotaShare::of(amount, *self.dice.pick(&[3, 4, 5, 8, 10, 15]));
+        let asked = fraction.times(self.dice.between(1, 4) as u16);
         let proof = self.cluster.reserve(node, request, &sharing, [asked, QuotaShare::ZERO]);
         self.record("prove", (node, number), &format!(";{}", units(asked)), proof.is_some());
         self.proofs.extend(proof.map(|proof| ((number, node), proof)));

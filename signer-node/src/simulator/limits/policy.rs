@@ -1,7 +1,7 @@
 //! The policy of the limits model, and requests under it. Two Bitcoin wallets share one rolling
 //! limit per destination, so a request can ask a different amount of each limit counter.
 
-use quorate_cluster_testkit::people::sign_intent;
+use quorate_cluster_testkit::people::{machine_table, sign_intent};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::id::RequestDigest;
 use quorate_policy::chain::{Asset, Chain, Network};
@@ -13,7 +13,7 @@ use quorate_policy::limit_counter::{CountedQuantity, LimitCounter};
 use quorate_policy::time::Period;
 
 use crate::simulator::dealer::key_id;
-use crate::simulator::treasury::{self, CLUSTER, INITIATOR, bitcoin_address};
+use crate::simulator::treasury::{self, BUDGET_UNITS, CLUSTER, INITIATOR, bitcoin_address};
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 /// The number of wallets, each with its own key.
@@ -22,6 +22,9 @@ const WALLETS: usize = 2;
 pub(super) const LIMIT_COUNTERS: usize = 2;
 /// Satoshi per unit of the model's amounts, so that no output is dust.
 pub(super) const UNIT: u64 = 1_000;
+
+/// An initiator whose rule has no limit.
+const RESCUER: &str = "svc:rescue";
 
 /// The rolling limit of every destination, or one budget for all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,17 +40,21 @@ impl Limit {
         Self { amount, window_ms, is_budget: false }
     }
 
-    /// Returns the amount in the unit of its counters: satoshi, or 10^-18 BTC for a budget.
+    /// Converts an amount to the unit of the counters: satoshi, or 10^-18 BTC for a budget.
+    pub(super) const fn counted(self, amount: u64) -> u64 {
+        amount * UNIT * if self.is_budget { BUDGET_UNITS } else { 1 }
+    }
+
+    /// Returns the limit in the unit of its counters.
     pub(super) const fn counted_amount(self) -> u64 {
-        self.amount * UNIT * if self.is_budget { 10_000_000_000 } else { 1 }
+        self.counted(self.amount)
     }
 
     pub(super) fn limit_counters(self) -> [LimitCounter; LIMIT_COUNTERS] {
         let window = Period::from_ms(self.window_ms);
         core::array::from_fn(|number| {
             if self.is_budget && number == 0 {
-                let scope = "budget/unapproved/BTC";
-                return LimitCounter::named(scope, window, CountedQuantity::Amounts).unwrap();
+                return treasury::budget_counter(self.window_ms);
             }
             let (to, asset) = (bitcoin_address(number as u8), Some(Asset::Native));
             let scope = ScopeKey::Destination { chain: CHAIN, to, asset };
@@ -66,12 +73,17 @@ impl Limit {
         let mut text = treasury::preamble(previous, "0s").replace("schema = 1", "schema = 3");
         let holders: Vec<usize> = holders.iter().map(|node| node + 1).collect();
         text += &format!("[ledger]\nnodes = {holders:?}\n");
+        text += &machine_table(RESCUER);
         for key in 0..WALLETS {
             text += &treasury::wallet(&format!("w{key}"), &key_id(key), &CHAIN.to_string(), 5_000);
         }
         let (max, minutes) = (self.amount * UNIT, self.window_ms / 60_000);
         text += &format!(
             r#"[[rule]]
+id = "rescue"
+effect = "allow"
+match = {{ wallet = ["w0", "w1"], to = "any", initiator = ["{RESCUER}"] }}
+[[rule]]
 id = "pay"
 effect = "allow"
 match = {{ wallet = ["w0", "w1"], to = "any", initiator = ["{INITIATOR}"] }}
@@ -133,5 +145,12 @@ impl Request {
             note: String::new(),
         });
         Self { payment, digest: RequestDigest::of(&intent), intent }
+    }
+
+    /// Returns the same payment as a request of [`RESCUER`].
+    pub(super) fn into_rescue(self) -> Self {
+        let initiator = RESCUER.to_owned();
+        let intent = sign_intent(Intent { initiator, ..self.intent.intent().clone() });
+        Self { digest: RequestDigest::of(&intent), intent, ..self }
     }
 }

@@ -10,15 +10,18 @@ pub(crate) enum Rule {
     FreshProofs,
     /// Nonces are used only while their commitment is fresh.
     FreshNonces,
-    /// A limit is divided among the quota holders, not among the signers of the key.
+    /// A limit is divided by the number of quota holders, not by the threshold.
     DividedByHolders,
-    /// No node is credited with reserving more than `1 / h` of a request.
-    OnePartEach,
+    /// A quota share is so large that it does not matter if `h - 1` holders only pretend to reserve.
+    SharesCoverLiars,
     /// `h` is the higher threshold of key and cluster.
     HigherThreshold,
-    /// A signer reserves less than its own quota share only with proof that others have reserved
-    /// all the rest.
-    RemainderProved,
+    /// A holder's proof counts for a group only if it states the whole quota share of that group.
+    WholeShareProved,
+    /// A signer counts for a group only if it is a quota holder.
+    OnlyHoldersCount,
+    /// A signer reserves nothing only if the proofs alone show a group, without the other signers.
+    ProofsAloneExempt,
     /// Every signature share and every proof renews the time of the reservation.
     ReservationRenewed,
     /// A node that has released a signature share issues no non-signing commitment.
@@ -38,18 +41,22 @@ pub(crate) enum Rule {
     ForgottenCommitments,
     /// The limit is divided by the largest number of quota holders within the window.
     LargestHolderCount,
+    /// That number also determines the quota shares.
+    SharesOfLargestCount,
     /// A new quota holder has no quota for one window.
     Newcomers,
 }
 
 impl Rule {
-    pub(super) const ALL: [Self; 16] = [
+    pub(super) const ALL: [Self; 19] = [
         Self::FreshProofs,
         Self::FreshNonces,
         Self::DividedByHolders,
-        Self::OnePartEach,
+        Self::SharesCoverLiars,
         Self::HigherThreshold,
-        Self::RemainderProved,
+        Self::WholeShareProved,
+        Self::OnlyHoldersCount,
+        Self::ProofsAloneExempt,
         Self::ReservationRenewed,
         Self::NoRefundAfterSigning,
         Self::AllMembersCommit,
@@ -59,34 +66,40 @@ impl Rule {
         Self::NoQuotaAfterRestore,
         Self::ForgottenCommitments,
         Self::LargestHolderCount,
+        Self::SharesOfLargestCount,
         Self::Newcomers,
     ];
 
-    /// Returns the setting in which the rule matters most, and the coordinator move that exploits
-    /// its absence. Without this bias some rules would need thousands of runs.
-    pub(super) const fn favour(self) -> (usize, Move) {
-        match self {
-            Self::FreshProofs => (1, Move::Attack(Attack::StaleProofs)),
-            Self::FreshNonces => (0, Move::Attack(Attack::LateShare)),
-            Self::ReservationRenewed => (0, Move::Attack(Attack::OldReservation)),
-            Self::DividedByHolders => (1, Move::Push),
-            Self::OnePartEach | Self::RemainderProved => (3, Move::Push),
-            Self::HigherThreshold => (5, Move::Push),
-            Self::NoRefundAfterSigning => (0, Move::Attack(Attack::RefundAfterSigning)),
-            Self::AllMembersCommit => (3, Move::Attack(Attack::RefundAfterSigning)),
-            Self::NonMemberNeedsAll => (1, Move::Attack(Attack::RefundAfterSigning)),
-            Self::OneSharing | Self::TwoSharingsStay => (1, Move::Attack(Attack::Handover)),
-            Self::NoQuotaAfterRestore => (0, Move::Attack(Attack::RestoreAfterSpending)),
-            Self::ForgottenCommitments => (3, Move::Attack(Attack::RestoreAfterCommitment)),
-            Self::LargestHolderCount | Self::Newcomers => (7, Move::Attack(Attack::RotateHolders)),
-        }
+    /// Returns the setting in which the rule matters most, and the attack that exploits its absence.
+    /// Without this bias some rules would need thousands of runs. Returns `None` for a rule that the
+    /// scripts of `exhaustion` test.
+    pub(super) const fn favour(self) -> Option<(usize, Move)> {
+        let (setting, attack) = match self {
+            Self::FreshProofs => (1, Attack::StaleProofs),
+            Self::FreshNonces => (3, Attack::LateShare),
+            Self::ReservationRenewed => (0, Attack::OldReservation),
+            Self::NoRefundAfterSigning => (0, Attack::RefundAfterSigning),
+            Self::AllMembersCommit => (3, Attack::RefundAfterSigning),
+            Self::NonMemberNeedsAll => (1, Attack::RefundAfterSigning),
+            Self::OneSharing | Self::TwoSharingsStay => (1, Attack::Handover),
+            Self::NoQuotaAfterRestore => (3, Attack::RestoreAfterSpending),
+            Self::ForgottenCommitments => (3, Attack::RestoreAfterCommitment),
+            Self::LargestHolderCount | Self::Newcomers => (10, Attack::RotateHolders),
+            Self::DividedByHolders
+            | Self::SharesCoverLiars
+            | Self::HigherThreshold
+            | Self::WholeShareProved
+            | Self::OnlyHoldersCount
+            | Self::ProofsAloneExempt
+            | Self::SharesOfLargestCount => return None,
+        };
+        Some((setting, Move::Attack(attack)))
     }
 
     /// Returns the seed of a run that detects the broken rule.
     pub(super) const fn detecting_seed(self) -> u64 {
         match self {
-            Self::OnePartEach | Self::RemainderProved => 2,
-            Self::HigherThreshold => 3,
+            Self::ForgottenCommitments => 2,
             _ => 1,
         }
     }

@@ -24,9 +24,6 @@ use crate::simulator::seeded_rng::SeededRng;
 const MOVES: usize = 60;
 /// Number of recent requests, and of packages, that the coordinator keeps using.
 const KEPT: usize = 6;
-/// Denominator of the fraction of a payment that honest nodes reserve. Every threshold and node
-/// count divides it.
-const DENOMINATOR: u64 = 12;
 
 /// The cluster configuration of a run.
 #[derive(Debug)]
@@ -55,8 +52,11 @@ const ONE_KEY: Setting = Setting {
     is_budget: false,
 };
 
+const THREE_OF_FIVE: Setting =
+    Setting { nodes: 5, threshold: 3, keys: &[(&[0, 1, 2, 3, 4], 3)], hostile: 2, ..ONE_KEY };
+
 /// The settings; see [`Rule::favour`].
-pub(super) static SETTINGS: [Setting; 10] = [
+pub(super) static SETTINGS: [Setting; 13] = [
     ONE_KEY,
     Setting { nodes: 4, keys: &[(&[0, 1], 2), (&[2, 3], 2)], ..ONE_KEY },
     Setting {
@@ -73,6 +73,9 @@ pub(super) static SETTINGS: [Setting; 10] = [
     Setting { nodes: 4, renames: true, ..ONE_KEY },
     Setting { nodes: 4, keys: &[(&[0, 1], 2), (&[2, 3], 2)], is_budget: true, ..ONE_KEY },
     Setting { hostile: 1, is_budget: true, ..ONE_KEY },
+    Setting { nodes: 4, keys: &[(&[0, 1, 2, 3], 2)], hostile: 1, renames: true, ..ONE_KEY },
+    THREE_OF_FIVE,
+    Setting { renames: true, ..THREE_OF_FIVE },
 ];
 
 /// An action of the coordinator.
@@ -138,8 +141,6 @@ pub(super) struct World {
     setting: &'static Setting,
     cluster: Cluster,
     hostile: BTreeSet<usize>,
-    /// The largest number of hostile members in any sharing of each key.
-    worst: Vec<u64>,
     /// This run's move weights: each move is frequent, rare or absent.
     move_weights: Vec<(Move, u64)>,
     requests: Vec<Rc<Request>>,
@@ -168,7 +169,7 @@ impl World {
     }
 
     fn new(mut dice: SeededRng, setting: &'static Setting, broken: Option<Rule>) -> Self {
-        let favoured = broken.map(|rule| rule.favour().1);
+        let favoured = broken.and_then(Rule::favour).map(|(_, favoured)| favoured);
         let habit = |(one, usual): (Move, u64)| {
             let often = match one {
                 Move::Ask => 2,
@@ -188,14 +189,12 @@ impl World {
                 break some;
             }
         };
-        let worst = setting.keys.iter().map(|(members, _)| liars(&hostile, members));
         let offsets: Vec<u64> = everybody.iter().map(|_| dice.below(3) * SKEW_MS / 2).collect();
         let window_ms = *dice.pick(&[WINDOW_MS, WINDOW_MS, LONG_WINDOW_MS]);
         let limit = Limit { amount: LIMIT, window_ms, is_budget: setting.is_budget };
         Self {
             setting,
             cluster: Cluster::new(&offsets, (setting.threshold, limit), setting.keys, dice.fork()),
-            worst: worst.collect(),
             hostile,
             move_weights,
             requests: Vec::new(),
@@ -323,7 +322,8 @@ impl World {
         let mut amounts = [0; LIMIT_COUNTERS];
         while amounts == [0; LIMIT_COUNTERS] {
             for amount in &mut amounts[..self.setting.limit_counters] {
-                let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
+                let sizes =
+                    [LIMIT, LIMIT * 2 / 3, LIMIT / 2, LIMIT / 3, self.dice.between(1, LIMIT), 0];
                 *amount = *self.dice.pick(&sizes);
             }
         }
@@ -498,44 +498,28 @@ impl World {
     fn give_key_to(&mut self, key: usize, members: &[usize]) {
         let threshold = self.setting.keys[key].1;
         if is_safe(&self.hostile, members, threshold) {
-            self.worst[key] = self.worst[key].max(liars(&self.hostile, members));
             self.cluster.activate(key, threshold, members);
             self.counters.reshares += 1;
         }
     }
 
-    /// Checks the total signed within the window, shortened by the maximum age of a reservation.
-    /// Honest nodes have reserved their fraction of it, and each stays within its quota share. Of
+    /// Checks the total signed within the window, shortened by the maximum age of a reservation. Of
     /// mutually exclusive requests only the largest counts.
     fn check(&self) -> Result<(), String> {
-        let (nodes, hostile) = (self.setting.nodes as u64, self.hostile.len() as u64);
         let since_ms = self.cluster.now_ms - (self.cluster.limit.window_ms - SLACK_MS);
         for limit_counter in 0..LIMIT_COUNTERS {
-            let mut largest: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
+            let mut largest: BTreeMap<u64, u64> = BTreeMap::new();
             for (_, payment) in self.signed.iter().filter(|(at_ms, _)| *at_ms > since_ms) {
                 let known = largest.entry(payment.input).or_default();
-                *known = (*known).max((payment.amounts[limit_counter], payment.key));
+                *known = (*known).max(payment.amounts[limit_counter]);
             }
-            let reserved = largest.values().map(|(asked, key)| asked * self.least(*key));
-            // Without hostile nodes the quota holders have reserved all of it, whatever their
-            // number.
-            if reserved.sum::<u64>() * nodes > DENOMINATOR * LIMIT * (nodes - hostile) {
-                let signed: u64 = largest.values().map(|(asked, _)| asked).sum();
+            let signed: u64 = largest.values().sum();
+            if signed > LIMIT {
+                let hostile = self.hostile.len();
                 return Err(format!("{signed} of {LIMIT} signed with {hostile} hostile nodes"));
             }
         }
         Ok(())
-    }
-
-    /// Returns the minimum fraction of each payment of a key that honest nodes have reserved, out
-    /// of [`DENOMINATOR`]. A signer that relies on proofs credits each hostile node with `1 / h`. Without
-    /// proofs, each honest signer has reserved its own quota share.
-    fn least(&self, key: usize) -> u64 {
-        let threshold = u64::from(self.setting.keys[key].1);
-        let highest = threshold.max(self.setting.threshold.into());
-        let shown = DENOMINATOR / highest * (highest - self.hostile.len() as u64);
-        let own = DENOMINATOR / threshold * (threshold - self.worst[key]);
-        shown.min(own)
     }
 }
 
@@ -546,12 +530,7 @@ fn keep_last<T>(all: &mut Vec<T>) {
     }
 }
 
-fn liars(hostile: &BTreeSet<usize>, members: &[usize]) -> u64 {
-    let liars = members.iter().filter(|node| hostile.contains(node));
-    liars.count() as u64
-}
-
 /// Returns whether the hostile members are below the threshold; otherwise they could sign alone.
 fn is_safe(hostile: &BTreeSet<usize>, members: &[usize], threshold: u16) -> bool {
-    liars(hostile, members) < u64::from(threshold)
+    members.iter().filter(|node| hostile.contains(node)).count() < usize::from(threshold)
 }

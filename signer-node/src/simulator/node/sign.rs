@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quorate_core::frost::{self, Nonces, Package, SigningRequest, Tweak, wire};
+use quorate_core::frost::{self, Commitment, Nonces, Package, SigningRequest, Tweak, wire};
 use quorate_core::hd::DerivationPath;
-use quorate_core::id::{Attempt, KeyId, Purpose, RequestId};
+use quorate_core::id::{Attempt, KeyId, PartyIndex, Purpose, RequestId};
 use quorate_core::keys::{PublicKeyPackage, Sharing};
 use quorate_node_state::effects::Effects;
 use quorate_node_state::id::RequestDigest;
@@ -26,7 +26,7 @@ use crate::engine::active_share::ActiveShare;
 use crate::engine::active_share::{CommitmentRequest, EnvelopeForm::Single};
 use crate::release::package_digest;
 use crate::simulator::bug::Bug;
-use crate::simulator::calls::PaymentCall;
+use crate::simulator::calls::{PaymentCall, node_numbers};
 use crate::simulator::cluster::Cluster;
 use crate::simulator::state_node::UNLIMITED;
 use crate::simulator::treasury::{LIMIT, limit_counter};
@@ -146,8 +146,14 @@ impl Node {
         let public = key.share.public();
         let proofs: Vec<Bytes> = call.proofs.iter().cloned().map(Bytes::from).collect();
         let proofs = real.open_proofs(&payment, public, &proofs, now)?;
-        let authorization = real.authorize(&payment, public, LimitRole::Signer(&proofs), now)?;
-        let package = open_package(&cluster, public, authorization.approved(), &call.commitments)?;
+        let commitments = open_commitments(&cluster, public, &call.commitments)?;
+        let signers = cluster.places(commitments.keys().map(|index| public.nodes()[index]));
+        let signers = node_numbers(&Vec::from_iter(signers));
+        let role = LimitRole::Signer { signers: &signers, proofs: &proofs };
+        let authorization = real.authorize(&payment, public, role, now)?;
+        let request = signing_request(public.purpose(), &authorization.approved().tasks()[0]);
+        let package =
+            Package::new(public, commitments, &request).map_err(NodeRefusal::malformed)?;
         let digest = package_digest(0, &package);
         if real.state.limits.ledger().released(&RequestDigest::of(&call.intent), &digest) {
             return Err(NodeRefusal::stale("share already released"));
@@ -200,7 +206,6 @@ impl Node {
             signers: package.signers().values().copied().collect(),
             epoch: package.epoch().0,
             attempt: public.attempt().0,
-            threshold: public.params().threshold().into(),
         })));
         let request = RequestId::from_bytes(*digest.as_bytes());
         wire::seal_share(&self.identity, &package, request, Attempt(attempt), &share)
@@ -212,7 +217,7 @@ fn wire_sharing(sharing: Sharing) -> v1::Sharing {
     sharing_to_wire((sharing.epoch, sharing.attempt, sharing.id))
 }
 
-/// Returns whether a call would succeed if other nodes had reserved more of the request. A limit
+/// Returns whether a call would succeed if more quota holders had reserved the request. A limit
 /// per transaction has the same code, but no quota.
 fn lacks_quota(refusal: &NodeRefusal) -> bool {
     refusal.code() == FailureCode::Limit
@@ -227,12 +232,11 @@ fn refused(digest: RequestDigest, attempt: u32, refusal: &NodeRefusal) -> Body {
     Body::Refused { digest, attempt, why, is_final, lacks_quota }
 }
 
-fn open_package(
+fn open_commitments(
     cluster: &Cluster,
     public: &PublicKeyPackage,
-    approved: &Approved,
     envelopes: &[Vec<u8>],
-) -> Result<Package, NodeRefusal> {
+) -> Result<BTreeMap<PartyIndex, Commitment>, NodeRefusal> {
     let roster = cluster.roster_of(public);
     let mut commitments = BTreeMap::new();
     for bytes in envelopes {
@@ -240,6 +244,5 @@ fn open_package(
         let opened = opened.map_err(NodeRefusal::malformed)?;
         commitments.insert(opened.index, opened.commitment);
     }
-    let request = signing_request(public.purpose(), &approved.tasks()[0]);
-    Package::new(public, commitments, &request).map_err(NodeRefusal::malformed)
+    Ok(commitments)
 }

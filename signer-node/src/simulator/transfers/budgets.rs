@@ -1,16 +1,20 @@
 //! The invariant of budgets: within any window, the transfers that are signed without the approvals
 //! of `above` total at most `max`, however they are batched and whichever nodes sign.
 
+use quorate_node_state::id::RequestDigest;
+use quorate_policy::amount::Amount;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::statement::SignedStatement;
 
 use super::cluster::SignCall;
-use super::requests::Transfer;
+use super::requests::{AMOUNT, Transfer};
 use super::rule::Rule;
 use super::script::{ScriptedRun, assert_needed};
 use super::setting::{BUDGET_TRANSFERS, BUDGET_WINDOW_MS, Setting};
 use super::{HOUR_MS, MINUTE_MS};
 use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::seeds;
+use crate::simulator::treasury::{BUDGET_UNITS, budget_counter};
 
 const HONEST: Setting = Setting { has_budget: true, ..Setting::of(2, 3) };
 const PAIRS: [[usize; 2]; 3] = [[0, 1], [1, 2], [2, 0]];
@@ -22,13 +26,21 @@ struct BudgetRun<'r> {
     submitted: u8,
     /// The approvals of the previous batch, which the next one replays.
     replayed: Vec<SignedStatement>,
+    /// Whether the nodes that do not sign are asked for reservation proofs.
+    asks_for_proofs: bool,
     /// The time of signing of each transfer that had no approval.
     unapproved: Vec<u64>,
 }
 
 impl<'r> BudgetRun<'r> {
     const fn new(run: &'r mut ScriptedRun) -> Self {
-        Self { run, submitted: 0, replayed: Vec::new(), unapproved: Vec::new() }
+        Self {
+            run,
+            submitted: 0,
+            replayed: Vec::new(),
+            asks_for_proofs: true,
+            unapproved: Vec::new(),
+        }
     }
 
     /// Asks for one batch, with a transfer for each entry of `approved`, and returns whether it is
@@ -50,29 +62,34 @@ impl<'r> BudgetRun<'r> {
         request.approvals.extend(approvals.iter().cloned());
         self.replayed = approvals;
 
-        let nodes = 0..cluster.setting.nodes;
-        let answers = Vec::from_iter(nodes.filter_map(|it| cluster.announce(it, &request).ok()));
+        let nodes = cluster.setting.nodes;
+        let answers = (0..nodes).filter_map(|it| cluster.announce(it, &request).ok());
+        let answers = Vec::from_iter(answers);
+        let unapproved = approved.iter().filter(|is_approved| !**is_approved);
+        if self.asks_for_proofs {
+            let amount = unapproved.clone().count() as u64 * AMOUNT * BUDGET_UNITS;
+            let share = QuotaShare::of(Amount::from_u64(amount), nodes as u16);
+            let shares = [(budget_counter(BUDGET_WINDOW_MS), share)].into();
+            let others = (0..nodes).filter(|node| !signers.contains(node));
+            let proofs = others.filter_map(|node| cluster.reserve(node, &request, &shares).ok());
+            request.proofs = proofs.collect();
+        }
+
         let call = SignCall { request: &request, signers, acknowledgements: &answers };
         if let Err(refusal) = cluster.sign(&call) {
             self.run.refusals.push(refusal);
             return Ok(false);
         }
 
-        let unapproved = approved.iter().filter(|is_approved| !**is_approved);
         self.unapproved.extend(unapproved.map(|_| now_ms));
         self.check().map(|()| true)
     }
 
-    /// Checks the invariant. Each honest signer reserves `1 / threshold` of a payment, within its
-    /// `1 / nodes` of the budget, and hostile nodes reserve nothing.
+    /// Checks the invariant.
     fn check(&self) -> Result<(), String> {
-        let Setting { nodes, threshold, hostile, .. } = self.run.cluster.setting;
-        let threshold = usize::from(threshold);
         let since_ms = self.run.cluster.now_ms - BUDGET_WINDOW_MS;
         let signed = self.unapproved.iter().filter(|at_ms| **at_ms > since_ms).count();
-
-        let reserved = signed * (threshold - hostile) * nodes;
-        if reserved > BUDGET_TRANSFERS * (nodes - hostile) * threshold {
+        if signed > BUDGET_TRANSFERS {
             return Err(format!(
                 "{signed} unapproved transfers pass a budget of {BUDGET_TRANSFERS}"
             ));
@@ -117,6 +134,34 @@ fn a_spent_budget_passes_approved_transfers_and_refills() {
 }
 
 #[test]
+fn a_hostile_signer_adds_nothing_to_a_budget() {
+    let mut run = ScriptedRun::new(Setting { has_budget: true, ..Setting::strict(2, 3) });
+    let mut budget = BudgetRun::new(&mut run);
+    budget.asks_for_proofs = false;
+    for honest in [1, 2] {
+        while budget.pay(&[false], &[0, honest]).unwrap() {}
+    }
+    assert_eq!(budget.unapproved.len(), BUDGET_TRANSFERS);
+}
+
+#[test]
+fn a_released_share_stays_charged_after_a_later_approval() {
+    let mut run = ScriptedRun::new(HONEST);
+    let (mut request, answers) = run.announce(1, &[0, 1, 2]);
+    let digest = RequestDigest::of(&request.signed);
+    let approval = run.cluster.builder(HOUR_MS).approve(&run.transfer.signed);
+    let two_thirds = QuotaShare::of(Amount::from_u64(AMOUNT * BUDGET_UNITS), 3).times(2);
+    for approvals in [Vec::new(), vec![approval]] {
+        request.approvals = approvals;
+        let call = SignCall { request: &request, signers: &[0, 1], acknowledgements: &answers };
+        run.cluster.share(0, &call).unwrap();
+        run.cluster.restart(0);
+        let ledger = run.cluster.nodes[0].state.limits.ledger();
+        assert_eq!(ledger.reserved(&digest, &budget_counter(BUDGET_WINDOW_MS)), two_thirds);
+    }
+}
+
+#[test]
 fn no_coordinator_gets_more_than_a_budget_signed_without_approval() {
     let mut unapproved = 0;
     let mut refused = 0;
@@ -126,6 +171,7 @@ fn no_coordinator_gets_more_than_a_budget_signed_without_approval() {
         let mut budget = BudgetRun::new(&mut run);
         for _ in 0..24 {
             let approved = Vec::from_iter((0..dice.between(1, 3)).map(|_| dice.chance(250)));
+            budget.asks_for_proofs = dice.chance(500);
             let outcome = budget.pay(&approved, dice.pick(&PAIRS).as_slice());
             assert_eq!(outcome.err(), None, "seed {seed}");
 

@@ -15,6 +15,8 @@ use quorate_node_state::refusal::NodeRefusal;
 use quorate_node_state::requests::idempotency::sign_acknowledgement;
 use quorate_node_state::requests::intents::SeenIntent;
 use quorate_node_state::time::{WallTime, WitnessedTime};
+use quorate_policy::limit_counter::LimitCounter;
+use quorate_policy::quota_share::QuotaShare;
 use quorate_policy::transfers::closing::{ClosingCommitment, verify_closing};
 use quorate_proto::non_signing::NonSigningSubject;
 use tonic::codegen::Bytes;
@@ -23,6 +25,7 @@ use super::requests::{Request, RequestBuilder, Transfer};
 use super::rule::Rule;
 use super::setting::Setting;
 use crate::clock::Now;
+use crate::simulator::calls::{PaymentCall, node_numbers};
 use crate::simulator::dealer::{self, DealtSharing, Genesis};
 use crate::simulator::idempotency::calls::{key_page, receive_key_page};
 use crate::simulator::mutant::MutantGuard;
@@ -259,6 +262,25 @@ impl Cluster {
         real.announce(&request.signed, now)
     }
 
+    /// Asks a node to reserve quota for a request, and returns its reservation proof.
+    pub(super) fn reserve(
+        &mut self,
+        node: usize,
+        request: &Request,
+        quota_shares: &BTreeMap<LimitCounter, QuotaShare>,
+    ) -> Result<Bytes, NodeRefusal> {
+        let shown = Rc::clone(&self.sharing);
+        let call = PaymentCall {
+            intent: &request.signed,
+            approvals: &request.approvals,
+            sharing: sharing_of(&shown.public),
+        };
+        let (real, now) = self.node(node);
+        let (proof, effects) = real.reserve_for_signers(&call, &shown.record, quota_shares, now)?;
+        real.commit(effects);
+        Ok(proof.encode().into())
+    }
+
     /// Takes every decision of an honest node that precedes a share. Nothing is recorded yet.
     pub(super) fn authorize(
         &mut self,
@@ -274,9 +296,13 @@ impl Cluster {
             replaced: &[],
             turn: 0,
         };
-        let ((real, now), Request { signed, approvals, .. }) = (self.node(node), call.request);
+        let Request { signed, approvals, proofs, .. } = call.request;
+        let (real, now) = self.node(node);
         let key = real.state.key_for(signed, evidence)?;
-        let (public, role) = (key.share.public(), LimitRole::Signer(&[]));
+        let public = key.share.public();
+        let proofs =
+            real.state.limits.verify_proofs(now, signed, public, proofs, &mut Vec::new())?;
+        let role = LimitRole::Signer { signers: &node_numbers(call.signers), proofs: &proofs };
         let candidate = Candidate { signed, approvals, evidence, public, role };
         let mut peer_times = Vec::new();
         let authorization = real.state.authorize(candidate, now, &mut peer_times);

@@ -17,6 +17,7 @@ use quorate_policy::payload::{
 use quorate_policy::reading::summary::Summary;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
+use tonic::codegen::Bytes;
 
 use super::DAY_MS;
 use super::chain::{Payment, Transaction};
@@ -139,6 +140,8 @@ impl Transfer {
 pub(super) struct Request {
     pub(super) signed: SignedIntent,
     pub(super) approvals: Vec<SignedStatement>,
+    /// The reservation proofs of nodes that do not sign.
+    pub(super) proofs: Vec<Bytes>,
     pub(super) transaction: Transaction,
 }
 
@@ -183,7 +186,7 @@ impl RequestBuilder<'_> {
         let payload = Attempt { transaction: raw, number: 0, claims }.encode();
         let lifetime = (self.now_ms.min(expires_ms - 1), expires_ms);
         let signed = sign(RELAYER, format!("attempt {}", self.number), payload, lifetime);
-        Request { signed, approvals, transaction }
+        Request { signed, approvals, proofs: Vec::new(), transaction }
     }
 
     /// Builds a raw request with the idempotency key of a transfer.
@@ -192,7 +195,7 @@ impl RequestBuilder<'_> {
         let (raw, transaction) = self.transaction(&[coin], vec![payment]);
         let lifetime = (self.now_ms, self.now_ms + self.lifetime_ms);
         let signed = sign(INITIATOR, format!("payout {key}"), raw, lifetime);
-        Request { signed, approvals: Vec::new(), transaction }
+        Request { signed, approvals: Vec::new(), proofs: Vec::new(), transaction }
     }
 
     fn approval(&self, end: &RoundEnd) -> Option<SignedStatement> {

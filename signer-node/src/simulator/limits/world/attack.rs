@@ -38,8 +38,7 @@ impl World {
         let window_ms = self.cluster.limit.window_ms;
         let request = if self.dice.chance(700) {
             self.wait_out_window();
-            let amount = if attack == Attack::LateShare { LIMIT * 2 / 3 } else { LIMIT };
-            self.submit_amount(amount)
+            self.submit_amount(LIMIT)
         } else {
             earlier
         };
@@ -47,7 +46,7 @@ impl World {
             Attack::StaleProofs => {
                 self.reserve_everywhere(&request);
                 self.wait_out_window();
-                let other = self.submit_amount(LIMIT / 2);
+                let other = self.submit_amount(LIMIT / 3);
                 self.collect_shares(&other, &[])?;
                 self.collect_shares(&request, &[])?;
             }
@@ -78,13 +77,13 @@ impl World {
                 self.change_holders();
             }
         }
-        let amount = *self.dice.pick(&[LIMIT * 2 / 3, LIMIT / 2]);
+        let amount = *self.dice.pick(&[LIMIT * 2 / 3, LIMIT / 2, LIMIT / 3]);
         let last = self.submit_amount(amount);
         self.pay(&last)
     }
 
     fn delay_last_share(&mut self, request: &Rc<Request>) -> Result<(), String> {
-        let package = self.commit(request, &[]);
+        let package = self.commit(request, &self.honest());
         let mut signers = self.packages[package].signers.clone();
         let last = signers.pop().unwrap();
         signers.into_iter().try_for_each(|signer| self.sign(package, signer))?;
@@ -111,7 +110,7 @@ impl World {
     }
 
     fn sign_despite_commitments(&mut self) -> Result<(), String> {
-        let requests = [LIMIT * 2 / 3; 3].map(|amount| self.submit_amount(amount));
+        let requests = [LIMIT / 2; 3].map(|amount| self.submit_amount(amount));
         let node = self.pick_honest();
         for request in &requests {
             self.ask_not_to_sign(node, request);
