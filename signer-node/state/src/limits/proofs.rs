@@ -53,9 +53,9 @@ pub enum Refund {
 #[derive(Clone, Debug, Default)]
 pub struct VerifiedProofs {
     /// The valid proofs, each with its issuer's number.
-    valid: Vec<(u16, ReservationProof)>,
+    pub(crate) valid: Vec<(u16, ReservationProof)>,
     /// The reason against the first invalid proof.
-    pub(crate) refusal: Option<NodeRefusal>,
+    pub refusal: Option<NodeRefusal>,
 }
 
 impl VerifiedProofs {
