@@ -103,12 +103,13 @@ impl Bug {
             | Self::SignsUnreserved
             | Self::ProvesBeforeSync => 1,
             Self::ForgetsWindows => 3,
-            Self::RepeatsNonces => 4,
             Self::KeepsOldShare => 5,
             Self::SignsWithoutVerdict | Self::IgnoresApprovals => 6,
+            Self::RepeatsNonces => 11,
             Self::TrustsBackups => 15,
             Self::SignsTwoSharings => 26,
-            Self::MovesDown | Self::JoinsAgain => 38,
+            Self::JoinsAgain => 38,
+            Self::MovesDown => 40,
             Self::TakesLowerAttempts => 41,
         }
     }

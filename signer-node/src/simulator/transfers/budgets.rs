@@ -111,7 +111,19 @@ impl<'r> BudgetRun<'r> {
 
 #[test]
 fn rotating_and_restarting_signers_stay_within_a_budget() {
-    assert_needed(Rule::BudgetSharesStored, HONEST, |run| BudgetRun::new(run).exhaust(&[false]));
+    BudgetRun::new(&mut ScriptedRun::new(HONEST)).exhaust(&[false]).unwrap();
+}
+
+/// In 2 of 2, each share is the one that a ledger row implies for a limit, but not for a budget.
+#[test]
+fn shares_of_a_budget_are_stored_even_if_all_holders_sign() {
+    let setting = Setting { has_budget: true, ..Setting::of(2, 2) };
+    assert_needed(Rule::BudgetSharesStored, setting, |run| {
+        let mut budget = BudgetRun::new(run);
+        while budget.pay(&[false], &[0, 1])? {}
+        assert_eq!(budget.unapproved.len(), BUDGET_TRANSFERS);
+        Ok(())
+    });
 }
 
 #[test]
