@@ -62,7 +62,11 @@ fn share_of(part: &v1::Part) -> QuotaShare {
 }
 
 /// Signs a proof of the shares that a call asks for.
-pub(crate) fn prove(identity: &IdentityKey, key: &PublicKeyPackage, announce: &v1::Announce) -> Vec<u8> {
+pub(crate) fn prove(
+    identity: &IdentityKey,
+    key: &PublicKeyPackage,
+    announce: &v1::Announce,
+) -> Vec<u8> {
     let stated = |part: &v1::Part| {
         let v1::Meter { scope, window_ms, requests } = part.meter.clone().expect("a meter");
         let counted = if requests { CountedQuantity::Requests } else { CountedQuantity::Amounts };

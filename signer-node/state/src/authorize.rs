@@ -183,6 +183,13 @@ impl<S> State<S> {
         peer_times: &mut PeerTimes,
     ) -> Result<Authorization, NodeRefusal> {
         let Candidate { signed, approvals, evidence, public, role } = candidate;
+        // A limit would refuse a retired signer too, but only as a missing quota holder.
+        if let LimitRole::Signer { signers, .. } = role {
+            let nodes = self.local.roster.by_index();
+            let nodes = nodes.filter(|(index, _)| signers.contains(&index.get()));
+            self.check_not_retired(now, nodes.map(|(_, node)| node))?;
+        }
+
         let digest = RequestDigest::of(signed);
         let first_seen =
             self.first_seen(now, &digest, evidence.acknowledgements, public, peer_times);

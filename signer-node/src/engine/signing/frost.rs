@@ -224,6 +224,10 @@ impl FrostSigner {
     ) -> Result<CommitmentList, NodeRefusal> {
         let local = &self.local;
         let public = key.share.public();
+        if envelopes.len() < usize::from(public.params().threshold()) {
+            return Err(NodeRefusal::malformed("fewer commitments than the key's threshold"));
+        }
+
         let mut commitments = BTreeMap::new();
         for bytes in envelopes {
             let own = key.own_commitment(bytes).map(|commitment| wire::Published {

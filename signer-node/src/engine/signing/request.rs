@@ -17,6 +17,7 @@ use quorate_node_state::id::RequestDigest;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
+use quorate_proto::v1::FailureCode;
 use quorate_service::record::Promise;
 use tonic::codegen::Bytes;
 
@@ -162,7 +163,11 @@ impl<T> PendingShares<T> {
         let (key, authorization) = match state.authorize_signer(signed, evidence, signers, proofs) {
             Ok(authorized) => authorized,
             Err(refusal) => {
-                let refuse = |call: Result<C, _>| call.err().unwrap_or_else(|| refusal.clone());
+                // An invalid call names no signers, which is then the cause of a refusal by a limit.
+                let refuse = |call: Result<C, _>| match call {
+                    Err(invalid) if refusal.code() == FailureCode::Limit => invalid,
+                    _ => refusal.clone(),
+                };
                 return Self::without_debit(calls.into_iter().map(refuse));
             }
         };
