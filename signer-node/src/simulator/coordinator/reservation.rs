@@ -3,7 +3,6 @@
 //! request, and shows their reservation proofs to the signers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use quorate_core::lineage::Sharing;
 use quorate_node_state::id::RequestDigest;
@@ -24,6 +23,8 @@ pub(super) struct QuotaReservation {
     asked_ms: u64,
     quotas: BTreeMap<u16, QuotaShare>,
     division: Option<Division>,
+    /// The nodes that were asked for a proof in vain. They are left out if the others suffice.
+    failed: BTreeSet<u16>,
 }
 
 /// The nodes that are to reserve a request, and their proofs so far.
@@ -56,6 +57,7 @@ impl Coordinator {
             asked_ms: context.now_ms,
             quotas: BTreeMap::new(),
             division: None,
+            failed: BTreeSet::new(),
         };
         self.reservations.insert(digest, reservation);
         self.query_quotas(digest, context);
@@ -98,9 +100,13 @@ impl Coordinator {
             self.end(digest, Outcome::Failed("reservation timed out".to_owned()));
             return false;
         }
-        // A node did not answer, or its remaining quota has decreased.
-        if reservation.division.take().is_some() || reservation.asked_ms + QUOTA_QUERY_MS <= now_ms
-        {
+        // A node did not answer or refused, or its remaining quota has decreased.
+        let division = reservation.division.take();
+        if let Some(Division { group, proofs, .. }) = &division {
+            let failed = group.iter().filter(|node| !proofs.contains_key(&usize::from(**node)));
+            reservation.failed.extend(failed);
+        }
+        if division.is_some() || reservation.asked_ms + QUOTA_QUERY_MS <= now_ms {
             reservation.asked_ms = now_ms;
             reservation.quotas.clear();
         }
@@ -122,12 +128,16 @@ impl Coordinator {
             threshold: package.params().threshold().max(self.cluster.threshold),
         };
         let amount = Amount::from_u64(request.amount);
-        let Some((group, quota_share)) = divisor.divide(amount, &reservation.quotas) else {
+        let mut reliable = reservation.quotas.clone();
+        reliable.retain(|node, _| !reservation.failed.contains(node));
+        let Some((group, quota_share)) = divisor.divide(amount, &reliable).or_else(|| {
+            reservation.failed.clear();
+            divisor.divide(amount, &reservation.quotas)
+        }) else {
             return false;
         };
-        let members = self.cluster.members_of(package);
-        let confirming = members.iter().map(|node| Arc::clone(&self.cluster.locals[*node]));
-        let record = key_record(package, &Vec::from_iter(confirming));
+        // Unlike the engine, a schedule can reshare to fewer members than must confirm a record.
+        let record = key_record(package, &self.cluster.locals);
         for node in &group {
             let call = ReserveCall {
                 record: record.clone(),
