@@ -38,8 +38,7 @@ pub(crate) enum Bug {
     TrustsBackups,
     /// Limits are reset by a restore from backup.
     ForgetsWindows,
-    /// A signer with insufficient quota reserves what it can, and signs whether or not others have
-    /// reserved the rest.
+    /// A signer reserves only `1 / N` of a request, whether or not all other holders reserve it.
     SignsUnreserved,
     /// A reservation proof is sent before its reservation is on disk.
     ProvesBeforeSync,
@@ -104,12 +103,13 @@ impl Bug {
             | Self::SignsUnreserved
             | Self::ProvesBeforeSync => 1,
             Self::ForgetsWindows => 3,
-            Self::RepeatsNonces => 4,
             Self::KeepsOldShare => 5,
             Self::SignsWithoutVerdict | Self::IgnoresApprovals => 6,
+            Self::RepeatsNonces => 11,
             Self::TrustsBackups => 15,
             Self::SignsTwoSharings => 26,
-            Self::MovesDown | Self::JoinsAgain => 38,
+            Self::JoinsAgain => 38,
+            Self::MovesDown => 40,
             Self::TakesLowerAttempts => 41,
         }
     }
