@@ -92,7 +92,7 @@ test("budgets", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t
     const large = await send("ann", "1 ETH");
     assert.equal(large.state, "waiting");
     const [{ refills_ms, ...bound }] = large.budgets;
-    const counter = { budget: "each-trader", bound: "max", unit: "USD", initiator: "ann", wallet: null, window_ms: 24 * HOUR_MS, hard_cap: false };
+    const counter = { budget: "each-trader", bound: "max", unit: "USD", initiator: "ann", wallet: null, window_ms: 24 * HOUR_MS, hard_cap: false, reduced: null };
     assert.deepEqual(bound, { ...counter, max: "10000", used: "8500", left: "1500", asked: "5000", exceeded: true });
     assert.ok(refills_ms > Date.now() + 23 * HOUR_MS);
     assert.deepEqual((await cluster.run(`request status ${large.transfer_id}`)).budgets, large.budgets);
