@@ -40,13 +40,17 @@ impl QuotaHolderHistory {
     /// Returns the largest number of quota holders at any time since `since_ms`; at least one.
     #[must_use]
     pub fn most(&self, since_ms: u64, now_ms: u64) -> u16 {
+        let most = self.sets(since_ms, now_ms).map(BTreeSet::len).max();
+        most.and_then(|most| u16::try_from(most).ok()).unwrap_or(1).max(1)
+    }
+
+    /// Returns each set of quota holders that was in force since `since_ms`, oldest first.
+    pub fn sets(&self, since_ms: u64, now_ms: u64) -> impl Iterator<Item = &BTreeSet<u16>> {
         let all = self.until(now_ms);
         let first = all.partition_point(|(from, _)| *from <= since_ms);
 
-        // The last change up to `since_ms` gives the holders at the start of the window.
-        let seen = all.get(first.saturating_sub(1)..).unwrap_or_default();
-        let most = seen.iter().map(|(_, nodes)| nodes.len()).max();
-        most.and_then(|most| u16::try_from(most).ok()).unwrap_or(1).max(1)
+        // The last change up to `since_ms` gives the holders at that time.
+        all.iter().skip(first.saturating_sub(1)).map(|(_, nodes)| nodes)
     }
 
     /// Returns the time since which a node has continuously been a quota holder; `None` if it is
