@@ -132,6 +132,10 @@ fn any_unknown_key_anywhere_refuses_the_document() {
             for key in ["budget", "delay_from", "max_change_index", "or", "prices"] {
                 known.remove(key);
             }
+            // Only earlier schemas have it in a rule.
+            if kind == "rule" {
+                known.remove("acknowledgements");
+            }
             let missing: Vec<_> = known.difference(&written[&kind]).collect();
             assert!(missing.is_empty(), "the example lacks {missing:?} in [{kind}]");
             tried += 1;

@@ -40,7 +40,7 @@ def Policy.imposes (policy : Policy) (rules : List Rule) (old : Rule) : Bool :=
       rules.any (group ∈ ·.groups)) &&
   (old.delayMs = 0 || rules.any (old.delayMs ≤ ·.delayMs)) &&
   old.expiresMs.all (fun expires => rules.any (·.expiresMs.any (· ≤ expires))) &&
-  (!old.isStrict || rules.any (·.isStrict))
+  (!old.isStrict || policy.hasStrictTransfers || rules.any (·.isStrict))
 
 def isBoundKept (new old : Option Nat) : Bool := old.all fun old => new.any (· ≤ old)
 
@@ -63,6 +63,9 @@ variable (c : Change) (mode : Mode)
 def oldRules : List Rule := c.old.rules ++ c.old.budgets.filterMap (·.above)
 
 def requiredGroups : List Name := c.oldRules.flatMap (·.groups)
+
+/-- Returns whether transfers that were all strict still are. -/
+def keepsStrictTransfers : Bool := !(c.old.hasStrictTransfers && c.new.acceptsMajority)
 
 /-- Returns whether the schema stays, or changes only among those that read a text alike. -/
 def keepsSchema : Bool := c.old.schema = c.new.schema || max c.old.schema c.new.schema < 4
@@ -193,7 +196,7 @@ def submissionMode : Mode where
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
     c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds &&
-    c.keepsBudgets && c.keepsWorths && c.keepsSchema
+    c.keepsBudgets && c.keepsWorths && c.keepsSchema && c.keepsStrictTransfers
 
 /-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
 def keepsCountedAddresses : Bool :=

@@ -248,6 +248,11 @@ example := schema_4_tightening_bounds_change (by decide) strict_is_tightening_in
 example : ¬(change (rewritten 3 lax) (rewritten 4 lax)).isClassifiedTightening ∧
     ¬(change (rewritten 4 lax) (rewritten 3 lax)).isClassifiedTightening := by decide +kernel
 
+/-- Choosing majority acknowledgements is a loosening, and giving them up a tightening. -/
+example : let majority := { rewritten 4 lax with acceptsMajority := true }
+    ¬(change (rewritten 4 lax) majority).isClassifiedTightening ∧
+    (change majority (rewritten 4 lax)).isTightening := by decide +kernel
+
 /-- Stating a bound on change above the default is a tightening only below schema 4. -/
 example : (change (rewritten 3 lax) (rewritten 3 lax (some 20000))).isTightening ∧
     (change (rewritten 4 lax) (rewritten 4 lax (some 19999))).isTightening ∧

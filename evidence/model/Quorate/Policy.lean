@@ -93,7 +93,7 @@ structure Rule where
   delayMs : Nat := 0
   isDelayFromApproval : Bool := false
   expiresMs : Option Nat := none
-  /-- Whether it needs strict acknowledgements. Only the classifier reads this. -/
+  /-- Whether it needs strict acknowledgements, below schema 4. Only the classifier reads this. -/
   isStrict : Bool := false
 
 /-- Returns the time for which a party must hold an approval before it counts for the rule. -/
@@ -189,8 +189,14 @@ structure Policy where
   budgets : List Budget := []
   denominations : List Denomination := []
   prices : List Price := []
+  /-- Whether `[ledger]` chooses majority acknowledgements, which needs schema 4. Only the classifier
+  reads this. -/
+  acceptsMajority : Bool := false
 
 namespace Policy
+
+/-- Returns whether every transfer needs strict acknowledgements. -/
+def hasStrictTransfers (policy : Policy) : Bool := 4 ≤ policy.schema && !policy.acceptsMajority
 
 def allowRules (policy : Policy) : List Rule := policy.rules.filter (!·.isDeny)
 

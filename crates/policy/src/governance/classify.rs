@@ -23,7 +23,7 @@
 //!   stricter.
 //! * Relayers and observers may be removed. A relayer may lose wallets or get stricter options.
 //!   While there is one, the quota holders are unchanged and no default fee cap rises. A machine
-//!   that is limited to top-ups stays so.
+//!   that is limited to top-ups stays so. If all transfers were strict, they still are.
 //! * No function gets a new definition, or loses its definition while a rule allows its calls.
 //! * Each new allow rule is contained in an old one. If it allows a passkey's transfers or stake
 //!   merges, that old rule allowed them too.

@@ -147,7 +147,11 @@ fn every_section_and_key_has_an_english_name() {
         "45".repeat(32)
     );
     let full = full.edit_first("schema     = 4", "schema = 3") + &bitcoin + SPENDING_CONTROLS;
-    let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
+    // Schema 3 chooses the acknowledgements in a rule, and schema 4 in `[ledger]`.
+    let strict = "acknowledgements = \"strict\"";
+    let full = full.edit(strict, "").edit("expires = \"3d\"", &format!("expires = '3d'\n{strict}"));
+    let mut all = describe(&parse(&(full + if has_tron { tron } else { "" })));
+    all.extend(describe(&parse(&FULL.edit(strict, "acknowledgements = 'majority'"))));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
     let keys: BTreeSet<_> = all.iter().flat_map(|one| &one.fields).map(|field| field.key).collect();

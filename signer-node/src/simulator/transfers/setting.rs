@@ -77,7 +77,7 @@ impl Setting {
         }
     }
 
-    /// Like [`Self::of`], with a strict rule and as many hostile nodes as it tolerates.
+    /// Like [`Self::of`], with the strict default and as many hostile nodes as it tolerates.
     pub(super) const fn strict(threshold: u16, nodes: usize) -> Self {
         Self { hostile: threshold as usize - 1, is_strict: true, ..Self::of(threshold, nodes) }
     }
@@ -96,6 +96,7 @@ impl Setting {
             r#"{retired}{preamble}[ledger]
 nodes = {holders:?}
 names = "{retention}d"
+{acknowledgements}
 {unauthorised}{wallet}[[relayer]]
 id = "{RELAYER}"
 key = "{relayer_key}"
@@ -109,21 +110,19 @@ key = "{observer_key}"
 id = "pay"
 effect = "allow"
 match = {{ wallet = "{WALLET}", to = "any", initiator = ["{INITIATOR}"] }}
-acknowledgements = "{acknowledgements}"
 "#,
             retired = self.retired.map(retire).unwrap_or_default(),
             retention = self.key_retention_days,
             unauthorised = machine_table(UNAUTHORISED),
-            preamble = treasury::preamble(previous, "0s"),
+            preamble = treasury::preamble(previous, "0s").replace("schema = 1", "schema = 4"),
             holders = Vec::from_iter(holders.iter().map(|node| node + 1)),
             wallet = treasury::wallet(WALLET, &key_id(0), &CHAIN.to_string(), 5_000),
             relayer_key = public(RELAYER),
             observer_key = public(OBSERVER),
-            acknowledgements = if self.is_strict { "strict" } else { "majority" },
+            acknowledgements = if self.is_strict { "" } else { "acknowledgements = \"majority\"" },
         );
         if self.has_budget {
             let max = BUDGET_TRANSFERS as u64 * AMOUNT;
-            text = text.replace("schema = 1", "schema = 3");
             text += &treasury::bitcoin_budget(max, BUDGET_WINDOW_MS);
         }
         treasury::sign_policy(&text, previous.map_or(1, |(version, _)| version + 1), now_ms)

@@ -16,9 +16,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::{MAX_ROUNDS, PayloadKind, RoundEnd, round_id};
 use quorate_policy::records::book::closing_terms::{ClosingTerms, closing_terms, was_authentic};
 use quorate_policy::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
-use quorate_policy::transfers::rounds::{
-    UnsignedRound, acknowledgement_quorum, observations_end_round,
-};
+use quorate_policy::transfers::rounds::{UnsignedRound, observations_end_round};
 use quorate_proto::cause::Cause;
 use quorate_proto::clock::Now;
 use quorate_proto::v1::FailureCode;
@@ -231,8 +229,7 @@ impl<S> State<S> {
     ) -> Result<Vec<HolderQuorum>, NodeRefusal> {
         let intent = transfer.intent();
         let cluster = &self.local.cluster;
-        // Any two strict quorums share an honest node; otherwise a majority suffices.
-        let is_strict = self.closing_terms(transfer).is_strict;
+        let terms = self.closing_terms(transfer);
         let since = now.to_witnessed(earliest_use(intent));
         let key = self.keyring.get(&key_id_of(intent));
         let threshold = key.map_or(0, |key| key.lineage.active().params().threshold());
@@ -240,7 +237,7 @@ impl<S> State<S> {
 
         let retired = self.governance.book().retired_nodes(&now.into());
         let quorum_of = |holders: &BTreeSet<u16>| {
-            let needed = acknowledgement_quorum(holders.len(), threshold, is_strict);
+            let needed = terms.quorum(holders.len(), threshold);
             let nodes = cluster.nodes.iter().filter(|node| !retired.contains(&node.index));
             let nodes = nodes.filter(|node| holders.contains(&node.index));
             HolderQuorum {

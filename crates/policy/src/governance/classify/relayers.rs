@@ -53,6 +53,11 @@ pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Ve
         loosened.push(format!("machine {id} is no longer limited to top-ups"));
     }
 
+    // This holds without a relayer too, because it weakens the closing of earlier transfers.
+    if old.has_strict_transfers() && new.accepts_majority() {
+        loosened.push("transfers no longer need strict acknowledgements".to_owned());
+    }
+
     // With a relayer, any change of the quota holders loosens, even an addition: two majorities of
     // four share two nodes, and of five one.
     if old.quota_holders() != new.quota_holders() && !after.relayers.is_empty() {

@@ -272,7 +272,10 @@ fn missing_conditions(old: &Rule, covering: &[&Rule], document: &Document) -> Ve
     {
         missing.push("the expiry is extended or removed".to_owned());
     }
-    if old.is_strict && !covering.iter().any(|rule| rule.is_strict) {
+    if old.is_strict
+        && !document.has_strict_transfers()
+        && !covering.iter().any(|rule| rule.is_strict)
+    {
         missing.push("strict acknowledgements are no longer required".to_owned());
     }
     missing

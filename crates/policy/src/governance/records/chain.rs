@@ -96,6 +96,8 @@ pub(super) struct TransferTerms {
     pub(super) applied_ms: u64,
     /// Whether a rule has `acknowledgements = "strict"`.
     pub(super) has_strict_rule: bool,
+    /// Whether every transfer is strict.
+    pub(super) has_strict_transfers: bool,
     /// The retention period of idempotency keys.
     pub(super) key_retention_ms: u64,
 }
@@ -278,6 +280,7 @@ impl VersionChain {
             transfer_terms: TransferTerms {
                 applied_ms: in_force_ms.max(decided.wall_ms),
                 has_strict_rule: newest.document.rules().iter().any(|rule| rule.is_strict),
+                has_strict_transfers: newest.document.has_strict_transfers(),
                 key_retention_ms: newest.document.names().as_ms(),
             },
         }));

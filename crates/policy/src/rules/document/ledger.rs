@@ -1,10 +1,13 @@
-//! The `[ledger]` table: the quota holders for windowed limits, and the retention of idempotency
-//! keys.
+//! The `[ledger]` table: the quota holders for windowed limits, the acknowledgements of transfers,
+//! and the retention of idempotency keys.
 //!
-//! The *quota holders* are the nodes among which each rolling limit is divided.
+//! The *quota holders* are the nodes among which each rolling limit is divided. A quorum of them
+//! *acknowledges* each transaction that pays a transfer. Two *strict* quorums share an honest node,
+//! and two majorities may not.
 
 use std::collections::BTreeSet;
 
+use super::Document;
 use crate::base::cluster::{MAX_NODES, MIN_THRESHOLD};
 use crate::base::problem::Problems;
 use crate::base::time::Period;
@@ -20,6 +23,8 @@ pub(super) struct Ledger {
     pub(super) quota_holders: Option<BTreeSet<u16>>,
     /// The retention period of idempotency keys.
     pub(super) key_retention: Period,
+    /// Whether it has `acknowledgements = "majority"`.
+    pub(super) accepts_majority: bool,
 }
 
 impl Default for Ledger {
@@ -27,13 +32,33 @@ impl Default for Ledger {
         Self {
             quota_holders: None,
             key_retention: Period::parse(DEFAULT_KEY_RETENTION).unwrap_or_default(),
+            accepts_majority: false,
         }
+    }
+}
+
+impl Document {
+    /// Returns whether `[ledger]` chooses majority acknowledgements, which needs schema 4.
+    #[must_use]
+    pub const fn accepts_majority(&self) -> bool {
+        self.ledger.accepts_majority
+    }
+
+    /// Returns whether every transfer needs strict acknowledgements, as is the default from schema
+    /// 4 on. In earlier schemas only a rule can demand them.
+    #[must_use]
+    pub const fn has_strict_transfers(&self) -> bool {
+        self.has_safe_meanings() && !self.accepts_majority()
     }
 }
 
 /// Parses the table. [`check_quota_holders`](crate::governance::check_quota_holders) checks that the cluster
 /// has these nodes.
-pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ledger> {
+pub(super) fn read_ledger(
+    value: &Value<'_, '_>,
+    has_safe_meanings: bool,
+    problems: &mut Problems<'_>,
+) -> Option<Ledger> {
     let mut table = value.table(problems)?;
     let holders = table.optional("nodes", problems, |list, problems| {
         let nodes = read_nodes(list, problems)?;
@@ -43,12 +68,28 @@ pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
         Some(nodes)
     });
     let key_retention = table.optional("names", problems, |v, p| v.parsed(p, Period::parse));
+    let is_strict = table.optional("acknowledgements", problems, |value, problems| {
+        if !has_safe_meanings {
+            return value.fault("this key needs schema 4; run `quorate policy upgrade`", problems);
+        }
+        value.parsed(problems, parse_is_strict)
+    });
     table.finish(problems);
 
     Some(Ledger {
         quota_holders: holders?,
         key_retention: key_retention?.unwrap_or_else(|| Ledger::default().key_retention),
+        accepts_majority: is_strict? == Some(false),
     })
+}
+
+/// Parses a value of `acknowledgements`.
+pub(super) fn parse_is_strict(text: &str) -> Result<bool, &'static str> {
+    match text {
+        "majority" => Ok(false),
+        "strict" => Ok(true),
+        _ => Err("acknowledgements must be \"majority\" or \"strict\""),
+    }
 }
 
 /// Reads a list of node indices.

@@ -96,7 +96,8 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     });
     let reinstates = table.optional("reinstate", problems, read_records);
     let lifts = table.optional("lift", problems, read_records);
-    let ledger = table.optional("ledger", problems, ledger::read_ledger);
+    let ledger =
+        table.optional("ledger", problems, |v, p| ledger::read_ledger(v, has_safe_meanings, p));
     let retired_nodes =
         table.optional("retired_nodes", problems, |v, p| retired::read(v, ledger.as_ref(), p));
 

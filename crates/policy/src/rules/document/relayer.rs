@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::authority::read_quorum;
 use super::check::{Parts, Placed};
 use super::defence::read_key;
+use super::ledger::parse_is_strict;
 use super::{Document, Requirement, Rule, by_name, read_all};
 use crate::base::credential::CredentialKey;
 use crate::base::id::{MachineId, RuleId, WalletId};
@@ -290,11 +291,7 @@ fn read_acknowledgements(
         return None;
     }
     let mut rule = value.table(problems)?;
-    let is_strict = rule.take("acknowledgements")?.parsed(problems, |text| match text {
-        "majority" => Ok(false),
-        "strict" => Ok(true),
-        _ => Err("acknowledgements must be \"majority\" or \"strict\""),
-    })?;
+    let is_strict = rule.take("acknowledgements")?.parsed(problems, parse_is_strict)?;
     Some((rule.take("id")?.parsed(problems, RuleId::parse)?, is_strict))
 }
 

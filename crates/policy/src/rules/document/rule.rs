@@ -142,7 +142,14 @@ pub(super) fn read_rule(
     });
     let expires = table.optional("expires", problems, |v, p| v.parsed(p, Period::parse));
     // `relayer::read_acknowledgements` reads this key, from which `is_strict` is set afterwards.
-    table.take("acknowledgements");
+    if let Some(found) = table.take("acknowledgements")
+        && has_safe_meanings
+    {
+        found.fault::<()>(
+            "every transfer is strict, unless [ledger] has acknowledgements = \"majority\"; remove this key from the rule",
+            problems,
+        );
+    }
     table.finish(problems);
 
     let (matches, target) = transfers.and(matches)?;

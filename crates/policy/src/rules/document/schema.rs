@@ -8,6 +8,7 @@
 //! * A payment's longest delay runs from the last approval that it needs.
 //! * An unfreeze leaves those who froze time to react.
 //! * Bitcoin change is always bounded.
+//! * Every transfer needs strict acknowledgements, unless `[ledger]` accepts a majority.
 
 use super::Document;
 use crate::base::problem::{DocumentError, Problem, Problems};

@@ -137,6 +137,7 @@ const LEDGER: Section<Document> = single(
     keys![
         "nodes": ledger.quota_holders => named_or_any,
         "names": ledger.key_retention => period,
+        "ledger.acknowledgements": ledger.accepts_majority => |accepts| texts(accepts.then_some("majority")),
     ],
 );
 

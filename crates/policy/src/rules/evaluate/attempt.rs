@@ -209,6 +209,7 @@ impl<'f> Findings<'f> {
             evaluation.check_conditions(&candidate, &matched, gate_outcome, &mut denials);
         self.add(signed, conditions, denials);
 
+        self.obligations.is_strict |= evaluation.document.has_strict_transfers();
         for rule in matched.allows() {
             self.rules.insert(rule.id.clone());
             self.obligations.is_strict |= evaluation.document.is_strict(&rule.id);

@@ -2,7 +2,7 @@
 //!
 //! An *attempt* is the relayer's transaction for a transfer. Before it is signed, a majority of the
 //! nodes that enforce limits must acknowledge it, so that the transfer is not paid twice. A
-//! *strict* rule demands a larger quorum, which also holds if some of those nodes are hostile.
+//! *strict* policy or rule demands a larger quorum, which also holds if some of them are hostile.
 
 use super::wrapped::covers_coins;
 use crate::chains::intent::SignedIntent;
@@ -13,12 +13,16 @@ use crate::rules::deposit::resolve_sender;
 use crate::rules::document::{Document, Gate, Rule};
 use crate::rules::transfers::terms::fee_cap;
 
-/// Returns whether a strict rule could match an attempt for a transfer.
+/// Returns whether all transfers are strict, or a strict rule could match an attempt for this one.
 ///
 /// The result is false only if the wallet, initiator, asset or amount excludes every strict rule,
 /// so it does not depend on the time, the address book or suspensions.
 #[must_use]
 pub fn may_be_strict(document: &Document, transfer: &SignedIntent) -> bool {
+    if document.has_strict_transfers() {
+        return true;
+    }
+
     let intent = transfer.intent();
     let Ok(sender) = resolve_sender(document, intent) else { return false };
     let Ok(payment) = TransferIntent::decode(&intent.raw_tx) else { return false };

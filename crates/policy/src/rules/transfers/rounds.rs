@@ -40,7 +40,7 @@ pub struct Binding {
 /// before it releases a share.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Obligations {
-    /// Whether a matching rule demands strict acknowledgements; see [`acknowledgement_quorum`].
+    /// Whether the policy or a matching rule demands strict acknowledgements; see [`acknowledgement_quorum`].
     pub is_strict: bool,
     /// The earlier rounds that end with non-signing commitments.
     pub waived: Vec<UnsignedRound>,
@@ -66,6 +66,14 @@ pub struct UnsignedRound {
 pub const fn acknowledgement_quorum(holders: usize, threshold: u16, is_strict: bool) -> usize {
     let hostile = if is_strict { threshold.saturating_sub(1) as usize } else { 0 };
     (holders.saturating_add(hostile) / 2).saturating_add(1)
+}
+
+/// Returns the number of quota holders that must close a transfer whose attempts are all strict:
+/// the fewest that share `threshold` nodes with every strict quorum. Two of three suffice, so a
+/// transfer can be closed after the loss of a node that it needs.
+#[must_use]
+pub const fn strict_closing_quorum(holders: usize, threshold: u16) -> usize {
+    holders.saturating_add(threshold as usize) / 2
 }
 
 /// Returns the bindings of an attempt in sorted order, or none for any other intent. A name may

@@ -24,6 +24,9 @@ pub struct Cautions {
     /// The budgets with a new counter. Earlier payments do not count against it, so its whole
     /// allowance is available at once.
     pub fresh_budgets: Vec<RuleId>,
+    /// The document newly accepts majority acknowledgements. The relayer, the coordinator and one
+    /// node may then be able to pay a transfer twice.
+    pub accepts_majority: bool,
 }
 
 /// A key that its holder did not have before.
@@ -46,6 +49,7 @@ pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&Cluster
         reinstated: new.reinstates().iter().filter(is_new).copied().collect(),
         several_keepers_change: old.is_some_and(|old| several_holders_change(old, new, cluster)),
         fresh_budgets: old.map(|old| fresh_budgets(old, new)).unwrap_or_default(),
+        accepts_majority: new.accepts_majority() && !old.is_some_and(Document::accepts_majority),
     }
 }
 

@@ -49,6 +49,10 @@ pub const KEYS: &[(&str, &str)] = &[
     ("export.quorum", "key export quorum"),
     ("nodes", "quota holders"),
     ("names", "idempotency key retention"),
+    (
+        "ledger.acknowledgements",
+        "acknowledgements of all transfers (if none, strict from schema 4 on)",
+    ),
     ("passkeys", "passkeys accepted"),
     ("synced_passkeys", "synced passkeys accepted"),
     ("user_verification", "user verification required on security keys"),
@@ -104,7 +108,10 @@ pub const KEYS: &[(&str, &str)] = &[
     ("delay", "signing delay"),
     ("delay_from", "signing delay starts at (if none, submission)"),
     ("expires", "expiry"),
-    ("acknowledgements", "acknowledgements of transfers (if none, a majority)"),
+    (
+        "acknowledgements",
+        "acknowledgements of this rule's transfers (before schema 4; if none, a majority)",
+    ),
     ("match.except_to", "exempt recipients"),
     ("per", "counted separately for each (if none, one total)"),
     ("unit", "counted asset, on all its chains"),

@@ -17,7 +17,7 @@ pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> 
     let (served, others): (Vec<&Rule>, Vec<&Rule>) = allows.partition(is_served);
     let mut found = Vec::new();
     let (strict, majority): (Vec<&Rule>, Vec<&Rule>) =
-        served.into_iter().partition(|rule| rule.is_strict);
+        served.into_iter().partition(|rule| rule.is_strict || document.has_strict_transfers());
     for (rules, is_strict) in [(majority, false), (strict, true)] {
         if !rules.is_empty() {
             found.push(acknowledgements(document, &rules, is_strict, nodes));
@@ -45,8 +45,10 @@ fn acknowledgements(
         format!("transfers under {noun} {} use {mode} acknowledgements", names.join(", "));
     let detail = if is_strict {
         "paying one twice takes as many hostile nodes as signing without the policy"
+    } else if document.accepts_majority() {
+        "the relayer, the coordinator and one node together may be able to pay one twice, or after it is void; remove acknowledgements from [ledger] to prevent that"
     } else {
-        "the relayer, the coordinator and one node together may be able to pay one twice; acknowledgements = \"strict\" prevents that"
+        "the relayer, the coordinator and one node together may be able to pay one twice, or after it is void; `quorate policy upgrade` prevents that"
     };
 
     let mut advice = Advice::new(Level::Note, message, &[detail]);
@@ -57,6 +59,8 @@ fn acknowledgements(
         if quorum > holders {
             advice.level = Level::Warning;
             advice.details.push("no transfer can be signed; name more [ledger] nodes".to_owned());
+        } else if is_strict && quorum == holders {
+            advice.details.push("no node is spare: transfers wait while one is away".to_owned());
         }
     }
     advice

@@ -25,6 +25,7 @@ impl Generator<'_> {
         while new == *old || self.random.percent(15) {
             match self.random.below(12) {
                 _ if self.uses_schema_4(8) => new.schema = if old.schema == 4 { 3 } else { 4 },
+                _ if self.uses_schema_4(6) => new.accepts_majority ^= true,
                 _ if self.uses_schema_4(12) => {
                     new.wallets[0].max_change_index = self.max_change_index();
                 }

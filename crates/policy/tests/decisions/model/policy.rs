@@ -45,6 +45,7 @@ pub(super) struct PolicySpec {
     /// calls decode.
     pub(super) denominations: Vec<DenominationSpec>,
     pub(super) prices: Vec<PriceSpec>,
+    pub(super) accepts_majority: bool,
     #[serde(skip)]
     pub(super) gate: Option<GateSpec>,
 }
@@ -142,6 +143,7 @@ impl Generator<'_> {
             budgets: Vec::new(),
             denominations: self.denominations(),
             prices: Vec::new(),
+            accepts_majority: self.uses_schema_4(30),
             gate: self.extends(25).then(|| self.gate()),
         };
         if self.features.has_budgets() {
@@ -261,6 +263,7 @@ impl PolicySpec {
             rule.normalise();
             // Schema 4 refuses `delay_from`. The model derives the start of a delay itself.
             rule.conditions.is_delay_from_approval &= self.schema < 4;
+            rule.conditions.is_strict &= self.schema < 4;
             if let Some(group) = rule.initiator_group {
                 rule.initiators = Some(members(group));
             }
@@ -282,6 +285,7 @@ impl PolicySpec {
         for wallet in &mut self.wallets {
             wallet.max_change_index.take_if(|_| self.schema < 3);
         }
+        self.accepts_majority &= self.schema == 4;
         self.has_decoding_syntax = self.schema > 1
             || self.wallets.iter().any(|it| it.has_children || it.fee_allowance.is_some());
     }
@@ -311,6 +315,9 @@ impl fmt::Display for PolicySpec {
             writeln!(f, "[gate]\nid = 'gate'\nkey = '{}'", hex::encode(public("gate", "key")))?;
             writeln!(f, "wallet = {}\ntimeout = '5s'\nsilence = '{silence}'", json!(wallets))?;
             writeln!(f, "ask = [{{ group = 'risk', min = {min} }}]")?;
+        }
+        if self.accepts_majority {
+            writeln!(f, "[ledger]\nacknowledgements = 'majority'")?;
         }
         if !self.prices.is_empty() {
             writeln!(f, "[prices]")?;

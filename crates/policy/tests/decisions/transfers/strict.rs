@@ -1,10 +1,16 @@
 //! Predicting strict acknowledgements from a transfer and the policy history.
 
+use quorate_policy::compare::cautions;
+use quorate_policy::document::Document;
 use quorate_policy::draft::successor;
 use quorate_policy::evaluate::entry::obligations;
 use quorate_policy::evaluate::strict::may_be_strict;
+use quorate_policy::governance::{Change, classify};
+use quorate_policy::lint::Nodes;
+use quorate_policy::lint::transfers::lint_transfers;
 use quorate_policy::records::GovernanceRecord;
 use quorate_policy::records::book::closing_terms::{closing_terms, was_authentic};
+use quorate_policy::transfers::rounds::{acknowledgement_quorum, strict_closing_quorum};
 use quorate_testkit::edit::EditText as _;
 
 use super::semantics::{WRAPPED, allow, attempt, party, text, transfer};
@@ -55,5 +61,97 @@ fn closing_uses_every_version_since_the_transfer() {
         let terms = closing_terms(&book, &transfer, since_ms);
         assert_eq!((terms.is_strict, terms.key_retention_ms), (is_under_first, days * 24 * HOUR));
         assert_eq!(was_authentic(&book, &transfer, since_ms), is_under_first);
+    }
+}
+
+const MAJORITY: &str = "[ledger]\nacknowledgements = 'majority'\n";
+
+/// Returns a policy of this schema whose only rule ends with `more`.
+fn in_schema(schema: u8, more: &str) -> String {
+    text(&(allow("pay", "", "") + more)).edit("schema = 1", &format!("schema = {schema}"))
+}
+
+fn parsed(schema: u8, more: &str) -> Document {
+    Document::parse(in_schema(schema, more).as_bytes()).unwrap()
+}
+
+#[test]
+fn schema_4_is_strict_unless_the_ledger_accepts_a_majority() {
+    let explicit = MAJORITY.edit("majority", "strict");
+    for (schema, more, expected) in
+        [(4, "", true), (4, &explicit, true), (4, MAJORITY, false), (3, "", false)]
+    {
+        let party = Party { policy: installed(&in_schema(schema, more)), ..party("") };
+        let transfer = transfer(&party, "native", SOL, 1);
+        let approved = party.approved(&attempt(&party, &transfer), &[]);
+        assert_eq!(obligations(&approved).unwrap().is_strict, expected, "{schema} {more}");
+        assert_eq!(may_be_strict(party.policy.document(), &transfer), expected);
+
+        let nodes = Some(Nodes { threshold: 2, parties: 3 });
+        let advice = lint_transfers(party.policy.document(), nodes)[0].to_string();
+        assert_eq!(advice.contains("no node is spare"), expected, "{advice}");
+        assert_eq!(advice.contains("one node together"), !expected, "{advice}");
+    }
+}
+
+#[test]
+fn each_schema_has_one_place_for_acknowledgements() {
+    for (schema, more, remedy) in [
+        (4, STRICT, "unless [ledger] has acknowledgements"),
+        (4, "acknowledgements = 'majority'", "unless [ledger] has acknowledgements"),
+        (3, MAJORITY, "quorate policy upgrade"),
+        (4, "[ledger]\nacknowledgements = 'all'", "must be \"majority\" or \"strict\""),
+    ] {
+        let error = Document::parse(in_schema(schema, more).as_bytes()).unwrap_err();
+        assert!(error.to_string().contains(remedy), "{error}");
+    }
+}
+
+#[test]
+fn choosing_a_majority_loosens() {
+    let strict = parsed(4, "");
+    let majority = parsed(4, MAJORITY);
+    assert_eq!(classify(&strict, &majority).change, Change::Loosen);
+    assert_eq!(classify(&majority, &strict).change, Change::Tighten);
+    assert_eq!(classify(&majority, &majority).change, Change::Tighten);
+    assert!(cautions(Some(&strict), &majority, None).accepts_majority);
+    assert!(!cautions(Some(&majority), &majority, None).accepts_majority);
+
+    let strict_rule = parsed(3, STRICT);
+    for (new, expected) in [(&strict, false), (&majority, true)] {
+        let reasons = classify(&strict_rule, new).loosened.join("; ");
+        assert_eq!(reasons.contains("strict acknowledgements"), expected, "{reasons}");
+    }
+}
+
+#[test]
+fn a_strict_closing_shares_a_threshold_with_every_strict_quorum() {
+    for holders in 2..=32_u16 {
+        for threshold in 2..=holders {
+            let all = usize::from(holders);
+            let closing = strict_closing_quorum(all, threshold);
+            let shared = closing + acknowledgement_quorum(all, threshold, true) - all;
+            assert_eq!(shared, usize::from(threshold), "{threshold} of {holders}");
+            assert!(closing > all / 2 && closing >= shared, "{threshold} of {holders}");
+        }
+    }
+}
+
+#[test]
+fn closing_takes_the_largest_quorum_of_the_versions_since_the_transfer() {
+    let transfer = transfer(&party(""), "native", SOL, 1);
+    // The quorums of 2 of 3 and 3 of 5.
+    for (first, second, expected) in [
+        (in_schema(3, ""), "", [2, 4]),
+        (in_schema(3, ""), MAJORITY, [2, 3]),
+        (in_schema(4, ""), MAJORITY, [2, 4]),
+        (in_schema(3, STRICT), "", [3, 4]),
+    ] {
+        let next = successor(first.as_bytes()).unwrap().replace("schema = 3", "schema = 4");
+        let next = next.replace(STRICT, "") + second;
+        let next = signed_document(&next, &["erin", "frank", "grace"], NOW);
+        let book = book(&first).with(GovernanceRecord::Policy(next), at(NOW)).unwrap();
+        let terms = closing_terms(&book, &transfer, NOW);
+        assert_eq!([terms.quorum(3, 2), terms.quorum(5, 3)], expected, "{first}");
     }
 }
