@@ -34,21 +34,26 @@ fn query(transfer: &SignedIntent) -> v1::TransferQuery {
     v1::TransferQuery { transfer_id: transfer.digest().to_vec().into(), ..Default::default() }
 }
 
-/// A cluster of three nodes, with the calls of its backend, relayer and observer.
+/// A cluster with a threshold of two, with the calls of its backend, relayer and observer.
 struct Payouts {
     world: World,
     key: v1::KeyInfo,
 }
 
 impl Payouts {
+    /// Starts three nodes, of which a majority acknowledges transfers.
     async fn new() -> Self {
-        let mut world = World::new(3).await;
+        Self::start(3, "[ledger]\nacknowledgements = \"majority\"").await
+    }
+
+    async fn start(nodes: u16, ledger: &str) -> Self {
+        let mut world = World::new(nodes).await;
         let key = world.create_key("hot", "ed25519", &[]).await;
         let [relayer, observer] = ["relayer", "observer"]
             .map(|name| hex::encode(person_key(name).verifying_key().to_bytes()));
         let tables = format!(
             "[[relayer]]\nid = \"relayer\"\nkey = \"{relayer}\"\nwallets = [\"hot\"]\nobservers = 1\n\
-             [[observer]]\nid = \"observer\"\nkey = \"{observer}\""
+             [[observer]]\nid = \"observer\"\nkey = \"{observer}\"\n{ledger}"
         );
         world.install_policy(&key, &tables).await;
         Self { world, key }
@@ -328,4 +333,44 @@ async fn one_authentic_copy_outweighs_a_majority_that_has_none() {
     for transfer in &hidden {
         payouts.until(transfer, "signed").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_spare_a_transfer_waits_for_a_node_and_can_be_closed_without_it() {
+    let mut payouts = Payouts::start(3, "").await;
+    let (earlier, _) = payouts.send(1, 1_000).await;
+    payouts.until(&earlier, "approved").await;
+    assert_eq!(payouts.world.readiness().await.spare_nodes, 0);
+
+    payouts.world.crash_node(3).await;
+    payouts.world.until_connected(2).await;
+    let (cancelled, state) = payouts.send(2, 1_000).await;
+    assert_eq!(state, "waiting");
+    let (status, _) = payouts.until(&earlier, "waiting").await;
+    assert!(status.reasons[0].message.ends_with("node 3 is offline"), "{status:?}");
+
+    // A load balancer must go on sending transfers, cancellations and raw requests.
+    let readiness = payouts.world.readiness().await;
+    assert_eq!((readiness.blockers, readiness.spare_nodes), (Vec::new(), -1));
+
+    assert_eq!(payouts.cancel(&cancelled).await, Ok(RequestState::Cancelled));
+    payouts.until_closed(&cancelled, "void").await;
+
+    payouts.world.start_node(3);
+    payouts.sign(&earlier).await;
+    let (status, _) = payouts.until(&earlier, "signed").await;
+    assert_eq!((status.round, status.attempts.len()), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_a_spare_transfers_are_signed_and_closed_without_a_node() {
+    let mut payouts = Payouts::start(4, "").await;
+    let (paid, _) = payouts.send(1, 1_000).await;
+    let (cancelled, _) = payouts.send(2, 1_000).await;
+    payouts.world.crash_node(1).await;
+    payouts.world.until_connected(3).await;
+
+    payouts.sign(&paid).await;
+    assert_eq!(payouts.cancel(&cancelled).await, Ok(RequestState::Cancelled));
+    payouts.until_closed(&cancelled, "void").await;
 }

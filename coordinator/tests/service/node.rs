@@ -328,7 +328,11 @@ pub(crate) fn answer_query(query: &node_query::Kind) -> Answer {
         node_query::Kind::Copies(_) => {
             node_reply::Kind::Copies(CopyPage { is_complete: true, ..Default::default() })
         }
-        node_query::Kind::Capacity(_) | node_query::Kind::Backups(_) => {
+        node_query::Kind::Capacity(_) => node_reply::Kind::Capacity(v1::SigningCapacity {
+            knows_all_keys: true,
+            ..Default::default()
+        }),
+        node_query::Kind::Backups(_) => {
             return refuse(FailureCode::Unavailable, Cause::Unspecified);
         }
     })

@@ -28,7 +28,6 @@ use quorate_proto::{
         quorate_client::QuorateClient, transfers_client::TransfersClient,
     },
 };
-use quorate_testkit::edit::EditText as _;
 use quorate_testkit::postgres::database;
 use quorate_testkit::wait::Deadline;
 use quorate_testkit::wait::eventually;
@@ -52,7 +51,12 @@ fn code<T>(result: Result<T, tonic::Status>) -> Option<FailureCode> {
     result.err().map(|status| Failure::from(&status).code())
 }
 
+/// Returns a policy under which two of the three nodes pay transfers.
 pub(super) fn policy(cluster: &Cluster) -> String {
+    strict_policy(cluster) + "[ledger]\nacknowledgements = \"majority\"\n"
+}
+
+fn strict_policy(cluster: &Cluster) -> String {
     let key = |name| hex::encode(person_key(name).verifying_key().to_bytes());
     format!(
         "{}\n[[relayer]]\nid = \"relayer\"\nkey = \"{}\"\nwallets = [\"hot\"]\nobservers = 1\n\
@@ -547,21 +551,23 @@ async fn transfers_and_raw_requests_have_separate_bounds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_strict_rule_needs_more_acknowledgements() {
+async fn a_strict_transfer_needs_more_acknowledgements() {
     let (cluster, running) = start("");
-    let strict =
-        policy(&cluster).edit("id = \"all\"", "id = \"all\"\nacknowledgements = \"strict\"");
-    let policy = cluster.install(&running, strict, 1).await;
+    let policy = cluster.install(&running, strict_policy(&cluster), 1).await;
     let mut nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
     let client = Client::new(&cluster, &running, policy).await;
     let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    let transfer = client.until(&transfer, "approved", "coordinator").await;
     let transfer = client.sign(&transfer, 0).await;
     // Each node has acknowledged the transfer and the attempt.
     assert!(nodes.iter().all(|node| node.announced.load(Ordering::Relaxed) >= 2));
     nodes.pop();
     wait_connected(&cluster, &running, 2).await;
     assert_eq!(code(client.attempt(&transfer, 1).await), Some(FailureCode::Unavailable));
-    assert_eq!(client.get(&transfer).await, transfer);
+    let after = client.get(&transfer).await;
+    assert_eq!((after.state, after.round), (transfer.state, transfer.round));
+    assert_eq!(after.attempts, transfer.attempts);
+    assert!(after.reasons[0].message.contains("node 3 is offline"), "{:?}", after.reasons);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

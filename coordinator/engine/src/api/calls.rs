@@ -207,6 +207,12 @@ impl Calls {
         self.api.cluster_info()
     }
 
+    /// Returns how many more nodes may fail before some payments stop; negative once they have.
+    #[must_use]
+    pub fn spare_nodes(&self) -> i64 {
+        self.api.engine.supervisor.readiness().spare_nodes
+    }
+
     /// Freezes signing. Returns the state, and the numbers of the nodes that lack the freeze.
     #[must_use]
     pub fn freeze(

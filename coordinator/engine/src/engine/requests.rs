@@ -203,6 +203,8 @@ impl Requests {
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(closing));
         let availability = Arc::clone(self).follow_availability();
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(availability));
+        let acknowledgers = Arc::clone(self).follow_acknowledgers();
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(acknowledgers));
         let budgets = Arc::clone(self).follow_budgets();
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(budgets));
         for id in self.live_ids() {

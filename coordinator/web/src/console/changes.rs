@@ -79,7 +79,8 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
     let from_ms = new.not_before_ms();
     let late = (from_ms > clock::now_ms()).then(|| t.one("change.not_before", format_utc(from_ms)));
     let budgets = cautions.fresh_budgets.iter().map(|id| t.one("change.fresh_budget", id));
-    reinstated.chain(quota_holders).chain(budgets).chain(late).collect()
+    let majority = cautions.accepts_majority.then(|| t.say("change.majority").to_owned());
+    reinstated.chain(quota_holders).chain(majority).chain(budgets).chain(late).collect()
 }
 
 fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {

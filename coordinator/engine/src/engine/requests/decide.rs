@@ -142,7 +142,16 @@ impl Requests {
     ) -> Judge {
         let freeze = self.governance.freeze_description();
         let may_lack_records = self.may_lack_records_for(intake, policy);
-        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes, queue, may_lack_records)
+        let evaluator = intake::judge(
+            Arc::clone(policy),
+            freeze,
+            intake,
+            stage,
+            nodes,
+            queue,
+            may_lack_records,
+        );
+        self.wait_for_acknowledgers(policy, intake, evaluator)
     }
 
     /// Parses a stored request again under the current policy.

@@ -19,7 +19,7 @@ use quorate_coordinator_store::{
     ids::{IdempotencyKey, request_id_of},
     state::State,
     store::{Case, Decided, Decision, Judge, Judgement, RequestId, StoreError},
-    transfer_machine::{TransferRecord, TransferState, is_ready},
+    transfer_machine::{TransferRecord, TransferState, is_ready, kind_of},
 };
 use quorate_core::id::PartyIndex;
 use quorate_policy::{
@@ -41,6 +41,7 @@ use crate::{
     tasks::join_all,
 };
 
+mod acknowledgers;
 pub(super) mod announce;
 mod closing;
 mod feed;
@@ -261,9 +262,23 @@ impl Requests {
     }
 
     /// Makes the checks that apply only to a request which is not stored yet.
-    async fn check_new_payload(&self, policy: &Installed, intake: &Intake) -> Result<(), Failure> {
+    async fn check_new_payload(
+        self: &Arc<Self>,
+        policy: &Installed,
+        intake: &Intake,
+    ) -> Result<(), Failure> {
         if intake.kind == Some(PayloadKind::Attempt) && !self.can_sign_attempt(intake).await {
             return Err(attempt_unavailable());
+        }
+
+        let transfers = intake.embedded.iter();
+        for transfer in transfers.filter(|record| kind_of(record) == Some(PayloadKind::Transfer)) {
+            if let Some(reason) = self.missing_for(transfer) {
+                if is_ready(&transfer.status) {
+                    self.reevaluate(transfer.id).await;
+                }
+                return Err(Failure { message: reason.message, ..attempt_unavailable() });
+            }
         }
         check_recipient(policy, intake)
     }

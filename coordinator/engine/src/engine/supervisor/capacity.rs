@@ -68,7 +68,11 @@ impl HolderCapacity<'_> {
         let margin = |demand: &Demand| self.margin(wallet, threshold, *demand);
 
         let basic = margin(&Demand::default());
-        let lowest = demands.clone().map(margin).min();
+        // Strict transfers are accepted and wait, and raw requests go on without the missing node.
+        // So they lower only the number of spare nodes.
+        let is_strict = self.document.has_strict_transfers();
+        let of_transfers = Demand { is_strict, ..Demand::default() };
+        let lowest = demands.clone().map(margin).chain([margin(&of_transfers)]).min();
         let highest = demands.filter(|demand| !demand.is_for_large_amounts).map(margin).max();
         lowest.unwrap_or(basic)..=highest.unwrap_or(basic)
     }

@@ -64,8 +64,11 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, cluster) = (visit.guest.t, visit.calls.cluster());
     let all = cluster.nodes.len();
     let connected = cluster.nodes.iter().filter(|node| node.connected).count();
+    let spare = visit.calls.spare_nodes();
     let (tone, key) = match u32::try_from(connected) {
         Ok(count) if count < cluster.threshold => (Tone::Bad, "nodes.too_few"),
+        _ if spare < 0 => (Tone::Bad, "nodes.some_wait"),
+        _ if spare == 0 => (Tone::Wait, "nodes.no_spare"),
         _ if connected < all => (Tone::Wait, "nodes.count"),
         _ => (Tone::Good, "nodes.count"),
     };

@@ -201,8 +201,8 @@ impl Requests {
         ClosingRun::new(transfer, holders, identities, strict_threshold)
     }
 
-    /// Returns the signing threshold if a strict rule may apply to a transfer. Such a rule needs
-    /// the commitments of that many nodes, even if a majority is fewer.
+    /// Returns the signing threshold if a transfer may be strict. It then needs the commitments of
+    /// that many nodes, even if a majority is fewer.
     fn strict_threshold(&self, transfer: &TransferRecord) -> Option<u16> {
         if !self.may_be_strict(&transfer.signed) {
             return None;

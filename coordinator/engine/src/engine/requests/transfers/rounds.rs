@@ -258,8 +258,8 @@ impl Requests {
         Some(links)
     }
 
-    /// Returns whether a *strict* rule of the policy may apply to a transfer. Such a rule demands
-    /// that a second payment takes a threshold of dishonest nodes, so more nodes must commit.
+    /// Returns whether the policy may make a transfer *strict*. A second payment must then
+    /// take a threshold of dishonest nodes, so more nodes must commit.
     pub(super) fn may_be_strict(&self, transfer: &SignedIntent) -> bool {
         let Ok(policy) = self.governance.policy() else { return true };
         may_be_strict(policy.document(), transfer)
