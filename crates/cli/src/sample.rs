@@ -20,6 +20,12 @@ pub const INITIATOR: &str = "backend";
 /// Transaction kind for nonce, stake and token accounts that only the wallet controls.
 const OWN_ACCOUNT: &str = "own_account";
 
+/// The lines of `[ledger]` with which a trial of three nodes keeps paying while one is down.
+const TRIAL_ACKNOWLEDGEMENTS: &str = r#"# With "majority", a trial pays transfers while a node is down, but the relayer, the coordinator
+# and one node together can pay one twice. Use "strict", the default, for real funds.
+acknowledgements = "majority"
+"#;
+
 /// An approver in a sample policy.
 #[derive(Clone, Debug)]
 pub struct SamplePerson {
@@ -118,25 +124,33 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Renders the policy as TOML.
+    /// Renders the policy of a trial cluster, whose secrets are all on one machine, as TOML.
     #[must_use]
     pub fn render(&self) -> String {
-        let mut text = self.render_with_machines(&[(INITIATOR.to_owned(), self.initiator)]);
+        let mut text = String::new();
+        let machines = [(INITIATOR.to_owned(), self.initiator)];
+        // Writing to a string cannot fail.
+        let _infallible = self.write(&machines, TRIAL_ACKNOWLEDGEMENTS, &mut text);
         if self.wallets.is_empty() {
             text.push_str(TEMPLATE);
         }
         text
     }
 
-    /// Renders the policy with these machines, by id and public key, instead of the initiator.
+    /// Renders a founded cluster's policy, with these machines by id and public key.
     pub(crate) fn render_with_machines(&self, machines: &[(String, [u8; 32])]) -> String {
         let mut text = String::new();
         // Writing to a string cannot fail.
-        let _infallible = self.write(machines, &mut text);
+        let _infallible = self.write(machines, "", &mut text);
         text
     }
 
-    fn write(&self, machines: &[(String, [u8; 32])], to: &mut String) -> std::fmt::Result {
+    fn write(
+        &self,
+        machines: &[(String, [u8; 32])],
+        ledger_lines: &str,
+        to: &mut String,
+    ) -> std::fmt::Result {
         writeln!(to, "# Signing policy. Requests that no rule allows are denied.")?;
         writeln!(to, "schema = {CURRENT_SCHEMA}\npolicy_id = \"{GROUP}\"\nversion = 1")?;
         writeln!(to, "cluster_id = \"{}\"", self.cluster)?;
@@ -162,6 +176,7 @@ impl Sample {
             "\n# Nodes that track rolling spending limits. Update this list when you replace a node."
         )?;
         writeln!(to, "[ledger]\nnodes = {:?}", self.quota_holders)?;
+        to.push_str(ledger_lines);
 
         for person in &self.people {
             writeln!(to, "\n[[person]]\nid = \"{}\"\ngroups = [\"{GROUP}\"]", person.id)?;

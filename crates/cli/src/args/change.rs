@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, Subcommand, builder::ArgPredicate};
+use clap::{Arg, Args, Subcommand, ValueEnum, builder::ArgPredicate};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     child_range::ChildRange,
@@ -44,8 +44,30 @@ pub(crate) struct PolicyUpgradeArgs {
     /// max_change_index
     #[arg(long = "highest-change-index", value_name = "WALLET=N", value_parser = change_index)]
     pub(crate) highest_change_indices: Vec<(WalletId, u32)>,
+    /// The acknowledgements that every transfer needs
+    #[arg(long, value_name = "QUORUM", value_enum, default_value = "strict")]
+    pub(crate) acknowledgements: Acknowledgements,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
+}
+
+/// `quorate policy acknowledgements`.
+#[derive(Debug, Args)]
+pub(crate) struct PolicyAcknowledgementsArgs {
+    /// The acknowledgements that every transfer needs
+    #[arg(value_enum)]
+    pub(crate) quorum: Acknowledgements,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+/// A value of `acknowledgements` in a policy's `[ledger]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Acknowledgements {
+    /// Paying twice takes a threshold of nodes; with three nodes, transfers wait while one is away
+    Strict,
+    /// Three nodes pay while one is away; the relayer, the coordinator and one node can pay twice
+    Majority,
 }
 
 /// Parses a value of `--enrol`.

@@ -42,7 +42,7 @@ const CERT: &[Section] = &[
 ];
 
 const POLICY: &[Section] = &[
-    ("Editing", &["show", "edit", "upgrade", "import-abi", "blocklist"]),
+    ("Editing", &["show", "edit", "upgrade", "acknowledgements", "import-abi", "blocklist"]),
     ("Checking", &["lint", "explain", "try", "test", "eval"]),
     ("Signing with files", &["sign", "activate"]),
     ("Governance records", &["export", "import"]),

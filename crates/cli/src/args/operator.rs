@@ -315,6 +315,11 @@ pub(crate) enum PolicyCommand {
         after_help = "Examples:\n  quorate policy upgrade\n  quorate policy upgrade --enrol bob=bob.key.pub --highest-change-index btc-hot=250\n  quorate policy upgrade --previous policy.toml --draft next.toml"
     )]
     Upgrade(Box<super::change::PolicyUpgradeArgs>),
+    /// Choose how many nodes must acknowledge each transfer before it is paid
+    #[command(
+        after_help = "Examples:\n  quorate policy acknowledgements strict\n  quorate policy acknowledgements majority --draft policy.toml"
+    )]
+    Acknowledgements(Box<super::change::PolicyAcknowledgementsArgs>),
     /// Draft rules for a contract's functions from its ABI or its ERC-7730 descriptor
     #[command(
         after_help = "Examples:\n  quorate policy import-abi Disperse.json --wallet hot --contract 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed\n  quorate policy import-abi calldata-pool.json --wallet hot --function supply --draft next.toml"

@@ -54,6 +54,9 @@ pub(crate) async fn run(context: &Context, command: PolicyCommand) -> Result<Rep
     match command {
         PolicyCommand::Edit(args) => Box::pin(edit::run(context, &args)).await,
         PolicyCommand::Upgrade(args) => Box::pin(change::upgrade::run(context, &args)).await,
+        PolicyCommand::Acknowledgements(args) => {
+            Box::pin(change::acknowledgements::run(context, &args)).await
+        }
         PolicyCommand::ImportAbi(args) => Box::pin(change::import_abi::run(context, &args)).await,
         PolicyCommand::Lint(args) => check::run(context, &args),
         PolicyCommand::Explain(args) => explain::run(context, &args),

@@ -39,6 +39,7 @@ impl FoundedCluster {
             "setup found n1.requests n2.requests n3.requests --threshold 2 --genesis-min 2 \
              --recovery-key parts/recovery.pub --dir ca",
         ));
+        assert!(text(&file["warnings"][0]).starts_with("no node is spare"), "{file}");
         let [fingerprint, key] = ["fingerprint", "recovery_key"].map(|name| text(&file[name]));
         for dirs in [
             "--dir n1 --dir alice --dir main",
@@ -110,6 +111,7 @@ fn the_first_policy_comes_from_the_founding_file_and_is_checked_against_it() {
     let honest = text(&ok(&it.run(&show))["document"]);
     substituted_founders_are_refused(&it, &honest);
     only_other_keys_need_check_codes(&it, &honest);
+    three_nodes_are_told_of_both_remedies(&it, &honest);
     a_weaker_loosening_quorum_gets_a_warning(&it, &honest);
 
     assert_eq!(ok(&it.run_as("bob", &format!("proposal sign {id}")))["complete"], true);
@@ -175,6 +177,20 @@ fn only_other_keys_need_check_codes(it: &FoundedCluster, honest: &str) {
     let warnings = signed["warnings"].to_string();
     assert_eq!(warnings.matches("check code").count(), 1, "{warnings}");
     assert!(warnings.contains("the holder of shop"), "{warnings}");
+}
+
+fn three_nodes_are_told_of_both_remedies(it: &FoundedCluster, honest: &str) {
+    it.write("three.toml", honest);
+    let signed = ok(&it.run_as("bob", "policy sign three.toml --out strict.statement"));
+    let warnings = signed["warnings"].to_string();
+    for words in ["waits while one is away", "use 4 nodes", "policy acknowledgements majority"] {
+        assert!(warnings.contains(words), "{warnings}");
+    }
+
+    ok(&it.run_as("bob", "policy acknowledgements majority --draft three.toml"));
+    let signed = ok(&it.run_as("bob", "policy sign three.toml --out majority.statement"));
+    let warnings = signed["warnings"].to_string();
+    assert!(warnings.contains("pay one twice") && !warnings.contains("spare"), "{warnings}");
 }
 
 fn a_weaker_loosening_quorum_gets_a_warning(it: &FoundedCluster, honest: &str) {

@@ -42,10 +42,10 @@ impl Readiness {
         if !self.is_ready() {
             return self.report.blockers.iter().map(blocked).collect();
         }
-        let state = if self.report.spare_nodes < 0 {
-            "ready, but some key or rule has too few nodes"
-        } else {
-            "ready"
+        let state = match self.report.spare_nodes {
+            ..0 => "ready, but some key or rule has too few nodes, so its payments wait",
+            0 => "ready, but no node is spare: some payments wait if one fails",
+            _ => "ready",
         };
         format!("payments  {state}\n")
     }

@@ -5,6 +5,7 @@
 //! file. The coordinator's text is only a starting point: the draft names its hash, so nodes refuse
 //! a draft that is built on anything but their own policy, unless their operator delivers it.
 
+pub(in crate::verbs) mod acknowledgements;
 pub(in crate::verbs) mod approver;
 pub(in crate::verbs) mod asset;
 mod change_bound;

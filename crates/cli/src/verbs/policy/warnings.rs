@@ -1,8 +1,11 @@
 //! The warnings of `policy edit` and `policy sign`: facts that signers should confirm with other
 //! people.
 
+use std::collections::BTreeSet;
+
 use quorate_client::restrictions::Listed;
 use quorate_policy::{
+    cluster::ClusterFile,
     compare::{NewKey, cautions, first_governors::governor_mismatches},
     document::{Document, change_bound::max_change_index_of},
     governance::{check_budget_ids, check_current_schema, check_tightening},
@@ -12,10 +15,15 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{ClusterInfo, Suspended};
 
-use super::{check, founders, networks, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
+use super::{
+    change::acknowledgements::no_spare_warning, check, founders, networks, restriction::words,
+    sign::FETCH_TIMEOUT, wallet_keys,
+};
 use crate::context::Context;
 
 const QUOTA_HOLDERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
+
+const MAJORITY: &str = "a majority of nodes suffices to acknowledge a transfer: the relayer, the coordinator and one node together may be able to pay one twice, or after it is void; `quorate policy acknowledgements strict` prevents that";
 
 /// The highest `max_change_index` that needs no warning.
 const LARGE_CHANGE_BOUND: u32 = 99_999;
@@ -60,6 +68,8 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
 
     all.extend(super::labels::lookalikes(old, new));
     all.extend(cautions.several_keepers_change.then(|| QUOTA_HOLDERS.to_owned()));
+    all.extend(cautions.accepts_majority.then(|| MAJORITY.to_owned()));
+    all.extend(cluster.as_ref().and_then(|cluster| last_spare_lost(old, new, cluster)));
     if old.is_none() && new.prev_hash().is_none() {
         all.extend(absent_nodes(cluster_info(context).await));
         all.extend(cluster.is_none().then(|| UNCHECKED_GOVERNORS.to_owned()));
@@ -84,6 +94,27 @@ pub(super) fn refusals(old: Option<&Document>, new: &Document) -> Vec<String> {
     let budgets = old.and_then(|old| check_budget_ids(old, new).err());
     let problems = schema.into_iter().chain(budgets).flat_map(|error| error.problems);
     problems.map(|problem| problem.message).collect()
+}
+
+/// Warns if transfers newly need every quota holder.
+fn last_spare_lost(
+    old: Option<&Document>,
+    new: &Document,
+    cluster: &ClusterFile,
+) -> Option<String> {
+    let command = match old {
+        None => "quorate policy acknowledgements majority --draft policy.toml",
+        Some(old) if old.has_safe_meanings() => "quorate policy acknowledgements majority",
+        Some(_) => "quorate policy upgrade --acknowledgements majority",
+    };
+    let warning = |document: &Document| {
+        if !document.has_strict_transfers() {
+            return None;
+        }
+        let holders = document.quota_holders().map_or(cluster.nodes.len(), BTreeSet::len);
+        no_spare_warning(holders, cluster.threshold, command)
+    };
+    if old.and_then(warning).is_some() { None } else { warning(new) }
 }
 
 /// Warns if fewer people may suffice to loosen a first policy than must sign it.

@@ -24,6 +24,7 @@ use crate::{
         backup::recipient,
         cert::{files::ClusterDir, sign},
         node,
+        policy::change::acknowledgements::no_spare_warning,
     },
 };
 
@@ -58,7 +59,9 @@ pub(super) fn run(args: &SetupFoundArgs) -> Result<Reply, Fail> {
     }
 
     let file = issue(&place, &hosts, &hosts, recovery_key, args.days, &args.out)?;
-    Ok(reply(&file, &args.out, "Each host runs"))
+    let command = "quorate policy acknowledgements majority --draft policy.toml";
+    let warning = no_spare_warning(place.cluster.nodes.len(), args.threshold, command);
+    Ok(reply(&file, &args.out, warning, "Each host runs"))
 }
 
 /// Adds the node of a `.requests` file to the cluster, and to the CA's last founding file.
@@ -119,6 +122,7 @@ pub(in crate::verbs) fn enroll(
     Ok(reply(
         &file,
         &out,
+        None,
         "The new host accepts first, and then\nreads it out to the others, who add a --dir for each installed service and each person:",
     )
     .field("index", index.into())
@@ -150,9 +154,11 @@ fn issue(
     Ok(file)
 }
 
-fn reply(file: &FoundingFile, out: &Path, who_runs: &str) -> Reply {
+fn reply(file: &FoundingFile, out: &Path, warning: Option<String>, who_runs: &str) -> Reply {
+    let warnings = Vec::from_iter(warning);
+    let warning_lines = String::from_iter(warnings.iter().map(|it| format!("warning      {it}\n")));
     let human = format!(
-        "{}\nfingerprint  {}\n\
+        "{}\n{warning_lines}fingerprint  {}\n\
          Send the public {} to every host. Then meet on one call, with a holder of the\n\
          recovery key's printed pages, and read out the fingerprint. {who_runs}\n  \
          quorate setup accept {}",
@@ -161,5 +167,7 @@ fn reply(file: &FoundingFile, out: &Path, who_runs: &str) -> Reply {
         out.display(),
         shell_word(out)
     );
-    Reply::new(human, file.json()).field("file", out.to_string_lossy().into())
+    Reply::new(human, file.json())
+        .field("file", out.to_string_lossy().into())
+        .field("warnings", warnings.into())
 }

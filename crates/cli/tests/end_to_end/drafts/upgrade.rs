@@ -153,3 +153,39 @@ fn an_older_schema_is_tightened_but_not_loosened() {
         draft.change(line);
     }
 }
+
+#[test]
+fn an_upgrade_makes_every_transfer_strict_unless_a_majority_is_chosen() {
+    let delay = "delay = \"1h\"";
+    for value in ["strict", "majority"] {
+        let rule = format!("{delay}\nacknowledgements = \"{value}\"");
+        let old = with_schema(3, &policy(SECTIONS).edit(delay, &rule));
+        let draft = DraftFile::new(&old);
+        let notes = draft.change(UPGRADE)["notes"].to_string();
+        assert_eq!(draft.text(), policy(SECTIONS));
+        assert!(notes.contains("every transfer needs strict acknowledgements"), "{notes}");
+
+        let draft = DraftFile::new(&old);
+        let reply = draft.change(&format!("{UPGRADE} --acknowledgements majority"));
+        assert!(reply["warnings"].to_string().contains("pay one twice"), "{reply}");
+        assert!(draft.document().accepts_majority());
+    }
+}
+
+#[test]
+fn a_majority_is_a_loosening_and_can_be_given_up() {
+    for body in [SECTIONS, INLINE, SCATTERED] {
+        let draft = DraftFile::new(&policy(body));
+        let majority = "policy acknowledgements majority";
+        draft.refuses(&format!("{UPGRADE} --acknowledgements majority"), 8, majority);
+
+        let reply = draft.change(majority);
+        assert_eq!(reply["comparison"]["change"], "loosening");
+        assert!(reply["warnings"].to_string().contains("pay one twice"), "{reply}");
+        assert_eq!(draft.change(majority)["changed"], false);
+
+        let reply = draft.change("policy acknowledgements strict");
+        assert_eq!(reply["comparison"]["change"], "tightening");
+        assert!(draft.document().has_strict_transfers());
+    }
+}

@@ -2,7 +2,7 @@
 
 use cli::{demo::chain::ChainCluster, local::anvil::find_anvil};
 use quorate_client::{RequestId, TransferState};
-use quorate_testkit::skip;
+use quorate_testkit::{edit::EditText as _, skip};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{Duration, sleep};
@@ -13,7 +13,7 @@ use crate::end_to_end::{
     world::{QUORATE, poll, shrink_pools, stopped_cluster},
 };
 
-/// Starts a cluster in which only large payments are strict.
+/// Starts a cluster with the strict default instead of the choice of a trial.
 async fn start() -> Option<(ChainCluster, Checks, TempDir)> {
     let Some(anvil) = find_anvil() else {
         skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
@@ -22,12 +22,7 @@ async fn start() -> Option<(ChainCluster, Checks, TempDir)> {
     let (cluster, dir) = stopped_cluster();
     shrink_pools(&cluster);
     let checks = Checks::enable(&cluster);
-    let strict = |policy: String| {
-        policy
-            + "\n[[rule]]\nid = \"strict\"\neffect = \"allow\"\nacknowledgements = \"strict\"\n\
-               match = { wallet = [\"eth-hot\", \"deposits\"], kind = \"transfer\", \
-               to = \"allowlist\", asset = \"native\", amount_over = \"50 ETH\" }\n"
-    };
+    let strict = |policy: String| policy.edit("= \"majority\"", "= \"strict\"");
     let chain = ChainCluster::start_with(QUORATE.as_ref(), &anvil, cluster, strict).await;
     Some((chain.expect("a cluster"), checks, dir))
 }
@@ -44,14 +39,21 @@ async fn until_stalled(checks: &Checks, wallets: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_strict_rule_counts_only_against_the_spare_nodes() {
+async fn strict_transfers_count_only_against_the_spare_nodes() {
     let Some((mut chain, checks, _dir)) = start().await else { return };
+    send(&chain, "before", TransferState::Final).await;
+    assert_eq!(checks.run("cluster status")["spare"], 0);
+
     chain.cluster.crash_node(3).expect("the process was running");
-    send(&chain, "small", TransferState::Final).await;
+    chain.cluster.connected(2).await.expect("the node is missed");
+    let waiting = send(&chain, "meanwhile", TransferState::Waiting).await;
 
     let status = checks.run("cluster status");
     assert_eq!((&status["ready"], &status["spare"]), (&json!(true), &json!(-1)));
     assert_eq!(checks.http_status("/v1/health"), 200);
+
+    chain.cluster.start_node(3).expect("it starts");
+    chain.wait_for(waiting, TransferState::Final).await.expect("it continues");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -310,7 +310,8 @@ mod tests {
             wallets: vec![SampleWallet::solana(wallet, key_id, ("payee", key(4)), (9, 5), "1s")],
         };
         let version = format!("version = {version}\nprev_hash = \"{}\"", "11".repeat(32));
-        sample.render().replace("version = 1", &version).replace("path = \"m\"", lines)
+        let text = sample.render_with_machines(&[("backend".to_owned(), sample.initiator)]);
+        text.replace("version = 1", &version).replace("path = \"m\"", lines)
     }
 
     #[test]

@@ -17,12 +17,14 @@ use quorate_policy::{
 use serde_json::json;
 
 use super::{
-    Draft, approver,
+    Draft,
+    acknowledgements::accept_majority,
+    approver,
     editor::{self, Editor, string},
     listed,
 };
 use crate::{
-    args::change::PolicyUpgradeArgs,
+    args::change::{Acknowledgements, PolicyUpgradeArgs},
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, shell_word},
@@ -75,6 +77,7 @@ pub(in crate::verbs) async fn run(
         notes.extend(start_delays_at_approval(editor, document)?);
         notes.extend(lengthen_expiries(editor, document)?);
         notes.extend(bound_change(editor, document, args)?);
+        notes.extend(choose_acknowledgements(editor, document, args)?);
         Ok(())
     };
     let text = editor::apply(&enrolled.text, Box::new(steps))?;
@@ -95,8 +98,36 @@ fn nothing_to_do(args: &PolicyUpgradeArgs) -> Result<Reply, Fail> {
         return Err(Fail::new(Exit::Conflict, format_args!("{message}, so no key was enrolled"))
             .hint("enrol each key with `quorate approver add NAME FILE`"));
     }
+    if args.acknowledgements == Acknowledgements::Majority {
+        return Err(Fail::new(Exit::Conflict, format_args!("{message}, so nothing was changed"))
+            .hint("run `quorate policy acknowledgements majority`"));
+    }
     let json = json!({"changed": false, "notes": [], "schema": CURRENT_SCHEMA});
     Ok(Reply::new(format!("{message}; there is nothing to upgrade"), json))
+}
+
+/// Removes the rules' `acknowledgements`, which one choice for all transfers replaces.
+fn choose_acknowledgements(
+    editor: &mut Editor<'_>,
+    document: &Document,
+    args: &PolicyUpgradeArgs,
+) -> Result<Vec<String>, Fail> {
+    let mut notes = Vec::new();
+    for rule in document.rules() {
+        let table = editor.root().key("rule").find(rule.id.as_str());
+        if table.key("acknowledgements").exists() {
+            editor.remove_key(table, "acknowledgements")?;
+            notes.push(format!("rule {} no longer chooses its own acknowledgements", rule.id));
+        }
+    }
+
+    match args.acknowledgements {
+        Acknowledgements::Majority => accept_majority(editor)?,
+        Acknowledgements::Strict => notes.push(format!(
+            "under schema {CURRENT_SCHEMA}, every transfer needs strict acknowledgements, so paying one twice takes a threshold of nodes"
+        )),
+    }
+    Ok(notes)
 }
 
 /// Returns the rules whose delay runs only from the submission.
