@@ -6,13 +6,12 @@ from chain import Chain
 from clock import Clock
 from database import Database
 from history import History
-from model import BACKEND, KEY_SCHEMES, QUORUM, THRESHOLD, Wallet
+from model import BACKEND, KEY_SCHEMES, QUORUM, Shape, Wallet
 from party import Json, Party, free_port
 from programs import Programs
 from waiting import until
 
 FOUNDERS = ("alice", "bob", "carol")
-FOUNDING_NODES = (1, 2, 3)
 
 #: The private directory that `quorate setup` creates in each party's folder.
 OWN = "own"
@@ -25,8 +24,15 @@ class Cluster:
     """The parties of one cluster."""
 
     def __init__(
-        self, root: Path, programs: Programs, history: History, database: Database | None, coordinators: int
+        self,
+        root: Path,
+        programs: Programs,
+        history: History,
+        database: Database | None,
+        coordinators: int,
+        shape: Shape,
     ) -> None:
+        self.shape = shape
         self._root, self._programs, self._history = root, programs, history
         # The packaged node ignores an offset, so no other process may follow one.
         self.clock = Clock(is_adjustable=programs.node is None)
@@ -47,7 +53,7 @@ class Cluster:
         #: Everyone who is or was a governor.
         self.people = {name: self.new_party(name) for name in FOUNDERS}
         #: The nodes that are not permanently lost.
-        self.nodes = {index: self.new_party(f"host-{index}") for index in FOUNDING_NODES}
+        self.nodes = {index: self.new_party(f"host-{index}") for index in range(1, shape.nodes + 1)}
         self.lost_nodes: list[int] = []
         self.id = ""
         self.port = free_port()
@@ -76,7 +82,9 @@ class Cluster:
         roles += [(machine, ["backend"], ["--client", machine.name]) for machine in machines]
         codes = [self.request_certificate(party, *role) for party, role, _ in roles]
         requests = [f"{party.name}.request" for party, _, _ in roles]
-        quorums = ["--threshold", THRESHOLD, "--genesis-min", QUORUM]
+        quorums = ["--threshold", self.shape.threshold, "--genesis-min", QUORUM]
+        if 2 * self.shape.threshold <= self.shape.nodes:
+            quorums += ["--minority-threshold"]
         self.authority.run("setup", "assemble", *requests, *quorums, "--out", "founding")
         (self.authority.home / "founding/cluster.toml").rename(self.authority.home / OWN / "cluster.toml")
         for (party, _, holder), code in zip(roles, codes, strict=True):

@@ -11,7 +11,7 @@ from checker import Checker
 from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
 from database import Database, find_programs
 from history import History
-from model import BUDGETED, JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy
+from model import BUDGETED, JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy, Shape
 from operations import payments, policies, recovery, stops, transfers
 from programs import Programs
 from waiting import until
@@ -27,17 +27,20 @@ def founded(
     transfer_seconds: int,
     *,
     coordinators_on_postgres: int,
+    shape: Shape,
 ) -> Iterator[World]:
     """Founds a cluster with a policy, an address book, a relayer and a recovery key, for one run."""
     history = History(root / "history.jsonl")
     with (
         _new_database() if coordinators_on_postgres else contextlib.nullcontext() as database,
         contextlib.closing(Anvil(anvil_binary, root / "anvil.log")) as anvil,
-        contextlib.closing(Cluster(root, programs, history, database, coordinators_on_postgres or 1)) as cluster,
+        contextlib.closing(Cluster(root, programs, history, database, coordinators_on_postgres or 1, shape)) as cluster,
     ):
         cluster.found()
         anvil.wait_until_ready()
         draft = Policy(FOUNDERS, (), limit_coins=30, quota_holders=tuple(cluster.nodes))
+        if shape.has_spare:
+            draft = replace(draft, is_strict=True, rolling_coins=10_000)
         checker = Checker(history, Decisions(draft))
         world = World(cluster, anvil, checker, history, random.Random(seed), transfer_seconds)
         world.unlisted = {chain: world.new_recipient(chain) for chain in Chain}

@@ -46,13 +46,26 @@ RELAYED = Wallet("eth-relayed", Chain.ETHEREUM, "eth", "m/1", is_relayed=True)
 WALLETS = (SOLANA_RAW, ETHEREUM_RAW, RELAYED)
 #: Pays through the JSON-RPC endpoint.
 JSON_RPC = Wallet("eth-rpc", Chain.ETHEREUM, "eth", "m/2")
-#: Pays through the scripted relayer, under strict rules.
+#: Pays through the scripted relayer. Below schema 4, its rules are strict.
 SCRIPTED = Wallet("sol-relayed", Chain.SOLANA, "sol", "m/1", is_relayed=True)
 BUDGETED_RELAYED = Wallet("eth-budgeted", Chain.ETHEREUM, "eth", "m/3", is_relayed=True)
 #: The wallets that share the budget.
 BUDGETED = (Wallet("sol-budgeted", Chain.SOLANA, "sol", "m/3"), BUDGETED_RELAYED)
 #: The wallets of the real relayer.
 RELAYED_ON_ANVIL = (RELAYED, BUDGETED_RELAYED)
+
+
+@dataclass(frozen=True)
+class Shape:
+    """The threshold and the number of nodes with which a cluster is founded."""
+
+    threshold: int = THRESHOLD
+    nodes: int = 3
+
+    @property
+    def has_spare(self) -> bool:
+        """Whether strict transfers are paid while a node is away."""
+        return self.nodes >= self.threshold + 2
 
 
 @dataclass(frozen=True)
@@ -75,8 +88,10 @@ class Policy:
     retired_nodes: tuple[int, ...] = ()
     #: The path of the wallet `SCRIPTED`, or `None` if the policy lacks that wallet.
     scripted_path: str | None = SCRIPTED.path
-    #: Whether the rules of that wallet need strict acknowledgements.
-    is_strict: bool = True
+    #: Whether schema 4's strict default holds. Three nodes need a majority to pay while one is down or restored.
+    is_strict: bool = False
+    #: The rolling limit of the wallet `RELAYED`, if it has one.
+    rolling_coins: int | None = None
     version: int = 0
     hash: str = ""
 

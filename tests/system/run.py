@@ -21,10 +21,11 @@ from pathlib import Path
 from chain import find_anvil
 from history import Fault
 from lifecycle import conclude, founded
+from model import Shape
 from operations.upgrades import upgrade
 from programs import Programs
 from steps import noise
-from templates import GROUPS, ON_POSTGRES, TEMPLATES, mix
+from templates import GROUPS, ON_POSTGRES, SHAPES, TEMPLATES, mix
 from waiting import Interrupted, interrupted
 
 GROUPED = {name: template for group in GROUPS for name, template in group.items()}
@@ -123,6 +124,7 @@ def run_templates(arguments: argparse.Namespace, names: list[str], seed: int) ->
             f"{name} {seed}",
             arguments.transfer_seconds,
             coordinators_on_postgres=ON_POSTGRES.get(name, 0),
+            shape=SHAPES.get(name, Shape()),
         ) as world:
             while True:
                 world.history.record("operation", name=name, seed=seed)

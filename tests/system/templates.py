@@ -7,7 +7,7 @@ from dataclasses import replace
 import steps
 from chain import Chain
 from cluster import FOUNDERS
-from model import LARGE_COINS, QUORUM, SKEW_SECONDS, SOLANA_RAW, WALLETS, StopKind
+from model import LARGE_COINS, QUORUM, RELAYED, SKEW_SECONDS, SOLANA_RAW, WALLETS, Shape, StopKind
 from operations import (
     backups,
     budgets,
@@ -15,6 +15,7 @@ from operations import (
     host_loss,
     json_rpc,
     keys,
+    node_loss,
     payments,
     policies,
     recovery,
@@ -34,6 +35,9 @@ TEMPLATES: dict[str, Template] = {}
 
 #: The templates whose cluster is on PostgreSQL, with its number of coordinators.
 ON_POSTGRES = {"lossy-failover": 2, "upgrade-postgres": 2, "mix-postgres": 1}
+
+#: The templates whose cluster is not 2 of 3.
+SHAPES = {"strict-3-of-5": Shape(3, 5), "strict-2-of-4": Shape(2, 4)}
 
 #: Groups of templates that leave the cluster healed. Each group shares one cluster.
 GROUPS: tuple[dict[str, Template], ...] = (
@@ -72,6 +76,34 @@ def lossy_failover(world: World) -> None:
 
 
 @template
+def strict_3_of_5(world: World) -> None:
+    """3 of 5 pays strict transfers under a limit while each node in turn is killed, and when one is replaced."""
+    node_loss.outlast_each_node(world)
+
+
+@template
+def strict_2_of_4(world: World) -> None:
+    """2 of 4 pays strict transfers under a limit while each node in turn is killed, and when one is replaced."""
+    node_loss.outlast_each_node(world)
+
+
+@template
+def strict_2_of_3(world: World) -> None:
+    """Without a spare, strict transfers outlast restarts, are closed after a loss, and flow after a replacement."""
+    policies.install(world, replace(world.decisions.policy, is_strict=True))
+    node_loss.restart_each_node(world)
+    node_loss.replace_without_spare(world)
+    _skip_clock_margin(world)
+    if world.cluster.clock.is_adjustable:
+        payments.pay_in_time(world, RELAYED)
+        node_loss.restore_without_spare(world)
+        _skip_clock_margin(world)
+    else:
+        # The remaining checks would have to wait ten minutes for their transfers.
+        policies.install(world, replace(world.decisions.policy, is_strict=False))
+
+
+@template
 def budget(world: World) -> None:
     """A budget for two chains does not refill when the coordinator or a threshold of nodes is restored."""
     budgets.spend(world)
@@ -87,12 +119,12 @@ def waiver_after_restore(world: World) -> None:
     """A round that a new or restored node cannot waive is still signed by the others."""
     backup = backups.back_up(world)
 
-    # Under a strict rule, a node without a share must commit too.
-    new = keys.enroll(world)
-    recovery.wait_until_healed(world)
-    solana.pay_after_refused_waiver(world)
+    # For a strict transfer, a node without a share must commit too.
+    with policies.strict_transfers(world):
+        new = keys.enroll(world)
+        recovery.wait_until_healed(world)
+        solana.pay_after_refused_waiver(world)
 
-    policies.install(world, replace(world.decisions.policy, is_strict=False))
     _skip_clock_margin(world)
     if world.cluster.clock.is_adjustable:
         # Node 1 then reports an incomplete history too, but would commit.
@@ -224,7 +256,6 @@ def mix(world: World) -> None:
     """Takes random steps of every kind. Long mode runs this on one cluster after another."""
     for _ in range(30):
         steps.take(world, steps.ALL)
-        policies.bound_strict_versions(world)
 
 
 def _remove_founders(world: World) -> None:

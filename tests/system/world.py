@@ -9,9 +9,9 @@ from solders.pubkey import Pubkey
 
 from chain import Anvil, Chain, base58
 from checker import Checker
-from cluster import FOUNDING_NODES, Cluster
+from cluster import Cluster
 from history import History
-from model import QUORUM, SKEW_SECONDS, THRESHOLD, WALLETS, Decisions, Payment, Recipient, Wallet
+from model import QUORUM, SKEW_SECONDS, WALLETS, Decisions, Payment, Recipient, Wallet
 from party import Party
 
 
@@ -64,11 +64,11 @@ class World:
 
     @property
     def signs_transfers(self) -> bool:
-        return self.transfer_signers >= THRESHOLD
+        return self.transfer_signers >= self.cluster.shape.threshold
 
     @property
     def is_at_full_strength(self) -> bool:
-        """Whether the cluster can meet a strict rule, or a majority rule with one node down."""
+        """Whether the cluster can give strict acknowledgements, or those of a majority with one node down."""
         cluster = self.cluster
         return not (self.decisions.stops or cluster.lost_nodes) and self.transfer_signers == len(cluster.nodes)
 
@@ -80,7 +80,7 @@ class World:
 
     def is_known_to_threshold(self, transfer: Payment) -> bool:
         """Returns whether the records of enough nodes to sign a transfer reach back to it."""
-        return self._signers_since(transfer.submitted or 0) >= THRESHOLD
+        return self._signers_since(transfer.submitted or 0) >= self.cluster.shape.threshold
 
     def is_known_to_all(self, transfer: Payment) -> bool:
         """Returns whether the records of every node reach back to a transfer."""
@@ -117,7 +117,7 @@ class World:
     def pause_transfers(self, index: int) -> None:
         """Notes the time in which a new or restored node signs no new transfers."""
         # A backup does not say when its node joined, so a later member counts from the key's last refresh.
-        seconds = SKEW_SECONDS if index in FOUNDING_NODES else 2 * SKEW_SECONDS
+        seconds = SKEW_SECONDS if index <= self.cluster.shape.nodes else 2 * SKEW_SECONDS
         self.transfers_from[index] = self.cluster.clock.now() + seconds
 
     def _signers_since(self, time: float) -> int:

@@ -1,6 +1,7 @@
 """Policy versions and the address book."""
 
-from collections.abc import Callable, Mapping, Sequence
+import contextlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from chain import Chain
@@ -15,8 +16,6 @@ from world import World
 
 #: The time that the governors have for a veto.
 _VETO_SECONDS = 12
-#: The version after which the strict rules are dropped. One step adds up to three versions.
-_LAST_STRICT_VERSION = 5
 
 
 def install(world: World, policy: Policy, ends: Mapping[str, Sequence[str]] | None = None) -> None:
@@ -47,11 +46,12 @@ def loosen(world: World) -> None:
     install(world, replace(policy, limit_coins=policy.limit_coins + world.rng.randint(2, 5)))
 
 
-def bound_strict_versions(world: World) -> None:
-    """Keeps a majority able to close transfers, which takes every node after nine versions with a strict rule."""
-    policy = world.decisions.policy
-    if policy.is_strict and policy.version >= _LAST_STRICT_VERSION:
-        install(world, replace(policy, is_strict=False))
+@contextlib.contextmanager
+def strict_transfers(world: World) -> Iterator[None]:
+    """Makes every transfer strict, and then accepts a majority again. All nodes must run meanwhile."""
+    install(world, replace(world.decisions.policy, is_strict=True))
+    yield
+    install(world, replace(world.decisions.policy, is_strict=False))
 
 
 def veto(world: World, meanwhile: Callable[[World], object] = payments.probe_limit) -> float:
@@ -101,7 +101,7 @@ def can_certify(world: World) -> bool:
     """Returns whether a quorum of the quota holders runs."""
     holders = world.decisions.policy.quota_holders
     running = sum(node.is_running for index, node in world.cluster.nodes.items() if index in holders)
-    return running >= max(THRESHOLD, len(holders) // 2 + 1)
+    return running >= max(world.cluster.shape.threshold, len(holders) // 2 + 1)
 
 
 def replace_governors(world: World, leaving: Sequence[str]) -> None:

@@ -11,34 +11,36 @@ from world import World
 
 def retry(world: World) -> None:
     """A retried transfer is paid once, even if the relayer has the earlier round signed while the retry waits."""
-    payment = world.new_payment(SCRIPTED)
-    relayer = sign_first_attempt(world, payment)
-    relayer.report_expired()
-    retry_id, (first, last) = transfers.request_retry(world, payment), world.quorum()
-    transfers.approve(payment, retry_id, first)
-    relayer.request_attempt(SCRIPTED, round_number=0)
-    transfers.approve(payment, retry_id, last)
-    transfers.wait_for_next_round(world, payment)
-    if not relayer.request_attempt(SCRIPTED, round_number=1):
-        raise Fault("liveness", f"the retry of {payment} is approved, but no attempt of round 1 was signed")
-    relayer.request_attempt(SCRIPTED, round_number=0)
-    relayer.execute_all()
-    _report_final(world, payment, relayer)
+    with policies.strict_transfers(world):
+        payment = world.new_payment(SCRIPTED)
+        relayer = sign_first_attempt(world, payment)
+        relayer.report_expired()
+        retry_id, (first, last) = transfers.request_retry(world, payment), world.quorum()
+        transfers.approve(payment, retry_id, first)
+        relayer.request_attempt(SCRIPTED, round_number=0)
+        transfers.approve(payment, retry_id, last)
+        transfers.wait_for_next_round(world, payment)
+        if not relayer.request_attempt(SCRIPTED, round_number=1):
+            raise Fault("liveness", f"the retry of {payment} is approved, but no attempt of round 1 was signed")
+        relayer.request_attempt(SCRIPTED, round_number=0)
+        relayer.execute_all()
+        _report_final(world, payment, relayer)
 
 
 def change_path(world: World) -> None:
     """A transfer is paid once, even if governors move its wallet to another path, or delete it and add it there."""
-    payment, moved = world.new_payment(SCRIPTED), replace(SCRIPTED, path="m/2")
-    relayer = sign_first_attempt(world, payment)
-    for paths in ([moved.path], [None, moved.path]):
-        for path in paths:
-            policies.try_install(world, replace(world.decisions.policy, scripted_path=path))
-        relayer.request_attempt(moved, round_number=0)
-        relayer.execute_all()
-    if world.decisions.policy.scripted_path == moved.path:
-        raise Fault("paid once", f"wallet {SCRIPTED.name} has had a relayer, but a policy changed its path")
-    policies.install(world, replace(world.decisions.policy, scripted_path=SCRIPTED.path))
-    _report_final(world, payment, relayer)
+    with policies.strict_transfers(world):
+        payment, moved = world.new_payment(SCRIPTED), replace(SCRIPTED, path="m/2")
+        relayer = sign_first_attempt(world, payment)
+        for paths in ([moved.path], [None, moved.path]):
+            for path in paths:
+                policies.try_install(world, replace(world.decisions.policy, scripted_path=path))
+            relayer.request_attempt(moved, round_number=0)
+            relayer.execute_all()
+        if world.decisions.policy.scripted_path == moved.path:
+            raise Fault("paid once", f"wallet {SCRIPTED.name} has had a relayer, but a policy changed its path")
+        policies.install(world, replace(world.decisions.policy, scripted_path=SCRIPTED.path))
+        _report_final(world, payment, relayer)
 
 
 def send_wrapped(world: World) -> None:

@@ -12,7 +12,7 @@ from world import World
 
 
 def deny_with_node_down(world: World) -> None:
-    """Under a majority rule, a denied transfer closes while one node is down."""
+    """A denied transfer closes while one node is down."""
     world.rng.choice(list(world.cluster.nodes.values())).kill()
     payment = world.checker.new_payment(RELAYED, world.unlisted[RELAYED.chain], 1)
     payments.submit(world, payment)

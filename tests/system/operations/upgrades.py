@@ -34,7 +34,9 @@ def upgrade(world: World) -> None:
 
         transfers.approve(half_approved, str(half_approved.request_id), second)
         load.wait_until_final(world, half_approved)
-        policies.install(world, replace(world.decisions.policy, limit_coins=world.decisions.policy.limit_coins + 1))
+        # Open transfers become strict with schema 4, whether or not they have an attempt.
+        policy = world.decisions.policy
+        policies.install(world, replace(policy, limit_coins=policy.limit_coins + 1, is_strict=True))
         if left := cluster.operator.retry("cluster", "upgrade-check")["left"]:
             raise Fault("liveness", f"every host is upgraded, but `cluster upgrade-check` lists {left}")
         load.wait_for_payments(world, sent)
@@ -44,6 +46,7 @@ def upgrade(world: World) -> None:
     payments.check_receipt(world, sent[0], cluster.backend)
     for _ in range(3):
         budgets.spend(world)
+    policies.install(world, replace(world.decisions.policy, is_strict=False))
     # The only backups are those of the release.
     recovery.restore_nodes(world, 1)
 
