@@ -12,7 +12,7 @@ pub(crate) enum Rule {
     FreshNonces,
     /// A limit is divided by the number of quota holders, not by the threshold.
     DividedByHolders,
-    /// A quota share is so large that it does not matter if `h - 1` holders only pretend to reserve.
+    /// Quota shares cover a request even if `h - 1` holders only pretend to reserve.
     SharesCoverLiars,
     /// `h` is the higher threshold of key and cluster.
     HigherThreshold,
@@ -41,7 +41,7 @@ pub(crate) enum Rule {
     ForgottenCommitments,
     /// The limit is divided by the largest number of quota holders within the window.
     LargestHolderCount,
-    /// That number also determines the quota shares.
+    /// Quota shares are sized for the largest number of quota holders within the window.
     SharesOfLargestCount,
     /// A new quota holder has no quota for one window.
     Newcomers,
