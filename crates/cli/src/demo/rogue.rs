@@ -24,7 +24,7 @@ use quorate_proto::{
     metadata::summary_version,
     v1::{
         Announce, Challenge, CoordinatorFrame, Failure, NodeFrame, Prepare, ReadingAnswer,
-        ReadingCall, Sign,
+        ReadingCall, Sign, Tunnel,
         coordinator_frame::Body as Ask,
         node_frame::Body as Answer,
         node_link_server::{NodeLink, NodeLinkServer},
@@ -60,6 +60,7 @@ type Links = Arc<Mutex<BTreeMap<u32, Link>>>;
 
 #[derive(Clone, Debug)]
 struct Link {
+    node_id: Vec<u8>,
     frames: mpsc::Sender<Result<CoordinatorFrame, Status>>,
     waiting: Arc<Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>>,
 }
@@ -366,6 +367,18 @@ impl NodeReader for IdleSummaries {
     }
 }
 
+/// Passes on a frame of a peer session. A restarted node signs nothing until it has reached a peer.
+async fn relay(tunnel: Tunnel, links: &Links) {
+    let is_recipient = |link: &&Link| link.node_id == tunnel.to;
+    let link = links.lock().ok().and_then(|links| links.values().find(is_recipient).cloned());
+    if let Some(link) = link {
+        let body = Some(Ask::Tunnel(tunnel));
+        let frame = CoordinatorFrame { version: FRAME_VERSION, body, ..Default::default() };
+        // The nodes begin another session if a frame is lost.
+        let _closed = link.frames.send(Ok(frame)).await;
+    }
+}
+
 /// Performs the link handshake, then dispatches responses until the link closes.
 async fn serve(
     from_node: &mut Streaming<NodeFrame>,
@@ -387,13 +400,17 @@ async fn serve(
         return Err(Status::invalid_argument("the second frame is not a proof"));
     };
 
-    let link = Link { frames, waiting: Arc::default() };
+    let link = Link { node_id: hello.node_id.to_vec(), frames, waiting: Arc::default() };
     let waiting = link.waiting.clone();
     if let Ok(mut links) = links.lock() {
         links.insert(hello.index, link);
     }
 
     while let Some(frame) = from_node.message().await? {
+        if let Some(Answer::Tunnel(tunnel)) = frame.body {
+            relay(tunnel, links).await;
+            continue;
+        }
         let asker = waiting.lock().ok().and_then(|mut w| w.remove(&frame.call_id));
         if let (Some(asker), Some(body)) = (asker, frame.body) {
             // The caller may have timed out.

@@ -231,5 +231,6 @@ async fn a44_the_same_commitments_never_sign_twice() {
     // The node's old link may still appear to be up until it reconnects.
     let answer = poll(async || rogue.ask(1, sign(&first, 3)).await, Result::is_ok).await;
     let answer = answer.expect("an answer");
-    assert!(matches!(answer, Answer::Failure(_)), "{answer:?}");
+    let Answer::Failure(failure) = answer else { panic!("{answer:?}") };
+    assert_ne!(failure.code(), FailureCode::Unavailable, "{failure:?}");
 }
