@@ -33,7 +33,7 @@
 //!
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
 //! nonces, the archive's cache, the store's queue, `Resharer`'s statement cache, `Recovery`'s
-//! progress and `BackupSource`'s verified backups.
+//! progress, `RevertGuard`'s answers and `BackupSource`'s verified backups.
 
 pub(crate) mod active_share;
 mod announcements;
@@ -62,6 +62,7 @@ mod pools;
 pub mod recovery;
 mod reservations;
 pub mod retained;
+mod revert;
 mod shared;
 mod signing;
 pub(crate) mod startup;
@@ -87,6 +88,7 @@ use quorate_service::record::Recorder;
 use tokio::sync::mpsc;
 
 use self::backup::source::BackupSource;
+use self::revert::Precondition;
 use self::wiring::Components;
 use crate::config::Config;
 use crate::seal::Watch;
@@ -193,6 +195,7 @@ impl Engine {
         call: &ReadingCall,
         version: SummaryVersion,
     ) -> Result<SignedReading, NodeRefusal> {
+        self.0.revert.check(Precondition::Running)?;
         self.0.announcements.summarize(call, version)
     }
 
@@ -210,6 +213,7 @@ impl Engine {
     pub fn attach_link(&self, link: u32, version: u32) -> mpsc::Receiver<NodeFrame> {
         let receiver = self.0.peers.attach(link, version);
         self.0.dialer.restart_tunnels(link);
+        self.0.dialer.ask_for_checkpoints();
         self.0.pools.announce_all();
         receiver
     }
@@ -254,6 +258,8 @@ impl Engine {
     /// [`NodeRefusal`] if the clock is not trusted or the write fails.
     pub async fn tick(&self) -> Result<(), NodeRefusal> {
         self.0.audit.tick().await;
+        self.0.revert.stop_if_proven().await;
+        self.0.dialer.ask_for_checkpoints();
         self.0.settlements.process_submissions().await;
 
         let pending = {
@@ -284,6 +290,11 @@ impl Engine {
     pub(crate) async fn catch_up(&self) -> Result<bool, NodeRefusal> {
         self.0.recovery.advance().await?;
         Ok(!self.0.state.lock().open_challenge().is_empty())
+    }
+
+    /// Stops this node durably if a witness has proved that its disk was reverted.
+    pub(crate) async fn stop_if_reverted(&self) {
+        self.0.revert.stop_if_proven().await;
     }
 
     /// Describes what this node waits for after a restore or after joining.

@@ -27,6 +27,7 @@
 //! | storing a pair check before it runs | `signing/preprocessing/run.rs` |
 //! | the size of preprocessing runs | `pools/run_size.rs` |
 //! | dropping nonces after a VM snapshot | `clone_detection.rs` |
+//! | stopping after a revert of the disk | `revert.rs` |
 //! | permitting a reshare | `ceremonies/reshare/permit.rs` |
 //! | activating its result | `ceremonies/reshare/activate.rs` |
 //! | storing and exchanging governance records | `governance.rs`, `governance/replication.rs` |

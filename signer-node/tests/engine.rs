@@ -25,6 +25,7 @@ mod replication;
 mod reshare;
 mod restore;
 mod retired_nodes;
+mod revert;
 mod secrets;
 mod snapshots;
 mod stops;

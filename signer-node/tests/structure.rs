@@ -25,7 +25,7 @@ const COMPONENTS: &[(&str, &str)] = &[
     ("time", "identity"),
     ("key_store", "active_share state::keyring"),
     ("peers", "identity"),
-    ("audit", "identity inbox time state::governance state::authorize"),
+    ("audit", "identity inbox time state::governance state::authorize state::load"),
     ("evidence", "identity peers audit"),
     ("pools", "identity active_share state::keyring peers"),
     ("clone_detection", "identity active_share time state::keyring peers audit pools"),
@@ -38,7 +38,8 @@ const COMPONENTS: &[(&str, &str)] = &[
     ("pairs", "identity state::rows key_store peers audit evidence pools shared"),
     ("status", "identity time state::keyring peers audit pools shared pairs"),
     ("metrics", "identity state::keyring peers audit evidence pools shared pairs"),
-    ("dialer", "identity peers pools shared pairs"),
+    ("revert", "identity time state::keyring peers audit shared"),
+    ("dialer", "identity peers pools shared pairs revert"),
     ("announcements", "identity state::effects state::governance state::requests audit shared"),
     (
         "reservations",
@@ -63,7 +64,7 @@ const COMPONENTS: &[(&str, &str)] = &[
     ),
     ("export", "identity state::keyring audit shared"),
     ("host", "identity inbox audit shared governance"),
-    ("recovery", "identity inbox state::governance peers shared dialer governance"),
+    ("recovery", "identity inbox state::governance peers shared revert dialer governance"),
     (
         "startup",
         "identity active_share time state::identity state::rows state::keyring state::load state \
@@ -81,12 +82,12 @@ const COMPONENTS: &[(&str, &str)] = &[
         "wiring",
         "identity inbox time peers audit evidence pools clone_detection shared pairs status metrics \
          dialer announcements reservations idempotency governance signing ceremonies export host \
-         recovery startup backup clock",
+         recovery revert startup backup clock",
     ),
     (
         "dispatch",
         "state::governance state::requests peers audit pools clone_detection ceremony_table metrics \
-         recovery backup wiring",
+         recovery revert backup wiring",
     ),
 ];
 

@@ -82,7 +82,7 @@ pub enum StoreCommand {
     /// Inspect the shares in the node's store, or recover from a forged reshare certificate
     #[command(subcommand, after_help = "Examples:\n  quorate node share list --config node.toml")]
     Share(ShareCommand),
-    /// Vouch for the policy of the restored or joining node on this host, if its peers cannot
+    /// Vouch for the policy of the restored, joining or reverted node on this host
     #[command(
         after_help = "Examples:\n  quorate node recover --config node.toml --policy 9c41…\n  quorate node recover backups --config node.toml --policy 9c41… --without 3\nTake the hash from the governors' own records, never from the coordinator alone. The node must be running."
     )]

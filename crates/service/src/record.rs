@@ -65,6 +65,8 @@ struct OpenLog {
     witness: Witness,
     /// The keys against which other parties' checkpoints and cosignatures are verified.
     trust: Trust,
+    /// The number of entries that the log had when it was opened.
+    entries_at_start: u64,
 }
 
 /// Audit health, in addition to [`Log::statistics`]. Counts are since startup.
@@ -116,6 +118,12 @@ impl Recorder {
     #[must_use]
     pub fn log(&self) -> Option<&Log> {
         self.0.open.as_ref().map(|open| &open.log)
+    }
+
+    /// Returns whether the log has entries of an earlier start.
+    #[must_use]
+    pub fn has_history(&self) -> bool {
+        self.0.open.as_ref().is_some_and(|open| open.entries_at_start > 0)
     }
 
     /// Returns the sinks, unless the log is disabled.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use quorate_audit::{AuditEntry, Kind, LogKey, Trust};
 use quorate_core::id::{KeyId, NodeId};
 use quorate_node_state::id::{CeremonyId, RequestDigest};
+use quorate_node_state::load::Revert;
 use quorate_node_state::refusal::NodeRefusal;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::non_signing::NonSigningSubject;
@@ -27,10 +28,14 @@ use crate::engine::time::TimeSource;
 
 /// Opens the node's audit log. The log's key is derived from the identity key, so a restored node
 /// signs with the same key as before.
+///
+/// After a revert, the node keeps the old log as evidence and begins a new one. Witnesses cosign
+/// that one again, and their checkpoints of the old one prove nothing about it.
 pub(crate) fn open_recorder(
     config: &Config,
     local: &NodeIdentity,
     time: &TimeSource,
+    revert: Option<Revert>,
 ) -> Result<Recorder, OpenError> {
     let cluster = local.cluster.cluster_id.as_str();
     let seed = local.identity.dangerous_to_seed();
@@ -47,6 +52,9 @@ pub(crate) fn open_recorder(
         configuration: &format!("{config:?}"),
         secret: &seed,
     };
+    if let Some(revert) = revert {
+        start.set_aside(revert.log, &format!(".reverted-{}", revert.detected_at.as_ms()))?;
+    }
 
     let time = Arc::clone(time);
     // Uses the host's time even if it is not trusted: a clock fault has its own entry.

@@ -2,8 +2,8 @@
 //! have lost.
 //!
 //! A *peer session* is a TLS tunnel to another node, relayed over a *link* to a coordinator. Each
-//! begins with the node's versions, a greeting that names the pair setup, and the digest of its
-//! governance records.
+//! begins with a query for the peer's checkpoint of this node's audit log, the node's versions, a
+//! greeting that names the pair setup, and the digest of its governance records.
 
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use crate::engine::pairs::Pairs;
 use crate::engine::peers::Peers;
 use crate::engine::peers::versions::{decode_versions, describe_mismatch, encode_versions};
 use crate::engine::pools::Pools;
+use crate::engine::revert::RevertGuard;
 use crate::engine::shared::SharedState;
 
 /// Keeps the sessions with other nodes up.
@@ -23,6 +24,7 @@ pub(crate) struct Dialer {
     peers: Arc<Peers>,
     pools: Arc<Pools>,
     pairs: Arc<Pairs>,
+    revert: Arc<RevertGuard>,
     state: Arc<SharedState>,
 }
 
@@ -32,6 +34,7 @@ impl Dialer {
         peers: &Arc<Peers>,
         pools: &Arc<Pools>,
         pairs: &Arc<Pairs>,
+        revert: &Arc<RevertGuard>,
         state: &Arc<SharedState>,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -39,6 +42,7 @@ impl Dialer {
             peers: Arc::clone(peers),
             pools: Arc::clone(pools),
             pairs: Arc::clone(pairs),
+            revert: Arc::clone(revert),
             state: Arc::clone(state),
         })
     }
@@ -66,7 +70,15 @@ impl Dialer {
             self.pairs.greeting_for(&node).encode(),
             self.governance_summary(),
         ];
-        self.peers.send_each(&node, first.into_iter().chain(messages).chain(run_messages));
+        let first = self.revert.query().into_iter().chain(first);
+        self.peers.send_each(&node, first.chain(messages).chain(run_messages));
+    }
+
+    /// Asks the peers whose checkpoints this start still waits for, and opens sessions with them.
+    pub(crate) fn ask_for_checkpoints(&self) {
+        if self.revert.repeat_queries() {
+            self.redial();
+        }
     }
 
     /// Returns the digest of this node's governance records and its time, as a message.
@@ -90,6 +102,7 @@ impl Dialer {
             return;
         }
 
+        self.revert.on_versions(from);
         self.resume_key_sync(&from);
         if self.peers.has_spare_capacity(&from) {
             self.state.lock().resend_markers(&from);

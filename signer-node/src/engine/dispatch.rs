@@ -31,6 +31,7 @@ use crate::engine::peers::Received;
 use crate::engine::peers::versions::VERSIONS;
 use crate::engine::pools::wire::{BOOT, BULK_RUN, Greeting, RUN};
 use crate::engine::recovery::wire::HISTORY;
+use crate::engine::revert::{CHECKPOINTS, Precondition};
 use crate::engine::wiring::Components;
 
 /// The target by which released log filters select these events.
@@ -45,6 +46,28 @@ struct OpenCall {
     summary: CallSummary,
     /// The policy that a signing call names; empty if the call names none.
     policy_hash: Bytes,
+    precondition: Precondition,
+}
+
+/// Returns what this node must know about a revert of its disk before it answers a call.
+const fn precondition_of(call: &Call) -> Precondition {
+    use coordinator_frame::Body;
+    match call {
+        Call::Query(node_query::Kind::Capacity(_) | node_query::Kind::Backups(_))
+        | Call::Body(Body::StatusQuery(_) | Body::Action(_) | Body::Tunnel(_)) => {
+            Precondition::None
+        }
+        Call::Transfer(_)
+        | Call::Body(
+            Body::Announce(_)
+            | Body::Sign(_)
+            | Body::EcdsaOpen(_)
+            | Body::EcdsaFinish(_)
+            | Body::NonSigning(_)
+            | Body::StartReshare(_),
+        ) => Precondition::PeersAnswered,
+        Call::Query(_) | Call::Body(_) => Precondition::Running,
+    }
 }
 
 impl OpenCall {
@@ -62,12 +85,13 @@ impl OpenCall {
             None => CallSummary::of(frame.body.as_ref()),
         };
 
-        let call = Self {
+        let mut call = Self {
             call_id: frame.call_id,
             version: if is_supported { version } else { GREETING },
             begun: TimedCall::begin(frame.body.as_ref()),
             summary,
             policy_hash: frame.policy_hash.clone(),
+            precondition: Precondition::None,
         };
 
         let content = if is_supported {
@@ -75,6 +99,9 @@ impl OpenCall {
         } else {
             Err(NodeRefusal::version(version))
         };
+        if let Ok(content) = &content {
+            call.precondition = precondition_of(content);
+        }
         (call, content)
     }
 }
@@ -83,7 +110,8 @@ impl Components {
     /// Handles one frame, and returns its response if one is expected.
     pub(super) async fn handle(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
         let (call, content) = OpenCall::of(frame);
-        let outcome = match self.check_policy(&call).and(content) {
+        let admitted = self.revert.admit(call.precondition).await;
+        let outcome = match admitted.and_then(|()| self.check_policy(&call)).and(content) {
             Ok(Call::Query(query)) => Box::pin(self.dispatch_query(query)).await.map(Some),
             Ok(Call::Body(body)) => {
                 self.dispatch(link, body).await.map(|body| body.map(Answer::Body))
@@ -97,6 +125,8 @@ impl Components {
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
     pub(super) async fn call_batch(&self, frames: Vec<CoordinatorFrame>) -> Vec<NodeFrame> {
         let (calls, contents): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
+        let admitted = self.revert.admit(Precondition::PeersAnswered).await;
+        let contents = contents.into_iter().map(|content| admitted.clone().and(content));
         let bodies = calls.iter().zip(contents).map(|(call, content)| match content? {
             Call::Body(body) => self.check_policy(call).map(|()| body),
             _ => Err(NodeRefusal::malformed("only signing calls form a batch")),
@@ -138,6 +168,8 @@ impl Components {
     ) -> Option<NodeFrame> {
         let OpenCall { call_id, version, .. } = *call;
         let outcome = outcome.and_then(|answer| self.check_policy(call).map(|()| answer));
+        // The proof of a revert may have arrived during the call.
+        let outcome = self.revert.check(call.precondition).and(outcome);
         self.metrics.end_call(call.begun, outcome.as_ref().err());
         let answer = outcome.unwrap_or_else(|refusal| {
             tracing::info!(target: LOG_TARGET, call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
@@ -261,6 +293,7 @@ impl Components {
             }
             Call::Tunnel(frame) => {
                 self.on_tunnel(link, &frame);
+                self.revert.stop_if_proven().await;
                 return Ok(None);
             }
             Call::EcdsaExplain(call) => {
@@ -295,6 +328,9 @@ impl Components {
 
     /// Feeds a frame of another node to its session, and dispatches the messages that it completes.
     fn on_tunnel(&self, link: u32, frame: &Tunnel) {
+        if self.revert.awaits_restart() {
+            return;
+        }
         let Some(Received { from, is_new_session, messages }) = self.peers.receive(link, frame)
         else {
             return;
@@ -303,7 +339,7 @@ impl Components {
             self.dialer.resend_to(from);
         }
         for message in messages {
-            if !self.peers.is_incompatible(&from) {
+            if !self.peers.is_incompatible(&from) && !self.revert.awaits_restart() {
                 self.dispatch_peer_message(from, &message);
             }
             quorate_proto::channel::nested::discard(message);
@@ -331,6 +367,7 @@ impl Components {
                     tracing::debug!(target: LOG_TARGET, peer = %from, %error, "a peer's message was dropped");
                 }
             },
+            Some(&CHECKPOINTS) => self.revert.on_message(from, message),
             Some(&VERSIONS) => self.dialer.on_versions(from, message),
             kind => {
                 tracing::debug!(target: LOG_TARGET, peer = %from, ?kind, "dropped a peer message of an unknown kind");

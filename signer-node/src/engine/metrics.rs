@@ -42,6 +42,11 @@ const CATCHING_UP: MetricDescriptor = MetricDescriptor::gauge(
     "1 while this node is restored or new, and its policy or shares await confirmation",
 );
 
+const REVERTED: MetricDescriptor = MetricDescriptor::gauge(
+    "node_reverted",
+    "1 from the proof that this node's disk was reverted until `quorate node recover`",
+);
+
 const DISAGREEMENTS: MetricDescriptor = MetricDescriptor::gauge(
     "governance_disagreements",
     "Governance records that another node has applied and this node has not accepted",
@@ -195,6 +200,7 @@ impl MetricsReporter {
         let mut state = self.state.lock();
         let now = state.now();
         host::clock(scrape, now.is_ok());
+        scrape.put(&REVERTED, &[], state.is_reverted());
         if let Ok(now) = now {
             let policies = &state.governance;
             let policy = policies.policy_state(now);

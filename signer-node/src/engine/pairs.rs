@@ -192,7 +192,9 @@ impl Pairs {
         for record in records {
             let peer = record.peer();
             let generation = record.generation();
-            if !pairs.wants(&peer, generation) {
+            // A setup that is missing from the log was prepared before a revert, and may have been
+            // used and have failed since.
+            if !pairs.wants(&peer, generation) || generation > pairs.last_generation(&peer) {
                 continue;
             }
 

@@ -30,6 +30,7 @@ use crate::engine::governance::GovernanceService;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::inbox::{list_files, read_file, write_answer};
 use crate::engine::peers::Peers;
+use crate::engine::revert::RevertGuard;
 use crate::engine::shared::SharedState;
 
 /// The most refused records that an answer names.
@@ -57,6 +58,7 @@ pub(crate) struct Recovery {
     peers: Arc<Peers>,
     dialer: Arc<Dialer>,
     governance: Arc<GovernanceService>,
+    revert: Arc<RevertGuard>,
     state: Arc<SharedState>,
 }
 
@@ -67,6 +69,7 @@ impl Recovery {
         peers: &Arc<Peers>,
         dialer: &Arc<Dialer>,
         governance: &Arc<GovernanceService>,
+        revert: &Arc<RevertGuard>,
         state: &Arc<SharedState>,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -77,6 +80,7 @@ impl Recovery {
             peers: Arc::clone(peers),
             dialer: Arc::clone(dialer),
             governance: Arc::clone(governance),
+            revert: Arc::clone(revert),
             state: Arc::clone(state),
         })
     }
@@ -101,7 +105,9 @@ impl Recovery {
             write_answer(&path, &answer.encode());
         }
 
-        if self.awaits_governance() && core::mem::take(&mut self.progress().has_news) {
+        // Peers do not vouch for a reverted node: its operator must first remove the cause.
+        let may_peers_vouch = self.awaits_governance() && !self.state.lock().is_reverted();
+        if may_peers_vouch && core::mem::take(&mut self.progress().has_news) {
             match self.conclude(None, BTreeSet::new()).await {
                 Ok(outcome) => self.progress().obstacles = outcome.err().unwrap_or_default(),
                 Err(refusal) => {
@@ -249,6 +255,11 @@ impl Recovery {
             return Ok(Answer::new(Outcome::Refused, message));
         }
 
+        if self.revert.awaits_restart() {
+            let message =
+                "this node's disk was reverted; restart the node, and run this command again";
+            return Ok(Answer::new(Outcome::Refused, message));
+        }
         if !self.awaits_governance() {
             return self.process_later_stage(request).await;
         }

@@ -156,4 +156,9 @@ impl LockedState {
             state,
         }
     }
+
+    /// Returns whether this node's disk was reverted, and its operator has not recovered it yet.
+    pub(crate) fn is_reverted(&self) -> bool {
+        self.audit.recorder().is_behind() || self.governance.is_reverted()
+    }
 }

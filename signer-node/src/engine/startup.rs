@@ -9,7 +9,7 @@ use quorate_core::roster::{Member, Roster};
 use quorate_node_state::State;
 use quorate_node_state::identity::LocalNode;
 use quorate_node_state::keyring::Keyring;
-use quorate_node_state::load::{load_state, resume_catch_up, resume_history};
+use quorate_node_state::load::{CatchUpRows, load_state, resume_catch_up, resume_history};
 use quorate_node_state::rows::RowError;
 use quorate_node_state::time::{WallTime, WitnessedTime};
 use quorate_policy::cluster::ClusterFile;
@@ -26,7 +26,7 @@ use crate::engine::clone_detection::{SnapshotDetector, check_confirmations};
 use crate::engine::identity::NodeIdentity;
 use crate::engine::key_store::load::{load_backup_origin, load_keys, load_lost_nodes};
 use crate::engine::pairs::failure_file::FailureFile;
-use crate::engine::pairs::load::restore_pairs;
+use crate::engine::pairs::load::{forget_pairs, restore_pairs};
 use crate::engine::pairs::table::PairTable;
 use crate::engine::time::TimeSource;
 use crate::init::{open_exchange, open_identity};
@@ -125,10 +125,15 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
         load_state(&local.public, &contents, keyring, disk, witnessed_time)?;
     first_rows.extend(resume_catch_up(&mut state, &local.cluster, &contents, wall_time)?);
     first_rows.extend(resume_history(&mut state.requests, &contents)?);
+    let revert = CatchUpRows::read(&contents)?.revert;
+    if revert.is_some() {
+        first_rows.extend(forget_pairs(&contents));
+    }
     write_first(&store, first_rows, checkpoint)?;
 
-    let (pair_table, failure_file) = restore_pairs(&local, &contents, &vault, &config.store)?;
-    let recorder = open_recorder(config, &local, time)?;
+    let (pair_table, failure_file) =
+        restore_pairs(&local, &contents, &vault, &config.store, revert.is_some())?;
+    let recorder = open_recorder(config, &local, time, revert)?;
     Ok(Loaded {
         local,
         tunnel,

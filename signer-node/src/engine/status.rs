@@ -137,6 +137,12 @@ impl StatusReporter {
         let clock = refusal.map(|refusal| state.clock_state(refusal));
         let now = now.ok();
         let keys = self.key_states(&state);
+        // Coordinators of every release choose no signer that reports a challenge.
+        let challenge = if state.is_reverted() {
+            state.keyring.challenge().to_vec()
+        } else {
+            state.open_challenge()
+        };
 
         NodeStatus {
             index: self.local.index.get().into(),
@@ -152,7 +158,7 @@ impl StatusReporter {
             ledger_entries: state.limits.ledger().shares(),
             pairs: self.pairs.read().states(&self.local),
             pools: self.pools.states(),
-            catching_up: state.open_challenge().into(),
+            catching_up: challenge.into(),
             free_bytes,
             free_bytes_least,
             certificate_days: self.certificate_days(),

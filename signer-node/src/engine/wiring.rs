@@ -32,6 +32,7 @@ use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::recovery::Recovery;
 use crate::engine::reservations::Reservations;
+use crate::engine::revert::RevertGuard;
 use crate::engine::shared::{LockedState, SharedState};
 use crate::engine::signing::batch::BatchSigner;
 use crate::engine::signing::ecdsa::EcdsaSigner;
@@ -54,6 +55,7 @@ pub(super) struct Components {
     pub(super) pairs: Arc<Pairs>,
     pub(super) status: Arc<StatusReporter>,
     pub(super) reporter: Arc<MetricsReporter>,
+    pub(super) revert: Arc<RevertGuard>,
     pub(super) dialer: Arc<Dialer>,
     pub(super) announcements: Arc<Announcements>,
     pub(super) reservations: Arc<Reservations>,
@@ -141,15 +143,23 @@ impl Components {
             &local, &limits, &metrics, &audit, &peers, &pools, &evidence, &pairs, &state,
         );
 
-        let dialer = Dialer::new(&local, &peers, &pools, &pairs, &state);
+        let revert = RevertGuard::new(&local, &time, &audit, &peers, &state);
+        let dialer = Dialer::new(&local, &peers, &pools, &pairs, &revert, &state);
         let announcements = Announcements::new(&local, &limits, &audit, &state);
         let reservations = Reservations::new(&local, &limits, &audit, &announcements, &state);
         let idempotency = IdempotencySync::new(&local, &peers, &dialer, &state);
         let governance = GovernanceService::new(&local, &audit, &status, &idempotency, &state);
         let replication =
             Replication::new(&config.store, &local, &time, &peers, &dialer, &governance, &state);
-        let recovery =
-            Recovery::new(folder(&config.store), &local, &peers, &dialer, &governance, &state);
+        let recovery = Recovery::new(
+            folder(&config.store),
+            &local,
+            &peers,
+            &dialer,
+            &governance,
+            &revert,
+            &state,
+        );
         let submissions =
             HostSubmissions::new(folder(&config.store), &local, &governance, &replication, &state);
         let settlements = ClockSettlements::new(folder(&config.store), &local, &audit, &state);
@@ -195,6 +205,7 @@ impl Components {
             pairs,
             status,
             reporter,
+            revert,
             dialer,
             announcements,
             reservations,

@@ -53,7 +53,7 @@ impl<'a> CallReceiver<'a> {
         let number = self.link.number;
         match &frame.body {
             Some(coordinator_frame::Body::Tunnel(_)) => {
-                // Handled inline to preserve the order; this never waits.
+                // Handled inline to preserve the order; only the proof of a revert waits.
                 let _ = engine.call_over(number, frame).await;
                 Ok(())
             }

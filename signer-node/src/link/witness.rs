@@ -39,6 +39,7 @@ impl CoordinatorLink {
         while let Some(call) = calls.message().await? {
             let started = Instant::now();
             let answer = self.engine.recorder().answer(call).await;
+            self.engine.stop_if_reverted().await;
             let took = started.elapsed();
             if answers.send(answer.unwrap_or_default()).await.is_err() {
                 break;

@@ -57,6 +57,15 @@ pub fn load_state<S>(
     Ok((State::new(Arc::clone(local), governance, keyring, limits, requests), first_rows))
 }
 
+/// A revert of the node's disk, from which its operator has not recovered it yet.
+#[derive(Clone, Copy, Debug)]
+pub struct Revert {
+    /// The id of the audit log that had lost entries.
+    pub log: [u8; 16],
+    /// The time at which the node learnt of it.
+    pub detected_at: WallTime,
+}
+
 /// The rows that tell whether anybody has vouched for a store's governance.
 #[derive(Default)]
 pub struct CatchUpRows {
@@ -67,6 +76,8 @@ pub struct CatchUpRows {
     is_late: bool,
     /// The numbers of the nodes that the operator's last `node recover` declared lost.
     discounted: Vec<u16>,
+    /// Set from a revert until the end of the governance stage that follows it.
+    pub revert: Option<Revert>,
 }
 
 impl CatchUpRows {
@@ -76,7 +87,15 @@ impl CatchUpRows {
         for row in contents.rows(Table::Sharings) {
             match SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))? {
                 SharingRecord::CatchingUp { anchor } => rows.anchor = Some(anchor),
-                SharingRecord::CaughtUp { .. } => rows.is_caught_up = true,
+                SharingRecord::CaughtUp { .. } => {
+                    rows.is_caught_up = true;
+                    rows.revert = None;
+                }
+                SharingRecord::Reverted { log, at_ms } => {
+                    rows.is_caught_up = false;
+                    rows.is_restored = true;
+                    rows.revert = Some(Revert { log, detected_at: WallTime::from_ms(at_ms) });
+                }
                 SharingRecord::Restored { .. } | SharingRecord::Blind { .. } => {
                     rows.is_restored = true;
                 }
@@ -114,7 +133,7 @@ pub fn resume_catch_up<S>(
     if rows.is_catching_up(contents, state.governance.book()) {
         let provisional = load_book(contents, cluster, true, load_retirements(contents)?)?;
         let anchor = rows.anchor.filter(|anchor| *anchor != NO_ANCHOR).map(RecordId::from_bytes);
-        state.governance.begin_catch_up(provisional, anchor);
+        state.governance.begin_catch_up(provisional, anchor, rows.revert.is_some());
         if rows.anchor.is_none() {
             return Ok(Some(append_sharing_record(&SharingRecord::CatchingUp {
                 anchor: NO_ANCHOR,

@@ -44,7 +44,7 @@ impl Cluster {
     }
 
     /// Has the second node cosign the first node's log, as a stateless coordinator would.
-    async fn cosign(&self) -> WitnessRefusal {
+    pub(crate) async fn cosign(&self) -> WitnessRefusal {
         let mut held = String::new();
         for _ in 0..2 {
             let call = WitnessCall { publish: true, held: vec![held], ..WitnessCall::default() };
@@ -67,7 +67,7 @@ impl Cluster {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").arg(from).arg(to).status();
     assert!(copied.unwrap().success());
 }
@@ -226,6 +226,8 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
 #[tokio::test]
 async fn witnesses_detect_a_rolled_back_rewritten_or_restarted_log() {
     let mut cluster = Cluster::new().await;
+    // Without peer sessions, only the cosigning rounds reveal the rollback.
+    cluster.keep_apart();
     let (folder, aside) = (cluster.log_folder(0), cluster.home(0).join("aside"));
     cluster.stop(0).await;
     copy(&folder, &aside);

@@ -300,6 +300,19 @@ impl Cluster {
         self.start(node).await.unwrap();
     }
 
+    /// Restarts a node that cannot reach its peers. With its old audit log, it would wait for their
+    /// checkpoints.
+    pub(crate) async fn restart_with_new_log(&mut self, node: usize) {
+        self.stop(node).await;
+        self.remove_log(node);
+        self.start(node).await.unwrap();
+    }
+
+    /// Removes the audit log of a stopped node.
+    pub(crate) fn remove_log(&self, node: usize) {
+        std::fs::remove_dir_all(self.home(node).join("audit")).unwrap();
+    }
+
     /// Stops a node as a crash would: nothing in memory survives. Its files no longer change
     /// afterwards, because the writer closes the database before releasing the lock.
     pub(crate) async fn stop(&mut self, node: usize) {

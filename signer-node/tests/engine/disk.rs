@@ -64,12 +64,12 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
         panic!("not stored")
     };
     assert!(state.frozen);
-    cluster.restart(0).await;
+    cluster.restart_with_new_log(0).await;
     assert!(cluster.engine(0).status().freeze.unwrap().frozen);
     cluster.advance(1_000);
     cluster.call(0, Call::Action(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
     // The other signer shares the disk, so its audit log may have failed too and await its retry.
-    cluster.restart(1).await;
+    cluster.restart_with_new_log(1).await;
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
     drop(cluster);
     Command::new("umount").arg("-l").arg(place.path()).status().unwrap();

@@ -155,7 +155,7 @@ async fn one_person_stops_everything_and_a_quorum_resumes_it() {
         code(cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await),
         FailureCode::Frozen
     );
-    cluster.restart(0).await;
+    cluster.restart_with_new_log(0).await;
     assert_eq!(
         code(cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await),
         FailureCode::Frozen

@@ -33,14 +33,14 @@ impl Cluster {
     }
 
     /// Ticks every running node, because the one that must dial may do so only in its tick.
-    async fn tick_all(&self) {
+    pub(crate) async fn tick_all(&self) {
         for node in (0..self.clocks.len()).filter(|node| self.runs(*node)) {
             self.engine(node).tick().await.unwrap();
         }
     }
 
     /// Ticks the nodes until a condition holds for one.
-    async fn tick_until(&self, node: usize, is_done: impl Fn() -> bool) {
+    pub(crate) async fn tick_until(&self, node: usize, is_done: impl Fn() -> bool) {
         let begun = Instant::now();
         while !is_done() {
             assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", self.engine(node).recovery_waits());
@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// Names a policy to a node, and asks again while running peers have not reported.
-    async fn name_policy(
+    pub(crate) async fn name_policy(
         &self,
         node: usize,
         policy: &str,

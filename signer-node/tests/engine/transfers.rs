@@ -486,6 +486,8 @@ async fn a_former_quota_holder_completes_the_quorum_of_its_set() {
 async fn transfers_do_not_count_against_the_limit_for_waiting_requests() {
     let mut cluster = with_rule("").await;
     cluster.stop(0).await;
+    // With its old log, the node would wait for peers, which this engine is not connected to.
+    cluster.remove_log(0);
     let mut config = cluster.config(0);
     config.limits.live_intents = 1;
     let reading = cluster.clocks[0].reading();

@@ -28,9 +28,9 @@ const MAX_ITEMS: usize = 64;
 
 /// The witness's observations, for monitoring.
 pub(super) struct WitnessState {
-    /// The last cosigned size of each log. This duplicates the witness's state, whose lock may be
-    /// held during disk I/O.
-    held: BTreeMap<Origin, u64>,
+    /// The last cosigned checkpoint of each log. This duplicates the witness's state, whose lock
+    /// may be held during disk I/O.
+    held: BTreeMap<Origin, Checkpoint>,
     /// The logs against which the witness has evidence. No peer can remove an entry.
     forked: BTreeSet<Origin>,
     /// The number of times that a known party presented a new log.
@@ -43,7 +43,7 @@ impl WitnessState {
     pub(super) fn new(witness: Option<&Witness>) -> Self {
         let held = witness.into_iter().flat_map(Witness::held);
         Self {
-            held: held.map(|checkpoint| (checkpoint.origin().clone(), checkpoint.size())).collect(),
+            held: held.map(|checkpoint| (checkpoint.origin().clone(), checkpoint)).collect(),
             forked: witness.into_iter().flat_map(Witness::forks).collect(),
             new_logs: 0,
             behind: false,
@@ -54,7 +54,7 @@ impl WitnessState {
         let forks: BTreeSet<Party> = self.forked.iter().map(Origin::party).collect();
         Health {
             forks: forks.into_iter().collect(),
-            held: self.held.clone(),
+            held: self.held.iter().map(|(origin, held)| (origin.clone(), held.size())).collect(),
             new_logs: self.new_logs,
             behind: self.behind,
             folded,
@@ -68,8 +68,9 @@ impl WitnessState {
             tracing::warn!(%party, %origin, "a party has a new audit log; find out what happened to the previous one");
             self.new_logs = self.new_logs.saturating_add(1);
         }
-        let size = self.held.entry(origin.clone()).or_default();
-        *size = checkpoint.size().max(*size);
+        if self.held.get(origin).is_none_or(|held| held.size() < checkpoint.size()) {
+            self.held.insert(origin.clone(), checkpoint.clone());
+        }
     }
 
     fn forked(&mut self, origin: &Origin) {
@@ -79,7 +80,43 @@ impl WitnessState {
     }
 }
 
+impl OpenLog {
+    /// Returns whether the log is known to lack entries that one of its own checkpoints covers.
+    fn has_lost(&self, signed: &Checkpoint) -> bool {
+        let Ok(reader) = self.log.reader() else {
+            return false;
+        };
+        // A power loss can undo the last checkpoint. Its entries are then still in the journal, and
+        // are published again as soon as the disk allows it.
+        let is_in_journal = reader.size() < signed.size() && signed.size() <= self.entries_at_start;
+        !is_in_journal && reader.continues(signed) == Ok(false)
+    }
+}
+
 impl Recorder {
+    /// Returns the last checkpoint that this service has cosigned of another party's log.
+    #[must_use]
+    pub fn held_checkpoint(&self, party: Party, log_id: [u8; 16]) -> Option<Checkpoint> {
+        let state = lock(&self.0.witness_state);
+        let is_wanted = |origin: &Origin| origin.party() == party && origin.id() == log_id;
+        state.held.values().find(|held| is_wanted(held.origin())).cloned()
+    }
+
+    /// Compares this service's log with the checkpoint that a witness holds of it, and so updates
+    /// [`Self::is_behind`]. A checkpoint that this log has not signed is ignored. This blocks.
+    pub fn compare_checkpoint(&self, held: &str) {
+        if let Some(open) = &self.0.open {
+            self.offer(open, &open.log.checkpoint(), held);
+        }
+    }
+
+    /// Returns whether a witness has shown, since this start, a checkpoint of this service's log
+    /// that the log does not continue.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        lock(&self.0.witness_state).behind
+    }
+
     /// Handles a witness call. Returns `None` if the log is disabled.
     pub async fn answer(&self, call: WitnessCall) -> Option<WitnessAnswer> {
         if call.publish {
@@ -198,7 +235,7 @@ impl Recorder {
 
         // Building the offer verified that this log's key signed `held`.
         if let Some(held) = held
-            && open.log.reader().and_then(|log| log.continues(&held)) == Ok(false)
+            && open.has_lost(&held)
         {
             self.note_behind(checkpoint, &held);
         }
@@ -214,8 +251,8 @@ impl Recorder {
         tracing::error!(
             size = own.size(),
             held = held.size(),
-            "alert: a witness holds a checkpoint that this audit log does not continue: the folder was restored, copied or rewritten; \
-             stop the service, rename the folder and start again"
+            "alert: a witness holds a checkpoint that this audit log does not continue: the folder was reverted, copied or rewritten; \
+             see QuorateLogRewritten in docs/runbooks/alerts.md"
         );
 
         let entry = self

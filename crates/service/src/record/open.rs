@@ -7,6 +7,7 @@
 mod coordinator_seed;
 
 use std::{
+    fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     thread,
@@ -45,6 +46,17 @@ pub enum OpenError {
         folder: PathBuf,
         /// The log's error.
         error: quorate_audit::Error,
+    },
+    /// The folder of a reverted log cannot be renamed.
+    #[error(
+        "the reverted audit log cannot be moved to {}: {error}; move its files there and start again",
+        evidence.display()
+    )]
+    SetAside {
+        /// The new name of the folder.
+        evidence: PathBuf,
+        /// The file system's error.
+        error: io::Error,
     },
     /// A sink lacks a key or a certificate.
     #[error(transparent)]
@@ -105,6 +117,25 @@ impl Start<'_> {
         if is_taken { own_folder(self.store) } else { folder }
     }
 
+    /// Appends `suffix` to the name of the log's folder if it holds the log with this id, so that
+    /// [`Recorder::open`] begins a new log.
+    ///
+    /// # Errors
+    /// [`OpenError::SetAside`].
+    pub fn set_aside(&self, log_id: [u8; 16], suffix: &str) -> Result<(), OpenError> {
+        let folder = self.folder();
+        if !Reader::open(&folder).is_ok_and(|log| log.origin().id() == log_id) {
+            return Ok(());
+        }
+
+        // Joining the components drops a trailing slash.
+        let mut name = folder.components().collect::<PathBuf>().into_os_string();
+        name.push(suffix);
+        let evidence = PathBuf::from(name);
+        tracing::warn!(folder = %evidence.display(), "keeping the reverted audit log as evidence");
+        fs::rename(&folder, &evidence).map_err(|error| OpenError::SetAside { evidence, error })
+    }
+
     fn open(&self) -> Result<OpenLog, OpenError> {
         let folder = self.folder();
         let begun = Instant::now();
@@ -120,6 +151,7 @@ impl Start<'_> {
         let opened = log.and_then(|log| Ok((Witness::open(&log)?, log)));
         let (witness, log) = opened.map_err(|error| OpenError::Log { folder, error })?;
         Ok(OpenLog {
+            entries_at_start: log.statistics().entries,
             sinks: Sinks::start(&self.settings.sinks, &log, &position::folder(self.store))?,
             witness,
             trust: self.trust.clone(),
@@ -148,7 +180,7 @@ impl Recorder {
         let open = start.open()?;
         let log = open.log.clone();
         let recorder = Self::new(Some(open), now);
-        let is_new = log.statistics().entries == 0;
+        let is_new = !recorder.has_history();
         tracing::info!(origin = %log.origin(), folder = %log.dir().display(), is_new, "audit log open");
 
         let entry = recorder

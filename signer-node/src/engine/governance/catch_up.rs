@@ -65,11 +65,16 @@ impl GovernanceService {
             rows.extend(decision.rows(&base));
         }
         rows.push(append_sharing_record(&SharingRecord::CaughtUp { at_ms: now.wall_ms }));
-        rows.extend(
-            without
-                .iter()
-                .map(|nodes| discount_row(WitnessedTime::from_ms(now.witnessed_ms), nodes)),
-        );
+        let ended_at = WitnessedTime::from_ms(now.witnessed_ms);
+        rows.extend(without.iter().map(|nodes| discount_row(ended_at, nodes)));
+        // A reverted node without shares has no later stage that would clear it.
+        let is_cleared = {
+            let keyring = &self.state.lock().keyring;
+            keyring.is_unsettled() && !keyring.has_shares()
+        };
+        if is_cleared {
+            rows.push(append_sharing_record(&SharingRecord::Blind { before_ms: now.witnessed_ms }));
+        }
         self.state.commit_now(rows).await?;
 
         for record in decision.records().filter(|record| !provisional.follows(&record.id())) {
@@ -85,6 +90,9 @@ impl GovernanceService {
             let mut state = self.state.lock();
             state.keyring.discount(without.unwrap_or_default());
             state.governance.end_catch_up();
+            if is_cleared {
+                state.settle(ended_at);
+            }
         }
 
         tracing::warn!(peers = ?caught_up.peers, "this node has caught up with the cluster's governance");

@@ -47,7 +47,7 @@ struct KeyHistory {
     /// Retired or exported. A conflict is tracked separately, because it can be lifted.
     stopped: Option<DisableReason>,
     has_conflict: bool,
-    /// The sharing whose share was restored from a backup and never confirmed.
+    /// The sharing whose share was restored or reverted, and not confirmed since.
     unconfirmed: Option<SharingPosition>,
     /// The number of times that an operator has made an earlier sharing active again.
     resumptions: u32,
@@ -114,6 +114,10 @@ pub(crate) fn load_backup_origin(contents: &Contents) -> Result<Option<BackupOri
                 let restored_at = WallTime::from_ms(at_ms);
                 let known = origin.get_or_insert(BackupOrigin { restored_at, settled: None });
                 known.restored_at = known.restored_at.max(restored_at);
+            }
+            SharingRecord::Reverted { at_ms, .. } => {
+                origin =
+                    Some(BackupOrigin { restored_at: WallTime::from_ms(at_ms), settled: None });
             }
             SharingRecord::Blind { before_ms } => {
                 // A backup without keys has no `Restored` row; this one is dated at the restore.
@@ -234,6 +238,12 @@ fn apply_record(
         }
         SharingRecord::Restored { key, position, .. } => {
             history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = Some(position);
+        }
+        SharingRecord::Reverted { .. } => {
+            for history in history.values_mut() {
+                let share = history.active.filter(|(_, sealed)| *sealed != [0; 32]);
+                history.unconfirmed = share.map(|(position, _)| position);
+            }
         }
         SharingRecord::Confirmed { key, .. } => {
             history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = None;

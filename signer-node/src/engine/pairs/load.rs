@@ -17,8 +17,15 @@ use super::record::{PairLogRecord, pair_label};
 use super::table::PairTable;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::key_store::sealed_as;
-use crate::seal::Vault;
-use crate::store::{Contents, Row, StoreError, Table};
+use crate::seal::{Kind, Vault};
+use crate::store::{Change, Contents, Row, StoreError, Table};
+
+/// Returns the changes that remove all setups and their log. A reverted store, like a restored
+/// one, does not know which pairs have failed.
+pub(crate) fn forget_pairs(contents: &Contents) -> Vec<Change> {
+    let setups = contents.sealed_of(Kind::Pair).map(|(label, _)| Change::Erase { label });
+    setups.chain([Change::Prune { table: Table::Pairs, through: u64::MAX }]).collect()
+}
 
 /// Loads the pairs, including failures that a full disk or a crash kept out of the store.
 pub(crate) fn restore_pairs(
@@ -26,8 +33,9 @@ pub(crate) fn restore_pairs(
     contents: &Contents,
     vault: &Vault,
     store: &Path,
+    is_reverted: bool,
 ) -> Result<(PairTable, FailureFile), StoreError> {
-    let mut pairs = load_pairs(contents, vault)?;
+    let mut pairs = if is_reverted { PairTable::default() } else { load_pairs(contents, vault)? };
     let failure_file = FailureFile::beside(store);
     failure_file.restore(&local.roster, &mut pairs);
     repeat_pending_checks(local, contents, vault, &mut pairs)?;

@@ -10,6 +10,7 @@
 //! | 6 | a liveness marker, or its answer | `clone_detection/wire.rs` |
 //! | 7 | a preprocessing message of a run with several entries | `pools/wire.rs` |
 //! | 8 | a node's history, for a peer that is catching up | `recovery/wire.rs` |
+//! | 9 | a query for a cosigned checkpoint, or its answer | `revert.rs` |
 //!
 //! Any other first byte is a message of a later build, and is ignored. A byte never changes its
 //! meaning, and the format of kind 5 is fixed, so that every build can read it.

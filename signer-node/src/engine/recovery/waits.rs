@@ -10,8 +10,7 @@ use quorate_proto::states::RecoveryStage;
 use quorate_proto::v1::{FailureCode, RecoveryWait};
 
 use super::Recovery;
-
-const RECOVER: &str = "quorate node recover --config FILE --policy HASH";
+use crate::engine::revert::RECOVER;
 
 fn flags(nodes: &BTreeSet<u16>) -> String {
     nodes.iter().map(|node| format!(" --without {node}")).collect()
@@ -29,6 +28,12 @@ impl Recovery {
                 remedy,
             }
         };
+
+        if self.state.lock().is_reverted() {
+            let cause = "its disk was reverted, so it has forgotten what it signed".to_owned();
+            let remedy = self.revert.remedy();
+            return vec![wait(RecoveryStage::Governance, &BTreeSet::new(), cause, remedy)];
+        }
 
         if self.awaits_governance() {
             let obstacles = self.progress().obstacles.clone();

@@ -29,6 +29,8 @@ pub(super) struct CatchingUp {
     base: Arc<RecordSet>,
     /// A policy version that the confirmed history must contain.
     anchor: Option<RecordId>,
+    /// Set if the node's disk was reverted. Only its operator can then end the stage.
+    is_reverted: bool,
 }
 
 /// Gives the row of a governance record a provisional key.
@@ -44,9 +46,14 @@ pub(super) fn is_provisional(row: &Row) -> bool {
 
 impl Governance {
     /// Makes the present records the base, and continues with the provisional book.
-    pub(crate) fn begin_catch_up(&mut self, provisional: RecordSet, anchor: Option<RecordId>) {
+    pub(crate) fn begin_catch_up(
+        &mut self,
+        provisional: RecordSet,
+        anchor: Option<RecordId>,
+        is_reverted: bool,
+    ) {
         let base = core::mem::replace(&mut self.book, Arc::new(provisional));
-        self.catching_up = Some(CatchingUp { base, anchor });
+        self.catching_up = Some(CatchingUp { base, anchor, is_reverted });
     }
 
     /// Ends the stage, once the confirmed records are durable and applied.
@@ -63,6 +70,11 @@ impl Governance {
     /// The policy version that was named when this joining node was created.
     pub fn anchor(&self) -> Option<RecordId> {
         self.catching_up.as_ref()?.anchor
+    }
+
+    /// Returns whether the node is in this stage because its disk was reverted.
+    pub fn is_reverted(&self) -> bool {
+        self.catching_up.as_ref().is_some_and(|stage| stage.is_reverted)
     }
 
     /// The digest of the records that this node attests. It attests none in this stage.

@@ -24,8 +24,14 @@ pub fn load_book(
 ) -> Result<RecordSet, RowError> {
     let decode_acceptance = |bytes| Acceptance::decode(bytes).map_err(|_| Malformed("acceptance"));
     let mut records = Vec::new();
-    let rows =
-        |table| contents.rows(table).iter().filter(|row| with_provisional || !is_provisional(row));
+    let rows = |table| {
+        let all = contents.rows(table);
+        // Provisional rows before the last ordinary one belong to a stage that has ended.
+        let last_ordinary = all.iter().rfind(|row| !is_provisional(row)).map(|row| row.number);
+        all.iter().filter(move |row| {
+            !is_provisional(row) || (with_provisional && Some(row.number) > last_ordinary)
+        })
+    };
 
     for row in rows(Table::Policies) {
         let damaged = damaged_row(Table::Policies, row);

@@ -132,6 +132,9 @@ pub enum SharingRecord {
     /// From `at_ms` (Unix milliseconds) on, the store keeps the history of transfers. Zero in a
     /// store that always has.
     Upgraded { at_ms: u64 },
+    /// At `at_ms`, a witness proved that the audit log with the id `log` had lost entries. From
+    /// this row on, the store counts as restored from a backup at that time.
+    Reverted { log: [u8; 16], at_ms: u64 },
 }
 
 impl SharingRecord {
@@ -147,14 +150,14 @@ impl SharingRecord {
                 sharing_header(7, key, *position).fixed(lineage).finish()
             }
             Self::Resumed { key, position, .. } => sharing_header(16, key, *position).finish(),
-            Self::Blind { .. } => Writer::new().u8(8).finish(),
+            Self::Blind { before_ms } => Writer::new().u8(8).u64(*before_ms).finish(),
             Self::Nodes { from_ms, .. } => Writer::new().u8(13).u64(*from_ms).finish(),
             Self::Late { .. } => Writer::new().u8(14).finish(),
             Self::Lost { .. } => Writer::new().u8(15).finish(),
             Self::CatchingUp { .. } => Writer::new().u8(17).finish(),
-            Self::CaughtUp { .. } => Writer::new().u8(18).finish(),
+            Self::CaughtUp { at_ms } => Writer::new().u8(18).u64(*at_ms).finish(),
             Self::Upgraded { .. } => Writer::new().u8(20).finish(),
-            Self::Discounted { .. } => self.encode(),
+            Self::Discounted { .. } | Self::Reverted { .. } => self.encode(),
             Self::Joined { key, position, .. } => sharing_header(11, key, *position).finish(),
             Self::Inherited { key, position, .. } => sharing_header(12, key, *position).finish(),
             Self::Retired { key, .. } => Writer::new().u8(4).fixed(key.as_bytes()).finish(),
@@ -233,6 +236,9 @@ impl SharingRecord {
             Self::CatchingUp { anchor } => Writer::new().u8(17).fixed(anchor),
             Self::CaughtUp { at_ms } => Writer::new().u8(18).fixed(&[0; 32]).u64(*at_ms),
             Self::Upgraded { at_ms } => Writer::new().u8(20).fixed(&[0; 32]).u64(*at_ms),
+            Self::Reverted { log, at_ms } => {
+                Writer::new().u8(21).fixed(&[0; 32]).fixed(log).u64(*at_ms)
+            }
             Self::Discounted { at_ms, nodes } => {
                 Writer::new().u8(19).fixed(&[0; 32]).u64(*at_ms).list(&encode_numbers(nodes))
             }
@@ -325,6 +331,7 @@ impl SharingRecord {
                 Self::Discounted { at_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
             }
             20 if key == NO_KEY => Self::Upgraded { at_ms: reader.u64()? },
+            21 if key == NO_KEY => Self::Reverted { log: reader.array()?, at_ms: reader.u64()? },
             _ => return Err(BAD),
         };
 
@@ -393,6 +400,7 @@ mod tests {
             SharingRecord::Noted { key, position, lineage: [8; 32] },
             SharingRecord::Retired { key, at_ms: 9, statements: vec![vec![4]] },
             SharingRecord::Restored { key, position, at_ms: 9 },
+            SharingRecord::Reverted { log: [7; 16], at_ms: 9 },
             SharingRecord::Confirmed { key, challenge: [9; 32], at_ms: 9 },
             SharingRecord::Blind { before_ms: 8 },
             SharingRecord::Late { before_ms: 8 },

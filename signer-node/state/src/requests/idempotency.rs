@@ -158,7 +158,8 @@ impl Requests {
         let Some((other, may_be_signed)) = binding.filter(|(other, _)| *other != digest) else {
             return Ok(key);
         };
-        Err(key_in_use(&other, may_be_signed))
+        // A reverted store may have the binding, and lack a share that was released later.
+        Err(key_in_use(&other, may_be_signed || limits.ledger().lost_at().is_some()))
     }
 
     /// Builds the row that binds the idempotency key of a request, which need not be live.

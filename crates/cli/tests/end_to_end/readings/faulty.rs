@@ -62,6 +62,8 @@ pub(crate) async fn install_first(cluster: &LocalCluster, text: &str) {
 pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
     let identity = Arc::new(identity(cluster, &with_copied_store(cluster, "identity")));
     let config = with_copied_store(cluster, "faulty");
+    // With node 3's audit log, the engine would wait for peer sessions, which it does not have.
+    std::fs::remove_dir_all(config.store.with_file_name("audit")).expect("removed");
     let boot = clock::ClockSample::kernel_boot();
     let engine = Engine::open(&config, Arc::new(move || clock::ClockSample::take(boot)));
     let engine = engine.expect("the node");
