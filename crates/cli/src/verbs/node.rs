@@ -208,7 +208,7 @@ pub(crate) fn warnings(node: &NodeInfo) -> Vec<String> {
     }
 
     if !status.catching_up.is_empty() {
-        let warning = "it was restored or is new, and does not sign until it has caught up";
+        let warning = "it is new, restored or reverted, and does not sign until it has caught up";
         warnings.push(warning.to_owned());
     }
 
