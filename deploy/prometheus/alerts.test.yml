@@ -280,6 +280,12 @@ tests:
       - {eval_time: 2400m, expr: 'count(ALERTS{alertname="QuorateStoreGrowing",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_node_reverted{job="quorate",instance="a"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateNodeReverted"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateNodeReverted",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_audit_rewritten{job="quorate",instance="a",party="node-2"}', values: 0+0x29 1+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogRewritten"})', exp_samples: []}

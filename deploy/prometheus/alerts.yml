@@ -47,6 +47,12 @@ groups:
         annotations:
           summary: "An ECDSA signer set is disabled after invalid signatures"
           runbook: docs/runbooks/alerts.md#quoratesignersstopped
+      - alert: QuorateNodeReverted
+        expr: quorate_node_reverted == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} was reverted, and it signs nothing until `quorate node recover`"
+          runbook: docs/runbooks/alerts.md#quoratenodereverted
       - alert: QuorateFrozen
         expr: max by (job) (quorate_frozen) == 1
         labels: {severity: critical}

@@ -248,6 +248,23 @@ pays() { submit || fail "a payment failed: $(<"$output")"; }
 is_denied() { if submit "$@" || (($? != 4)); then fail "a payment was not denied: $(<"$output")"; fi; }
 has_version() { eventually shows alice 'quorate policy show' "^version = $1\$"; }
 
+# Succeeds if a witness holds more entries of node $1's audit log than the folder $2 has.
+is_cosigned_beyond() {
+  local held
+  held=$(sed -sn 2p "$practice"/node*/var/*/audit/witness/"node-$1"-*/checkpoint 2>/dev/null | sort -n | tail -n 1)
+  ((${held:-0} > $(sed -n 2p "$2/audit/checkpoint")))
+}
+
+# Copies the disk of node $1, lets the node work, and starts it again from the copy.
+revert_disk() {
+  local disk=$practice/node$1/var/node-$1 copy=$practice/disk-copy
+  stop "node$1" && cp -a "$disk" "$copy" && start "node$1"
+  connected 3
+  pays
+  eventually is_cosigned_beyond "$1" "$copy"
+  stop "node$1" && rm -r "$disk" && mv "$copy" "$disk" && start "node$1"
+}
+
 # Sets the sed script that stands in for the reader's editor.
 edit() {
   echo "$1" >"$practice/edit.sed" && chmod 644 "$practice/edit.sed"

@@ -95,6 +95,7 @@ runbook_tests! {
     key_fork: "key-fork.md",
     leave_quorate: "leave-quorate.md",
     node_lost: "node-lost.md",
+    node_reverted: "node-reverted.md",
     records_lost: "records-lost.md",
     rotate_certificates: "rotate-certificates.md",
     stop_signing_without_coordinator: "stop-signing-without-coordinator.md",
