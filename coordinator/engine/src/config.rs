@@ -136,6 +136,8 @@ pub struct Links {
     pub heartbeat: Duration,
     /// Time after which an unresponsive node is disconnected.
     pub heartbeat_timeout: Duration,
+    /// Time for which transfers wait for a quota holder that has disconnected.
+    pub restart_grace: Duration,
     /// Maximum number of frames queued for one node.
     pub queue: usize,
     /// Maximum duration of a key generation.
@@ -249,6 +251,7 @@ impl Default for Links {
             hello_timeout: Duration::from_secs(5),
             heartbeat: Duration::from_secs(2),
             heartbeat_timeout: Duration::from_secs(5),
+            restart_grace: Duration::from_secs(10),
             queue: 1_024,
             dkg_timeout: Duration::from_secs(120),
         }
@@ -558,12 +561,14 @@ fn read_links(reader: &mut Reader<'_>) -> Option<Links> {
     let beat = millis(reader, ("links", "heartbeat"), base.heartbeat, 100, 60_000);
     let name = ("links", "heartbeat_timeout");
     let timeout = millis(reader, name, base.heartbeat_timeout, 100, 300_000);
+    let grace = millis(reader, ("links", "restart_grace"), base.restart_grace, 0, 600_000);
     let queue = count(reader, "links", "queue", base.queue, 16, 65_536);
     let dkg = millis(reader, ("links", "dkg_timeout"), base.dkg_timeout, 1_000, 3_600_000);
     Some(Links {
         hello_timeout: hello?,
         heartbeat: beat?,
         heartbeat_timeout: timeout?,
+        restart_grace: grace?,
         queue: queue?,
         dkg_timeout: dkg?,
     })

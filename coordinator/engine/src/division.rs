@@ -44,6 +44,8 @@ pub(crate) struct Nodes {
     pub(crate) up: BTreeSet<u16>,
     /// Quota holders and members that are disconnected and not retired.
     pub(crate) offline: BTreeSet<u16>,
+    /// The offline nodes that have only just disconnected.
+    pub(crate) restarting: BTreeSet<u16>,
     /// Quota holders and members that are connected and do not answer.
     pub(crate) silent: BTreeSet<u16>,
     /// Nodes that have failed to reserve their share of this request, and are not asked again.

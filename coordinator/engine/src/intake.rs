@@ -12,7 +12,7 @@ use quorate_policy::{
     deposit::resolve_sender,
     document::{Document, Wallet},
     evaluate::{
-        Code, Denied, Facts, Fraction, Reason, Verdict,
+        Approved, Code, Denied, Facts, Fraction, Reason, Verdict,
         approval_times::{has_approval_delay, time_key_of},
         attempt::FirstSeen,
         entry::{evaluate_with, obligations},
@@ -241,6 +241,9 @@ pub(crate) fn judge(
                 if let Some(reason) = lacking {
                     return refuse(vec![reason], true);
                 }
+                if let Some(reason) = restarting_holder(nodes, &approved, case.now_ms) {
+                    return refuse(vec![reason], true);
+                }
                 let Some(plan) = planner.divide(&approved) else {
                     return refuse(vec![no_division()], true);
                 };
@@ -365,6 +368,22 @@ fn too_few_holders(nodes: &Nodes, is_strict: bool, now_ms: u64) -> Option<v1::Re
             "{needed} quota holders must acknowledge the attempt, and {connected} are connected"
         ),
         remedy: "submit it again when more nodes are connected".to_owned(),
+    })
+}
+
+/// Returns a reason if an attempt should wait for a quota holder that may be back in a moment. Without
+/// it, the attempt would take quota that later transfers were accepted on.
+fn restarting_holder(nodes: &Nodes, approved: &Approved, now_ms: u64) -> Option<v1::Reason> {
+    if obligations(approved).is_none() || approved.metered().is_empty() {
+        return None;
+    }
+    let holders = nodes.quota_holders.at(now_ms)?;
+    let node = holders.intersection(&nodes.restarting).find(|node| !nodes.up.contains(node))?;
+    Some(v1::Reason {
+        code: TOO_FEW_HOLDERS.to_owned(),
+        rule: String::new(),
+        message: format!("node {node} has just disconnected, and may be restarting"),
+        remedy: "submit it again in a few seconds".to_owned(),
     })
 }
 

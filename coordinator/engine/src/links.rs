@@ -20,6 +20,7 @@ use quorate_proto::{
 };
 use tokio::sync::{Semaphore, mpsc};
 
+use self::restarts::Restarts;
 use crate::config;
 
 mod batches;
@@ -27,6 +28,7 @@ mod handshake;
 mod link;
 mod recovery;
 mod relay;
+mod restarts;
 mod service;
 mod silence;
 mod streams;
@@ -66,6 +68,7 @@ pub struct Links {
     apart: RwLock<BTreeMap<u16, TooFarApart>>,
     /// Nodes that the policy in force has retired.
     retired: RwLock<BTreeSet<u16>>,
+    restarts: Restarts,
     reports: mpsc::Sender<LinkEvent>,
     /// Limits concurrent handshakes, and so the resources that unauthenticated peers can hold.
     handshakes: Arc<Semaphore>,
@@ -85,6 +88,7 @@ impl Links {
         let links = Self {
             cluster_id,
             roster,
+            restarts: Restarts::new(config.restart_grace),
             config,
             live,
             apart: RwLock::default(),
@@ -128,6 +132,12 @@ impl Links {
 
     pub(crate) fn is_retired(&self, index: u16) -> bool {
         self.retired.read().unwrap_or_else(PoisonError::into_inner).contains(&index)
+    }
+
+    /// Returns whether a node without an open link has only just lost it.
+    pub(crate) fn may_be_restarting(&self, index: u16) -> bool {
+        // A closed link is removed a moment later, which starts the grace period.
+        self.get(index).is_some() || self.restarts.is_awaited(index)
     }
 
     /// Sets the retired nodes and ends their links.

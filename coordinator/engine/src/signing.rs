@@ -327,6 +327,13 @@ impl Signing {
     /// task has failed, but the tasks of a group finish, so that their observations about nodes are
     /// kept.
     pub(crate) async fn sign(self: &Arc<Self>, job: &SigningJob) -> Outcome {
+        if job.plan.needs_every_holder && !self.probe_holders(job).await {
+            let failure =
+                v1::Failure::new(v1::FailureCode::Unavailable, "a quota holder has failed");
+            let result = Err(SigningFailure::Retryable(failure));
+            return Outcome { result, found: self.observe_proofs(job) };
+        }
+
         let tasks: Vec<(u32, &Task)> = (0..).zip(job.approved.tasks()).collect();
         // A retry takes small groups in case a large one was too much for a node.
         let is_large = tasks.len() > SMALL_GROUP && !job.is_retry;
@@ -547,7 +554,7 @@ fn merge(ended: Vec<TaskOutcome>, mut found: Observations) -> Outcome {
     signed.signers.sort_unstable();
     signed.signers.dedup();
     // A node that refused one task may have reserved quota for another task of the request.
-    found.refused = &found.refused - &found.gave;
+    found.refused = found.refused.difference(&found.gave).copied().collect();
     found.alarms.sort_unstable();
     found.alarms.dedup();
     Outcome { result: failure.map_or(Ok(signed), Err), found }

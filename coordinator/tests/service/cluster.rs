@@ -74,6 +74,7 @@ fn with_times(options: &str) -> String {
         ("[limits]\n", "submit_wait", "25s"),
         ("[signing]\n", "answer_timeout", "20s"),
         ("[signing]\n", "late_after", "20s"),
+        ("[links]\n", "restart_grace", "0s"),
         ("[links]\n", "hello_timeout", "60s"),
         ("[links]\n", "heartbeat", "100ms"),
         ("[links]\n", "heartbeat_timeout", "300s"),

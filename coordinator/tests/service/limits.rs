@@ -277,3 +277,37 @@ async fn a_possibly_signed_request_stays_reserved_and_reports_until_when() {
     let owed = coordinator::store::Store::owed(&store, 0).await;
     assert_eq!(owed, Ok(Vec::new()), "there is nothing more to ask");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_holder_that_refuses_a_payment_that_needs_it_makes_no_other_reserve() {
+    let (cluster, running) = start(QUICK);
+    let policy = cluster.install_policy(&running).await;
+    let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
+    let nodes = connect_all(&cluster, &running, scripts).await;
+    let mut client = cluster.client(&running).await;
+
+    let intent = cluster.intent(1, LIMIT - FEE);
+    let status = submit(&mut client, &intent).await;
+    let vote = vote("alice", &intent, &policy, Decision::Approve, &status.intent_lines);
+    let request =
+        v1::ApproveRequest { request_id: status.request_id.clone(), signed_statement: vote };
+    client.approve(request).await.expect("counts");
+    until(&mut client, &status, "the first try ends", |status| status.failure.is_some()).await;
+
+    assert_eq!(total(&nodes), QuotaShare::ZERO);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_says_that_an_earlier_absence_has_reduced_the_limit() {
+    let (cluster, running) = start(QUICK);
+    let policy = cluster.install_policy(&running).await;
+    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    drop(nodes.pop());
+    wait_connected(&cluster, &running, 2).await;
+    pay(&cluster, &running, &policy, &cluster.intent(1, LIMIT / 2 - FEE)).await;
+    nodes.push(Node::connect(&cluster, &running, 3, Script::Keeps).await);
+    wait_connected(&cluster, &running, 3).await;
+    let refused = pay(&cluster, &running, &policy, &cluster.intent(2, 1_000)).await;
+    let message = &refused.reasons[0].message;
+    assert!(message.ends_with("or was away for a payment"), "{message}");
+}

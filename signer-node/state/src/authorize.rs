@@ -207,6 +207,7 @@ impl<S> State<S> {
         let threshold = public.params().threshold();
         // Fewer nodes than this are dishonest (specification, 9.4).
         let higher_threshold = threshold.max(self.local.cluster.threshold);
+        let knows_key = self.keyring.contains_key(&key_id_of(signed.intent()));
         let limit_check = LimitCheck {
             ledger: self.limits.ledger(),
             holders: self.limits.quota_holders(),
@@ -215,6 +216,7 @@ impl<S> State<S> {
             now,
             higher_threshold,
             role,
+            shown_key_of: if knows_key { None } else { Some(signed.intent()) },
             earlier,
             reached_at: WallTime::from_ms(self.governance.book().reached(&now.into())),
         };

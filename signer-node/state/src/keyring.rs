@@ -268,8 +268,7 @@ impl<S> Keyring<S> {
         });
         let signers: BTreeSet<u16> = signers.filter(|node| !retired.contains(node)).collect();
 
-        // The confirmations do not cover the record's threshold, so its presenter could lower it. With
-        // a false key, this node would take different payments for versions of one.
+        // The confirmations do not cover the record's threshold, so its presenter could lower it.
         let needed = package.params().threshold().max(local.cluster.threshold);
         if signers.len() < usize::from(needed) {
             return Err(NodeRefusal::new(

@@ -9,9 +9,11 @@ use quorate_core::ecdsa::{EcdsaSignature, Payload, SigningRequest, combine};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, PartyIndex, RequestId, SessionId};
 use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::Chain;
 use quorate_policy::context::SummaryVersion;
+use quorate_policy::division::Divisor;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::reading::summary::details;
@@ -413,4 +415,86 @@ async fn a96_a_higher_fee_is_signed_beside_the_first_version_after_a_restart_as_
         cluster.open_entry(0, &call).await.unwrap();
         cluster.restart(0).await;
     }
+}
+
+/// Nodes 1 and 2 are dishonest, which two 3-of-4 keys tolerate. Node 5 has no share of either.
+#[tokio::test]
+async fn a_false_key_record_makes_no_two_payments_versions_of_one() {
+    let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 5, 4).await;
+    let decoy = cluster.generate("decoy", "ecdsa").await;
+    cluster.keys.clear();
+    let mut rules = RULES.split_once("[[rule]]").unwrap().0.to_owned();
+    for name in ["eth", "two"] {
+        let order =
+            v1::StartDkg { threshold: 3, nodes: vec![1, 2, 3, 4], ..Cluster::order(name, "ecdsa") };
+        for node in 0..4 {
+            cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
+        }
+        cluster.finish(&order).await;
+        rules.push_str(&format!(
+            "[[rule]]\nid = \"{name}\"\neffect = \"allow\"\nmatch = {{ wallet = \"{name}\", to = \"allowlist\" }}\n\
+             limits = [{{ scope = \"asset\", window = \"24h\", asset = \"native\", max = \"{}\" }}]\n",
+            30 * FINNEY
+        ));
+    }
+    let policy = cluster.document(&[&rules]);
+    cluster.install(&policy, &["erin", "frank"]).await;
+    let dishonest = [cluster.identity(0), cluster.identity(1)];
+
+    // Each payment is two thirds of the limit, fee included.
+    let share = Divisor { holders: 5, threshold: 3 }.share(Amount::from_u64(20 * FINNEY), 4);
+    let mut accepted = 0;
+    for (name, honest, less) in [("eth", 2, 0), ("two", 3, 1)] {
+        let real = cluster.keys[name].clone();
+        let intent = Intent {
+            key_id: cluster.key_id(name),
+            wallet: name.to_owned(),
+            idempotency_key: name.to_owned(),
+            ..cluster.withdrawal(0, 179 * FINNEY / 10 - less).intent().clone()
+        };
+        let signed = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
+
+        let mut package = decoy.encode();
+        package[1..33].copy_from_slice(real.key_id().as_bytes());
+        let package = PublicKeyPackage::decode(&package).unwrap();
+        let record = quorate_proto::link::KeyRecord { cluster_id: "c-01", name, package: &package };
+        let confirmations = (1..).zip(&dishonest).map(|(node, identity)| v1::Confirmation {
+            node,
+            signature: identity.sign(&record.digest()).to_vec().into(),
+        });
+        let meter = v1::Meter {
+            scope: "asset/ethereum:1/native".to_owned(),
+            window_ms: 24 * HOUR,
+            requests: false,
+        };
+        let announce = v1::Announce {
+            signed_intent: signed.encode().into(),
+            sharing: Some(sharing_to_wire(sharing_of(&package))),
+            parts: vec![v1::Part { meter: Some(meter), part: share.to_be_bytes().to_vec().into() }],
+            key: Some(v1::KeyRecord {
+                name: name.to_owned(),
+                package: package.encode().into(),
+                confirmations: confirmations.collect(),
+            }),
+            ..v1::Announce::default()
+        };
+        let Ok(Answer::Receipt(proof)) = cluster.call(4, Call::Announce(announce)).await else {
+            continue;
+        };
+
+        let quorum = [0, 1, honest];
+        let entry = cluster.filled(&quorum, 1).await.remove(0);
+        let open = v1::EcdsaOpen {
+            signed_intent: signed.encode().into(),
+            entry: entry.into(),
+            signers: indices(&quorum),
+            sharing: Some(sharing_to_wire(sharing_of(&real))),
+            vouchers: vec![proof.voucher],
+            ..v1::EcdsaOpen::default()
+        };
+        if cluster.open_entry(honest, &open).await.is_ok() {
+            accepted += 20;
+        }
+    }
+    assert_eq!(accepted, 20, "under a limit of 30");
 }

@@ -29,7 +29,8 @@ pub(super) fn weigh(
     }
 
     let now = passes(start);
-    let left = account.usage(&account.nodes.all_up(account.case.now_ms), start).left(asked.limit);
+    let with_all = account.usage(&account.nodes.all_up(account.case.now_ms), start);
+    let left = with_all.left(asked.limit);
     let shortfall = (now < left).then(|| Shortfall::of(account));
     let books = account.case.books;
     if let Some(why) = &shortfall
@@ -48,6 +49,10 @@ pub(super) fn weigh(
         CountedQuantity::Requests => requests(asked, left, shortfall.as_ref()),
     };
 
+    if with_all.is_reduced(asked.limit) {
+        message
+            .push_str("; it is reduced because a node has no quota yet, or was away for a payment");
+    }
     if let Some(missing) = account.nodes.describe_missing()
         && !account.nodes.assumes_refunds
         && !books.refundable(&asked.meter, start).is_empty()

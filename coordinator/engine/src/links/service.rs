@@ -107,6 +107,7 @@ async fn run(
     link.close();
     beats.abort();
     sender.abort();
+    links.restarts.on_disconnected(link.index());
     links.remove(&link);
     log::info!(node = link.index(), "node disconnected");
     links.report(LinkEvent::Disconnected(link)).await;

@@ -4,7 +4,10 @@
 //! on each other for it. The other holders are asked first, and prove it. If one of them fails, the
 //! shares are too small for the rest, so nobody is asked to sign and the request is divided again.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{log, store::bookings::Plan};
@@ -104,7 +107,7 @@ impl Signing {
             || !signers.iter().all(|signer| job.plan.reserves_everywhere(*signer));
         let provers = job.proofs.0.iter().filter(|(node, _)| all_prove || !signers.contains(node));
         let answers = provers.map(|(node, answer)| async move {
-            (*node, answer.get_or_init(|| self.request_proof(job, *node)).await)
+            (*node, answer.get_or_init(|| self.request_proof(job, *node, &job.plan)).await)
         });
 
         let mut evidence =
@@ -120,6 +123,23 @@ impl Signing {
             }
         }
         Some(evidence)
+    }
+
+    /// Returns whether every holder of the plan proves a share of zero. A holder that fails only after
+    /// the others have reserved leaves them with less quota, until it agrees to a refund.
+    pub(super) async fn probe_holders(&self, job: &SigningJob) -> bool {
+        let mut empty = job.plan.clone();
+        for share in empty.divisions.iter_mut().flat_map(|division| division.parts.values_mut()) {
+            *share = QuotaShare::ZERO;
+        }
+
+        let empty = &empty;
+        let probes = job.proofs.0.iter().map(|(node, answer)| async move {
+            let Err(error) = self.request_proof(job, *node, empty).await else { return true };
+            answer.get_or_init(|| async { Err(error) }).await;
+            false
+        });
+        join_all(probes).await.into_iter().all(|has_proved| has_proved)
     }
 
     /// Returns the observations about the holders that were asked for a proof.
@@ -142,8 +162,13 @@ impl Signing {
         Observations { unproven, ..found }
     }
 
-    /// Asks one node to reserve its shares, and returns its answer if that has a valid proof.
-    async fn request_proof(&self, job: &SigningJob, node: u16) -> Result<v1::Receipt, CallError> {
+    /// Asks one node to reserve its shares of a plan, and returns its answer if that has a valid proof.
+    async fn request_proof(
+        &self,
+        job: &SigningJob,
+        node: u16,
+        plan: &Plan,
+    ) -> Result<v1::Receipt, CallError> {
         let link = self.links.get(node).ok_or(CallError::Gone)?;
         let is_member = job.key.package.index_of(&link.node()).is_some();
         let announce = v1::Announce {
@@ -152,12 +177,14 @@ impl Signing {
             receipts: job.receipts.clone(),
             replaced: job.replaced.clone(),
             sharing: Some(sharing_to_wire(sharing_of(&job.key.package))),
-            parts: parts_of(&job.plan, node),
+            parts: parts_of(plan, node),
             key: (!is_member).then(|| self.record_of(&job.key)),
         };
 
         let error = match self.announce_with_retries(&link, announce).await {
-            Ok(answer) if self.is_valid_proof(job, &link, &answer.voucher) => return Ok(answer),
+            Ok(answer) if self.is_valid_proof(job, plan, &link, &answer.voucher) => {
+                return Ok(answer);
+            }
             Ok(_) => CallError::WrongKind,
             Err(error) => error,
         };
@@ -176,7 +203,11 @@ impl Signing {
         link: &Link,
         announce: v1::Announce,
     ) -> Result<v1::Receipt, CallError> {
-        let mut pauses = CLOCK_PAUSES_MS.into_iter();
+        let begun = Instant::now();
+        // A node must not hold the request up by giving each of these answers late.
+        let mut pauses = CLOCK_PAUSES_MS
+            .into_iter()
+            .take_while(|_| begun.elapsed() < self.config.answer_timeout);
         loop {
             match link.call_to_reserve(announce.clone(), self.config.answer_timeout).await {
                 Ok(node_frame::Body::Receipt(acknowledgement)) => return Ok(acknowledgement),
@@ -193,7 +224,7 @@ impl Signing {
 
     /// Returns whether the signers will count a proof: it is recent, signed by this node, for this
     /// request and sharing, and states the node's share of every limit that bounds the request.
-    fn is_valid_proof(&self, job: &SigningJob, link: &Link, bytes: &[u8]) -> bool {
+    fn is_valid_proof(&self, job: &SigningJob, plan: &Plan, link: &Link, bytes: &[u8]) -> bool {
         let Some(proof) = ReservationProof::decode(bytes) else {
             return false;
         };
@@ -203,7 +234,7 @@ impl Signing {
             member.identity.verify(&digest, &proof.signature)
         });
 
-        let divisions = &job.plan.divisions;
+        let divisions = &plan.divisions;
         let mut bounding =
             divisions.iter().filter(|it| !job.approved.counted().contains_key(&it.meter));
         let covers = bounding.all(|division| {

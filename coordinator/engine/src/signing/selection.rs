@@ -55,7 +55,8 @@ impl Signing {
         quota_holders: Arc<QuotaHolderHistory>,
         cluster_threshold: u16,
     ) -> Nodes {
-        let connected: BTreeSet<u16> = self.links.all().iter().map(|link| link.index()).collect();
+        let open = self.links.all().into_iter().filter(|link| !link.is_closed());
+        let connected: BTreeSet<u16> = open.map(|link| link.index()).collect();
         let up: BTreeSet<u16> =
             connected.iter().copied().filter(|node| self.is_available(*node)).collect();
 
@@ -65,12 +66,18 @@ impl Signing {
             quota_holders.at(clock::now_ms()).into_iter().flatten().copied().chain(members);
         // A retired node never returns, so nothing waits for it.
         let missing = needed.filter(|node| !up.contains(node) && !self.links.is_retired(*node));
-        let (silent, offline) = missing.partition(|node| connected.contains(node));
+        let (silent, offline): (_, BTreeSet<u16>) =
+            missing.partition(|node| connected.contains(node));
 
         let threshold = key.map_or(0, |key| key.package.params().threshold());
         Nodes {
             quota_holders,
             up,
+            restarting: offline
+                .iter()
+                .copied()
+                .filter(|node| self.links.may_be_restarting(*node))
+                .collect(),
             offline,
             silent,
             highest: threshold.max(cluster_threshold),

@@ -166,3 +166,29 @@ async fn an_approved_transfer_waits_before_its_first_attempt_once_a_node_that_it
     client.assert_waits_for_node_3(&large).await;
     client.until(&small, "approved", "coordinator").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_short_restart_costs_transfers_no_quota() {
+    let (cluster, running) = start("[links]\nrestart_grace = \"10m\"\n");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let mut transfers = Vec::new();
+    for number in [1, 2] {
+        let sent = client.send(client.intent(number, LIMIT / 5 * 2)).await.expect("accepted");
+        client.approve(&sent.transfer_id).await;
+        transfers.push(client.until(&sent, "approved", "coordinator").await);
+    }
+
+    // Without node 3, the first would fit and leave too little for the second.
+    drop(nodes.pop());
+    wait_connected(&cluster, &running, 2).await;
+    assert_eq!(code(client.attempt(&transfers[0], 0).await), Some(FailureCode::Unavailable));
+
+    nodes.push(Node::connect(&cluster, &running, 3, Script::Keeps).await);
+    wait_connected(&cluster, &running, 3).await;
+    for transfer in &transfers {
+        let approved = client.until(transfer, "approved", "coordinator").await;
+        assert_eq!(client.sign(&approved, 0).await.round, 0);
+    }
+}

@@ -34,7 +34,7 @@ use crate::{
 /// A bound that the policy checks for a request.
 pub(super) enum CheckedBound {
     /// A rule's limit, with the use of its counter.
-    Limit(LimitDemand, Usage),
+    Limit(LimitDemand, Box<Usage>),
     Budget(Box<BudgetStatus>),
 }
 
@@ -82,7 +82,7 @@ impl LedgerView for RecordingLedger<'_> {
         let usage =
             self.reachable.usage(counter, uses, window_start(self.now_ms, counter.window()));
         self.report(match counter_status(self.document, counter, asked.limit, &usage) {
-            None => CheckedBound::Limit(asked.clone(), usage),
+            None => CheckedBound::Limit(asked.clone(), Box::new(usage)),
             Some(status) => CheckedBound::Budget(Box::new(BudgetStatus {
                 refills_ms: self.planner.fits_at(asked, uses).unwrap_or_default(),
                 asked: number(counter, asked.asked),
@@ -114,7 +114,7 @@ impl Queries {
         let mut distinct = BTreeMap::new();
         for bound in self.checked_bounds(record).await? {
             if let CheckedBound::Limit(asked, usage) = bound {
-                distinct.insert((asked.meter.clone(), asked.limit), (asked, usage));
+                distinct.insert((asked.meter.clone(), asked.limit), (asked, *usage));
             }
         }
         Ok(distinct.into_values().collect())

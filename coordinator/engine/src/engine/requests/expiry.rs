@@ -99,7 +99,7 @@ impl Requests {
                     // reservations.
                     let requests = Arc::clone(&self);
                     self.tasks.spawn(async move {
-                        requests.refresh_quota_usage(&requests.limit_counters()).await
+                        requests.refresh_quota_usage(&requests.limit_counters()).await;
                     });
                 }
                 Ok(Wake::Quota) => {

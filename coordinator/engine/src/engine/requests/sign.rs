@@ -24,7 +24,7 @@ use super::{
 use crate::{
     clock,
     engine::deadlines::Wake,
-    intake::{Intake, Stage, is_escalated, is_limit},
+    intake::{Intake, Stage, TOO_FEW_HOLDERS, is_escalated, is_limit},
     signing::{ProofAnswers, Signed, SigningFailure, SigningJob},
 };
 
@@ -423,6 +423,10 @@ impl Requests {
                 }
             };
 
+            if let Some(reason) = reasons.iter().find(|reason| reason.code == TOO_FEW_HOLDERS) {
+                let failure = too_few_nodes().reasons([reason.message.clone()]);
+                return Err(self.retry_or_expire(record, failure).await);
+            }
             let Some(failure) = quota_failure(&reasons) else {
                 return Err(self.retry_or_expire(record, no_longer_allowed(reasons)).await);
             };

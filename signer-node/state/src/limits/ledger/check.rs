@@ -16,12 +16,15 @@ use quorate_policy::amount::Amount;
 use quorate_policy::conflict::{self, ConflictKey, is_held};
 use quorate_policy::division::Divisor;
 use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::Intent;
 use quorate_policy::ledger::{EarlierRequest, LedgerView, ScopeKey, unlocks, window_start};
 use quorate_policy::limit_counter::{CountedQuantity, LimitCounter, LimitDemand, LimitOutcome};
+use quorate_policy::payload::PayloadKind;
 use quorate_policy::quota_holders::QuotaHolderHistory;
 use quorate_policy::quota_share::{MAX_DIVISOR, QuotaShare};
 use quorate_policy::time::format_utc;
 use quorate_proto::clock::Now;
+use sha2::{Digest as _, Sha256};
 
 use super::Ledger;
 use crate::id::RequestDigest;
@@ -54,6 +57,8 @@ pub(crate) struct LimitCheck<'a> {
     /// The higher of the key's and the cluster's thresholds.
     pub(crate) higher_threshold: u16,
     pub(crate) role: LimitRole<'a>,
+    /// The request, if this node has no record of its key and relies on one that it is shown.
+    pub(crate) shown_key_of: Option<&'a Intent>,
     /// An earlier version of the request, as presented in the call.
     pub(crate) earlier: Option<EarlierRequest>,
     /// The time that has certainly been reached since the policy was accepted.
@@ -91,7 +96,20 @@ impl LimitCheck<'_> {
     pub(crate) fn version(&self, conflict_keys: &[ConflictKey]) -> [u8; 32] {
         let held_version =
             |conflict_key: &[u8; 32]| self.held_version(conflict_key, self.now.wall_ms);
-        conflict::version(conflict_keys, held_version).unwrap_or(*self.intent.as_bytes())
+        let version = conflict::version(conflict_keys, held_version);
+
+        // A false key can give two senders one address, and so one nonce. The intent names the true
+        // sender. An attempt's version comes from its transfers, which no key affects.
+        let raw = self.shown_key_of.filter(|intent| PayloadKind::of(&intent.raw_tx).is_none());
+        match (raw, conflict::account_nonce(conflict_keys)) {
+            (Some(intent), Some(nonce)) => Sha256::new_with_prefix(b"quorate/sender-nonce/v1")
+                .chain_update(nonce)
+                .chain_update(intent.key_id)
+                .chain_update(&intent.wallet)
+                .finalize()
+                .into(),
+            _ => version.unwrap_or(*self.intent.as_bytes()),
+        }
     }
 
     fn is_holder(&self, node: u16) -> bool {
@@ -203,8 +221,9 @@ impl LimitCheck<'_> {
             });
         }
 
-        let is_holder = self.is_holder(self.own_index);
-        let divisor = if is_holder { self.implied_divisor(&shares, threshold) } else { 0 };
+        // With a false key a later row could have fewer debits, and would lower the implied shares.
+        let implies_shares = self.is_holder(self.own_index) && self.shown_key_of.is_none();
+        let divisor = if implies_shares { self.implied_divisor(&shares, threshold) } else { 0 };
         let divisor = self.ledger.effective_divisor(&self.intent, divisor);
         let scope_of = |counter: &LimitCounter| (counter.scope().to_owned(), counter.counted());
         let mut explicit_scopes: BTreeSet<(String, CountedQuantity)> = BTreeSet::new();

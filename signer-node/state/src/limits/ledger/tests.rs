@@ -118,6 +118,7 @@ fn limit_check<'a>(
         now,
         higher_threshold: 2,
         role: LimitRole::Signer { signers: &SIGNERS, proofs: &NO_PROOFS },
+        shown_key_of: None,
         earlier: None,
         reached_at: now.wall_time(),
     }
