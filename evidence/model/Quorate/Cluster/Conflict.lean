@@ -38,3 +38,22 @@ example : count 3 (· == 2) < 2 ∧
 /-- In 2 of 3, one malicious holder gets a majority for each of two keys. -/
 theorem majority_needs_honest_holders :
     ∀ key < 2, quorum 3 2 false ≤ count 3 (acknowledges (· == 2) ([·]) key) := by decide
+
+/-- The number of quota holders that must close a transfer whose attempts are all strict. -/
+def closingQuorum (holders threshold : Nat) : Nat := (holders + threshold) / 2
+
+/-- Some honest holder is in both a closing quorum and a strict quorum. So no transfer is closed
+without an attempt and also paid. -/
+theorem closing_meets_strict_quorum {closes acknowledged : Nat → Bool}
+    (tolerated : count n malicious < t) (closed : closingQuorum n t ≤ count n closes)
+    (signed : quorum n t true ≤ count n acknowledged) :
+    ∃ i < n, closes i ∧ acknowledged i ∧ ¬ malicious i := by
+  have overlap m : count m closes + count m acknowledged
+      ≤ m + count m fun i => closes i && acknowledged i := by
+    unfold count; induction m <;> grind [sum]
+  have more : count n malicious < count n fun i => closes i && acknowledged i := by
+    have := overlap n
+    simp only [closingQuorum, quorum, if_true] at closed signed
+    omega
+  obtain ⟨i, node, both, honest⟩ := exists_of_count_lt more
+  exact ⟨i, node, by grind⟩
