@@ -411,7 +411,7 @@ pub struct Sign {
     /// the highest certified one; a node behind answers NEED_CERTIFICATE, one ahead STALE_SHARING
     #[prost(message, optional, tag = "8")]
     pub sharing: ::core::option::Option<Sharing>,
-    /// other nodes' reservation proofs; without any, the node reserves its whole quota share
+    /// reservation proofs of other quota holders; the fewer, the larger the signers' shares
     #[prost(bytes = "bytes", repeated, tag = "9")]
     pub vouchers: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// the signed intent of an earlier version; approvals and acknowledgements may be for either
