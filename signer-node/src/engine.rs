@@ -292,7 +292,7 @@ impl Engine {
         Ok(!self.0.state.lock().open_challenge().is_empty())
     }
 
-    /// Stops this node durably if a witness has proved that its disk was reverted.
+    /// Stops this node durably if it has the proof that its disk was reverted.
     pub(crate) async fn stop_if_reverted(&self) {
         self.0.revert.stop_if_proven().await;
     }

@@ -22,7 +22,7 @@
 //! key, [`Change::Put`] replaces one, [`Change::Remove`] removes one, and [`Change::Expire`]
 //! removes old rows, a few buckets at a time.
 //!
-//! No local check can detect a rollback of the whole file, so nonces are never stored.
+//! The store cannot detect a rollback of its whole file, so nonces are never stored.
 //!
 //! Jobs are committed in groups: one transaction, one fsync, then all replies. See
 //! [`Store::commit`].
@@ -36,6 +36,7 @@ mod legacy;
 mod lock;
 mod log;
 mod open;
+mod position;
 mod reader;
 mod state_access;
 mod wal;
@@ -54,6 +55,7 @@ use crate::seal::SealError;
 
 pub use commit_token::CommitToken;
 pub use open::Contents;
+pub(crate) use position::Position;
 #[doc(inline)]
 pub use quorate_node_state::rows::{Change, Row, RowPage, Table};
 pub(crate) use wraps::{Editor, MAX_WRAPS, Wraps};
@@ -153,6 +155,7 @@ pub struct Store {
     /// Jobs that wait for the next flush. Every job passes through here, which keeps their order.
     queued: Arc<Mutex<Vec<writer::Job>>>,
     writes: Arc<Writes>,
+    position: Arc<Position>,
     directory: PathBuf,
 }
 
@@ -165,6 +168,10 @@ impl fmt::Debug for Store {
 impl Store {
     pub(crate) fn writes(&self) -> &Writes {
         &self.writes
+    }
+
+    pub(crate) fn position(&self) -> Arc<Position> {
+        Arc::clone(&self.position)
     }
 
     /// Queues changes that become durable atomically. The result arrives after the fsync.

@@ -14,7 +14,7 @@ mod writer;
 use std::fmt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -92,6 +92,7 @@ struct Handle {
     /// Whether this party's own `Witness`, which cosigns other logs, keeps its state in this log's
     /// folder. At most one may.
     witnessing: AtomicBool,
+    mark_source: OnceLock<Box<dyn Fn() -> u128 + Send + Sync>>,
 }
 
 impl Handle {
@@ -133,6 +134,7 @@ impl Log {
             witnesses: Mutex::new(cosigned.witnesses()),
             cosigned: Mutex::new(cosigned),
             witnessing: AtomicBool::new(false),
+            mark_source: OnceLock::new(),
         })))
     }
 
@@ -141,7 +143,14 @@ impl Log {
     #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     #[expect(clippy::must_use_candidate, reason = "most callers do not wait")]
     pub fn append(&self, entry: AuditEntry) -> Ticket {
-        self.ticket(self.0.shared.push(&entry, None, Overflow::Discard))
+        let mark = self.0.mark_source.get().map(|source| source());
+        self.ticket(self.0.shared.push(&entry, mark, Overflow::Discard))
+    }
+
+    /// Makes [`Self::append`] mark each entry with the current value of `source`. Only the first
+    /// call has an effect.
+    pub fn mark_entries_with(&self, source: impl Fn() -> u128 + Send + Sync + 'static) {
+        self.0.mark_source.get_or_init(|| Box::new(source));
     }
 
     /// Queues an entry with a mark, which survives a crash if and only if the entry does. Use the

@@ -25,6 +25,7 @@ use tonic::codegen::Bytes;
 use crate::config::Config;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::time::TimeSource;
+use crate::store::Position;
 
 /// Opens the node's audit log. The log's key is derived from the identity key, so a restored node
 /// signs with the same key as before.
@@ -60,6 +61,22 @@ pub(crate) fn open_recorder(
     // Uses the host's time even if it is not trusted: a clock fault has its own entry.
     let now = move || time().map_or(0, |reading| reading.wall_ms);
     Recorder::open(&start, Box::new(now))
+}
+
+/// Marks all further entries with the store's position, unless the log shows that the store is
+/// behind. That mark then stays, for the next start. Returns whether the store is behind.
+fn follow_store(recorder: &Recorder, position: Arc<Position>) -> bool {
+    let Some(log) = recorder.log() else {
+        return false;
+    };
+    let is_behind = log.mark().is_some_and(|mark| position.is_behind(mark));
+    if is_behind {
+        tracing::error!("alert: the store lacks writes that the audit log has recorded");
+        recorder.note(recorder.entry(Kind::EVIDENCE, "store-behind"));
+    } else {
+        log.mark_entries_with(move || position.mark());
+    }
+    is_behind
 }
 
 /// A summary of a call, for the audit entry of its refusal.
@@ -98,6 +115,7 @@ impl CallSummary {
 /// Writes this node's audit entries.
 pub(crate) struct AuditLog {
     recorder: Recorder,
+    is_store_behind: bool,
     /// Folder in which CLI commands leave entries for the audit log.
     left_entries: PathBuf,
     local: Arc<NodeIdentity>,
@@ -106,10 +124,17 @@ pub(crate) struct AuditLog {
 impl AuditLog {
     pub(crate) fn new(
         recorder: Recorder,
+        position: Arc<Position>,
         left_entries: PathBuf,
         local: &Arc<NodeIdentity>,
     ) -> Arc<Self> {
-        Arc::new(Self { recorder, left_entries, local: Arc::clone(local) })
+        let is_store_behind = follow_store(&recorder, position);
+        Arc::new(Self { recorder, is_store_behind, left_entries, local: Arc::clone(local) })
+    }
+
+    /// Returns whether this start has found that the store or the log is an older copy.
+    pub(crate) fn proves_revert(&self) -> bool {
+        self.is_store_behind || self.recorder.is_behind()
     }
 
     pub(crate) const fn recorder(&self) -> &Recorder {

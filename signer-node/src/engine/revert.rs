@@ -1,8 +1,9 @@
 //! Stops a node whose disk was reverted to an older copy, because it has forgotten what it signed.
 //!
 //! The *proof* of a revert is a checkpoint that this node signed for its audit log, and that the
-//! log does not continue. Peers hold such checkpoints as witnesses. On the proof, the node stores
-//! a row and refuses all work. Its next start loads the store as a restored one, which only
+//! log does not continue. Peers hold such checkpoints as witnesses. If only the store was reverted,
+//! the proof is the store's later position in the log. On the proof, the node stores a row and
+//! refuses all work. Its next start loads the store as a restored one, which only
 //! `quorate node recover` clears.
 //!
 //! A coordinator could withhold the proof from the cosigning rounds, so each peer session begins
@@ -104,7 +105,7 @@ impl RevertGuard {
 
     /// Returns whether this start has seen the proof. Its memory still holds the reverted state.
     pub(crate) fn awaits_restart(&self) -> bool {
-        self.audit.recorder().is_behind()
+        self.audit.proves_revert()
     }
 
     /// Returns the operator's next step for a reverted node.

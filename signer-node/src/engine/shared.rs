@@ -159,6 +159,6 @@ impl LockedState {
 
     /// Returns whether this node's disk was reverted, and its operator has not recovered it yet.
     pub(crate) fn is_reverted(&self) -> bool {
-        self.audit.recorder().is_behind() || self.governance.is_reverted()
+        self.audit.proves_revert() || self.governance.is_reverted()
     }
 }

@@ -107,7 +107,8 @@ impl Components {
 
         let metrics = Arc::new(CallMetrics::default());
         let time = HostTime::new(source, &local);
-        let audit = AuditLog::new(recorder, left_entries_folder(&config.store), &local);
+        let audit =
+            AuditLog::new(recorder, store.position(), left_entries_folder(&config.store), &local);
         let peers = Arc::new(Peers::new(&local, tunnel));
         let pools = Pools::new(&local, &limits, &peers);
         let clones = CloneDetector::new(detector, &local, &time, &audit, &peers, &pools);

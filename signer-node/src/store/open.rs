@@ -16,7 +16,7 @@ use super::legacy::migrate;
 use super::lock::Lock;
 use super::reader::Reader;
 use super::{
-    Change, Row, Store, StoreError, Table, Wraps, disk_failed, log, parent, wraps, writer,
+    Change, Position, Row, Store, StoreError, Table, Wraps, disk_failed, log, parent, wraps, writer,
 };
 use crate::clock::ClockCheckpoint;
 use crate::seal::{Label, Owner, SealError, Secret, UNLOCK, Vault};
@@ -166,13 +166,23 @@ impl Store {
         let Opened { head, tags, contents, vault } = opened;
         let tags = Arc::new(Mutex::new(tags));
         let reader = Reader::open(path, Arc::clone(&vault), Arc::clone(&tags))?;
-        let (jobs, writes) = writer::start(connection, lock, path, Arc::clone(&vault), head, tags)?;
+        let position = Arc::new(Position::new(&vault, &head)?);
+        let (jobs, writes) = writer::start(
+            connection,
+            lock,
+            path,
+            Arc::clone(&vault),
+            head,
+            tags,
+            Arc::clone(&position),
+        )?;
 
         let store = Self {
             reader: Arc::new(reader),
             jobs,
             queued: Arc::default(),
             writes,
+            position,
             directory: parent(path),
         };
         Ok((store, contents, vault))

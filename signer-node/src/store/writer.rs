@@ -15,7 +15,7 @@ use super::head::Head;
 use super::keyed::{self, Tags};
 use super::lock::Lock;
 use super::open::failed;
-use super::{Change, CommitToken, StoreError, disk_failed, wal};
+use super::{Change, CommitToken, Position, StoreError, disk_failed, wal};
 use crate::clock::ClockCheckpoint;
 use crate::seal::{Kind, Vault};
 
@@ -51,6 +51,7 @@ struct Writer {
     /// Whether a secret was removed and copies of its pages may remain in the write-ahead log.
     needs_wipe: bool,
     writes: Arc<Writes>,
+    position: Arc<Position>,
     // Declared last, so that the process lock is released after the connection closes.
     _lock: Lock,
 }
@@ -62,6 +63,7 @@ pub(super) fn start(
     vault: Arc<Vault>,
     head: Head,
     tags: Arc<Mutex<Tags>>,
+    position: Arc<Position>,
 ) -> Result<(Sender<Command>, Arc<Writes>), StoreError> {
     let (sender, receiver) = channel();
     let writes = Arc::default();
@@ -76,6 +78,7 @@ pub(super) fn start(
         // An earlier process may have stopped between an erasure and its wipe.
         needs_wipe: true,
         writes: Arc::clone(&writes),
+        position,
         _lock: lock,
     };
 
@@ -161,7 +164,10 @@ impl Writer {
         let started = Instant::now();
         let written = self.commit(group);
         match &written {
-            Ok(()) => self.writes.done(started),
+            Ok(()) => {
+                self.writes.done(started);
+                self.position.advance(&self.head);
+            }
             Err(StoreError::Unavailable { .. }) => self.writes.failed(),
             Err(_) => {}
         }

@@ -60,7 +60,7 @@ pub fn load_state<S>(
 /// A revert of the node's disk, from which its operator has not recovered it yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Revert {
-    /// The id of the audit log that had lost entries.
+    /// The id of the audit log that the node had at that time.
     pub log: [u8; 16],
     /// The time at which the node learnt of it.
     pub detected_at: WallTime,

@@ -51,6 +51,8 @@ async fn a30_a_restored_store_brings_back_no_nonces() {
     for side in ["node.db", "node.db-wal", "node.db-shm"] {
         let _ = std::fs::remove_file(cluster.home(0).join(side));
     }
+    // With its audit log, the node would notice the older store and refuse every call.
+    cluster.remove_log(0);
     std::fs::copy(&backup, &live).unwrap();
     std::fs::set_permissions(&live, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     cluster.start(0).await.unwrap();

@@ -272,3 +272,48 @@ async fn a_reverted_node_without_shares_is_cleared_by_its_operator_alone() {
         cluster.restart(NODE).await;
     }
 }
+
+#[tokio::test]
+async fn an_older_store_beside_the_current_log_stops_the_node() {
+    let (mut cluster, policy) = ready(3).await;
+    let snapshot = cluster.copy_disk("snapshot").await;
+    cluster.pay_with_node(&policy, 1).await.unwrap();
+
+    for _ in 0..2 {
+        cluster.stop(NODE).await;
+        fs::copy(snapshot.join("node.db"), cluster.home(NODE).join("node.db")).unwrap();
+        cluster.advance(1_000);
+        // A start that ends before it has stored the revert does not erase the proof.
+        cluster.start(NODE).await.unwrap();
+        cluster.restart(NODE).await;
+        cluster.assert_stopped().await;
+        cluster.restart(NODE).await;
+        cluster.assert_stopped().await;
+
+        cluster.recover_reverted(&policy).await;
+        cluster.restart(NODE).await;
+        assert_eq!(code(cluster.pay_with_node(&policy, 2).await), FailureCode::Limit);
+    }
+}
+
+#[tokio::test]
+async fn a_crash_between_the_audit_entry_of_a_share_and_its_commit_is_no_revert() {
+    let (mut cluster, policy) = ready(3).await;
+    let signed = cluster.pay(SOL / 100, 1);
+    let approval = [cluster.approve(&signed, &policy, "alice")];
+    let request = cluster.request(&[NODE, 1], &signed, &approval).await;
+
+    // The lock keeps the store's writer from committing, while the log takes the share's entry.
+    let blocker = rusqlite::Connection::open(cluster.home(NODE).join("node.db")).unwrap();
+    blocker.execute_batch("BEGIN IMMEDIATE").unwrap();
+    cluster.share(NODE, &request).await.unwrap_err();
+    let log = cluster.engine(NODE).recorder().log().unwrap().clone();
+    log.flush().await.unwrap();
+    let entries = log.reader().unwrap().request(&signed.digest()).unwrap();
+    assert!(entries.iter().any(|record| record.entry.kind == quorate_audit::Kind::SHARE));
+    drop(log);
+    drop(blocker);
+
+    cluster.restart(NODE).await;
+    cluster.pay_with_node(&policy, 2).await.unwrap();
+}

@@ -132,8 +132,8 @@ pub enum SharingRecord {
     /// From `at_ms` (Unix milliseconds) on, the store keeps the history of transfers. Zero in a
     /// store that always has.
     Upgraded { at_ms: u64 },
-    /// At `at_ms`, a witness proved that the audit log with the id `log` had lost entries. From
-    /// this row on, the store counts as restored from a backup at that time.
+    /// At `at_ms`, the node learnt that it was reverted. Its audit log had the id `log`. From this
+    /// row on, the store counts as restored from a backup at that time.
     Reverted { log: [u8; 16], at_ms: u64 },
 }
 

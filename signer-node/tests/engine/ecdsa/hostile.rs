@@ -54,8 +54,10 @@ impl Cluster {
         std::fs::set_permissions(to, mode).unwrap();
     }
 
+    /// Puts an older store back, without the audit log that would give it away.
     pub(crate) async fn restore(&mut self, node: usize, from: &std::path::Path) {
         self.stop(node).await;
+        self.remove_log(node);
         for side in ["node.db", "node.db-wal", "node.db-shm"] {
             let _ = std::fs::remove_file(self.home(node).join(side));
         }
