@@ -217,6 +217,10 @@ impl Peers {
         }
     }
 
+    pub(crate) fn end_stalled_sessions(&self) {
+        self.tunnels().forget_stalled();
+    }
+
     pub(crate) fn end_all_sessions(&self) {
         self.tunnels().forget_all();
     }

@@ -183,6 +183,7 @@ impl RevertGuard {
             return false;
         }
 
+        self.peers.end_stalled_sessions();
         let mut silent = self.peers.others();
         silent.retain(|peer| !self.answers.borrow().answered.contains(peer));
         if let Some(query) = self.query() {

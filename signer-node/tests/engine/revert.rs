@@ -317,3 +317,53 @@ async fn a_crash_between_the_audit_entry_of_a_share_and_its_commit_is_no_revert(
     cluster.restart(NODE).await;
     cluster.pay_with_node(&policy, 2).await.unwrap();
 }
+
+#[tokio::test]
+async fn no_replay_of_its_earlier_checkpoints_stops_a_node() {
+    let (mut cluster, policy) = ready(3).await;
+    let mut seen = Vec::new();
+    for salt in 1..4 {
+        // The first checkpoint of a new log may be empty.
+        cluster.restart_with_new_log(NODE).await;
+        seen.push(cluster.engine(NODE).recorder().log().unwrap().checkpoint());
+        cluster.pay_with_node(&policy, salt).await.unwrap();
+        seen.push(cluster.engine(NODE).recorder().log().unwrap().flush().await.unwrap());
+    }
+
+    cluster.restart(NODE).await;
+    for checkpoint in seen {
+        cluster.engine(NODE).recorder().compare_checkpoint(&checkpoint.to_string());
+    }
+    cluster.pay_with_node(&policy, 4).await.unwrap();
+}
+
+/// Restarts the node while the relay loses some frames, and expects it to recover afterwards.
+async fn assert_recovers_after_losing(is_lost: fn(&v1::Tunnel) -> bool) {
+    let (mut cluster, policy) = ready(3).await;
+    *cluster.relay.lock().unwrap() =
+        Box::new(move |frame| if is_lost(&frame) { Vec::new() } else { vec![frame] });
+    cluster.restart(NODE).await;
+    let signed = cluster.pay(SOL / 100, 1);
+    for _ in 0..2 {
+        cluster.tick_all().await;
+        assert_eq!(code(cluster.announce(NODE, &signed).await), FailureCode::Unavailable);
+    }
+
+    *cluster.relay.lock().unwrap() = Box::new(|frame| vec![frame]);
+    for _ in 0..10 {
+        cluster.tick_all().await;
+        tokio::time::sleep(core::time::Duration::from_millis(100)).await;
+    }
+    cluster.pay_with_node(&policy, 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_started_node_recovers_by_itself_after_its_peers_were_unreachable() {
+    assert_recovers_after_losing(|_| true).await;
+}
+
+#[tokio::test]
+async fn a_started_node_recovers_by_itself_after_a_handshake_was_lost_halfway() {
+    // The node with the lower id dials, so these are the answers.
+    assert_recovers_after_losing(|frame| !frame.reset && frame.from > frame.to).await;
+}

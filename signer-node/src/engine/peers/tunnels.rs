@@ -7,7 +7,9 @@
 //! connected there, the coordinator answers with a `reset`, and the next session is tried over
 //! another link.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use quorate_core::id::NodeId;
 use quorate_core::roster::Roster;
@@ -20,6 +22,9 @@ use zeroize::Zeroizing;
 
 use crate::seal::random;
 
+/// The time after which a session in which the peer has not announced its versions is stalled.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// One live session.
 struct PeerSession {
     /// The link that it uses.
@@ -28,6 +33,7 @@ struct PeerSession {
     /// receiver to dial.
     connection: [u8; 16],
     tunnel: Tunnel,
+    begun: Instant,
     sent: u64,
     received: u64,
     /// The versions that the peer has announced; `None` until it does.
@@ -120,6 +126,16 @@ impl Tunnels {
     /// The other nodes that have not been removed.
     pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
         self.peers.keys().copied()
+    }
+
+    /// Forgets the sessions whose handshake has stalled. After a lost handshake frame, both sides
+    /// wait and send nothing, so neither sees a sequence gap.
+    pub(crate) fn forget_stalled(&mut self) {
+        for peer in self.peers.values_mut() {
+            peer.live.take_if(|live| {
+                live.versions.is_none() && live.begun.elapsed() > HANDSHAKE_TIMEOUT
+            });
+        }
     }
 
     /// Forgets every session.
@@ -288,7 +304,15 @@ impl Tunnels {
 
 impl PeerSession {
     fn new(link: u32, connection: [u8; 16], tunnel: Tunnel) -> Self {
-        Self { link, connection, tunnel, sent: 0, received: 0, versions: None }
+        Self {
+            link,
+            connection,
+            tunnel,
+            begun: Instant::now(),
+            sent: 0,
+            received: 0,
+            versions: None,
+        }
     }
 
     fn feed(&mut self, frame: &v1::Tunnel) -> Result<Fed, (TunnelError, Vec<u8>)> {
