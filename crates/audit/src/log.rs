@@ -14,7 +14,7 @@ mod writer;
 use std::fmt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -92,7 +92,6 @@ struct Handle {
     /// Whether this party's own `Witness`, which cosigns other logs, keeps its state in this log's
     /// folder. At most one may.
     witnessing: AtomicBool,
-    mark_source: OnceLock<Box<dyn Fn() -> u128 + Send + Sync>>,
 }
 
 impl Handle {
@@ -134,7 +133,6 @@ impl Log {
             witnesses: Mutex::new(cosigned.witnesses()),
             cosigned: Mutex::new(cosigned),
             witnessing: AtomicBool::new(false),
-            mark_source: OnceLock::new(),
         })))
     }
 
@@ -143,14 +141,13 @@ impl Log {
     #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     #[expect(clippy::must_use_candidate, reason = "most callers do not wait")]
     pub fn append(&self, entry: AuditEntry) -> Ticket {
-        let mark = self.0.mark_source.get().map(|source| source());
-        self.ticket(self.0.shared.push(&entry, mark, Overflow::Discard))
+        self.ticket(self.0.shared.push(&entry, self.0.shared.current_mark(), Overflow::Discard))
     }
 
-    /// Makes [`Self::append`] mark each entry with the current value of `source`. Only the first
-    /// call has an effect.
+    /// Makes [`Self::append`] mark each entry with the current value of `source`. The log also
+    /// stores that value when it is idle and when it closes. Only the first call has an effect.
     pub fn mark_entries_with(&self, source: impl Fn() -> u128 + Send + Sync + 'static) {
-        self.0.mark_source.get_or_init(|| Box::new(source));
+        self.0.shared.mark_source.get_or_init(|| Box::new(source));
     }
 
     /// Queues an entry with a mark, which survives a crash if and only if the entry does. Use the

@@ -1,6 +1,6 @@
 //! A store's *position*: its id, and the number of rows that it has ever written durably.
 //!
-//! The audit log keeps the position with each entry. A store that starts behind that position was
+//! The audit log keeps the latest position as its mark. A store that starts behind that position was
 //! replaced by an older copy. A restored store has a new data key, and so another id.
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -8,7 +8,7 @@
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -88,6 +88,7 @@ pub(super) fn open(
         published: watch::Sender::new(size),
         checkpoint: Mutex::new(reader.checkpoint().clone()),
         observers: Mutex::default(),
+        mark_source: OnceLock::new(),
     };
 
     Ok((Writer::new(shared, lock, head, journal, contents), cosigned))

@@ -4,7 +4,7 @@
 //! its entry on disk asks for a [`Stage`] and waits for it.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
 
 use quorate_file_guard::FileGuard;
 use tokio::sync::watch;
@@ -99,9 +99,15 @@ pub(super) struct Shared {
     pub(super) published: watch::Sender<u64>,
     pub(super) checkpoint: Mutex<Checkpoint>,
     pub(super) observers: Mutex<Arc<[Observer]>>,
+    pub(super) mark_source: OnceLock<Box<dyn Fn() -> u128 + Send + Sync>>,
 }
 
 impl Shared {
+    /// Reads the source of marks, if there is one.
+    pub(super) fn current_mark(&self) -> Option<u128> {
+        self.mark_source.get().map(|source| source())
+    }
+
     /// Queues an entry, notifies the observers, and returns the entry's index.
     pub(super) fn push(
         &self,

@@ -100,7 +100,13 @@ impl Writer {
         let interval = self.shared.options.interval;
         let mut last = Instant::now();
         while let Some(stage) = self.wait(last, interval) {
-            let _ = self.attempt(stage);
+            let size = self.head.size;
+            let is_idle =
+                self.attempt(stage).is_ok() && self.pending.is_empty() && self.head.size == size;
+            if is_idle && self.update_mark() {
+                // The next attempt repeats and reports a failed write.
+                let _ = self.restart_journal();
+            }
             if stage == Stage::Published {
                 last = Instant::now();
             }
@@ -109,7 +115,15 @@ impl Writer {
         self.attempt(Stage::Published)?;
         // Publish again, for the entry that records losses.
         self.attempt(Stage::Published)?;
+        self.update_mark();
         self.restart_journal()
+    }
+
+    /// Adopts the source's mark, which may have advanced since the last entry. Returns whether it
+    /// has changed.
+    fn update_mark(&mut self) -> bool {
+        let mark = self.shared.current_mark().or(self.mark);
+        std::mem::replace(&mut self.mark, mark) != mark
     }
 
     /// Waits for work. Returns `None` once the log is closed.

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use audit::{Error, Reader};
 
@@ -86,6 +87,39 @@ async fn a_long_journal_restarts_and_keeps_the_mark() {
     let crashed = copy(dir.path());
     let log = open(crashed.path(), 1);
     assert_eq!((log.mark(), log.checkpoint().size()), (Some(5), 101));
+}
+
+#[tokio::test]
+async fn the_mark_follows_its_source_with_entries_when_idle_and_at_the_close() {
+    let dir = TempDir::new().unwrap();
+    let source = Arc::new(AtomicU64::new(1));
+    let follow = |interval| {
+        let mut options = options();
+        options.interval = interval;
+        let log = Log::open(dir.path(), key(1), options).unwrap();
+        let source = Arc::clone(&source);
+        log.mark_entries_with(move || source.load(Ordering::SeqCst).into());
+        log
+    };
+    let after_crash = || open(copy(dir.path()).path(), 1).mark();
+
+    let log = follow(Duration::from_secs(3600));
+    log.append(entry(0)).durable().await.unwrap();
+    source.store(2, Ordering::SeqCst);
+    assert_eq!(after_crash(), Some(1));
+    drop(log);
+    assert_eq!(after_crash(), Some(2));
+
+    let log = follow(Duration::from_millis(5));
+    let journal = || fs::read(dir.path().join("journal")).unwrap();
+    let before = journal();
+    source.store(3, Ordering::SeqCst);
+    let begun = std::time::Instant::now();
+    while journal() == before && begun.elapsed() < Duration::from_secs(30) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    assert_eq!(after_crash(), Some(3));
+    assert_eq!(log.statistics().entries, 1);
 }
 
 #[tokio::test]
@@ -175,10 +209,10 @@ async fn many_append_while_one_reads() {
     let mut options = options();
     options.interval = Duration::from_millis(2);
     let log = Log::open(dir.path(), key(1), options).unwrap();
-    let seen = Arc::new(std::sync::atomic::AtomicU64::new(0));
+    let seen = Arc::new(AtomicU64::new(0));
     let counter = Arc::clone(&seen);
     log.observe(move |_| {
-        counter.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+        counter.fetch_add(1, Ordering::SeqCst);
     });
     let mut writers = tokio::task::JoinSet::new();
     for writer in 0..30 {
@@ -203,7 +237,7 @@ async fn many_append_while_one_reads() {
     let mut written = writers.join_all().await.concat();
     written.sort_by_key(|(index, _)| *index);
     assert_eq!(read, written);
-    assert_eq!(seen.load(std::sync::atomic::Ordering::SeqCst), 900);
+    assert_eq!(seen.load(Ordering::SeqCst), 900);
 }
 
 /// The test runs itself as a child process that writes, and kills it at an arbitrary point.
