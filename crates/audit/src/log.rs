@@ -141,7 +141,13 @@ impl Log {
     #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     #[expect(clippy::must_use_candidate, reason = "most callers do not wait")]
     pub fn append(&self, entry: AuditEntry) -> Ticket {
-        self.ticket(self.0.shared.push(&entry, None, Overflow::Discard))
+        self.ticket(self.0.shared.push(&entry, self.0.shared.current_mark(), Overflow::Discard))
+    }
+
+    /// Makes [`Self::append`] mark each entry with the current value of `source`. The log also
+    /// stores that value when it is idle and when it closes. Only the first call has an effect.
+    pub fn mark_entries_with(&self, source: impl Fn() -> u128 + Send + Sync + 'static) {
+        self.0.shared.mark_source.get_or_init(|| Box::new(source));
     }
 
     /// Queues an entry with a mark, which survives a crash if and only if the entry does. Use the
