@@ -166,7 +166,7 @@ groups:
           runbook: docs/runbooks/alerts.md#quoraterequestspileup
       # Every node has an equal quota of a limit, so the mean of their usage is the usage of the whole limit.
       - alert: QuorateLimitNearlySpent
-        expr: avg by (job, scope, window, counted) (quorate_limit_used_ratio) > 0.9
+        expr: quantile by (job, scope, window, counted) (0.5, quorate_limit_used_ratio) > 0.9
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.window }} limit on {{ $labels.counted }} of {{ $labels.scope }} is {{ $value | humanizePercentage }} spent"

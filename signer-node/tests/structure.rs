@@ -43,8 +43,8 @@ const COMPONENTS: &[(&str, &str)] = &[
     ("announcements", "identity state::effects state::governance state::requests audit shared"),
     (
         "reservations",
-        "identity state::effects state::keyring state::limits state::authorize audit shared \
-         announcements",
+        "identity state::effects state::keyring state::limits state::requests state::authorize \
+         audit shared announcements",
     ),
     ("idempotency", "identity state::requests peers shared dialer"),
     (

@@ -88,7 +88,7 @@ impl World {
         write_private(&base.join("cluster.toml"), &file.render());
         let tls = "[tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"";
         let config = format!(
-            "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"{addr}\"\n[signing]\nanswer_timeout = \"20s\"\n[links]\nheartbeat_timeout = \"60s\"\nheartbeat = \"{heartbeat}\"\ndkg_timeout = \"30s\"\n{tls}\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n"
+            "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"{addr}\"\n[signing]\nanswer_timeout = \"20s\"\n[links]\nrestart_grace = \"0s\"\nheartbeat_timeout = \"60s\"\nheartbeat = \"{heartbeat}\"\ndkg_timeout = \"30s\"\n{tls}\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n"
         );
         write_private(&base.join("coordinator.toml"), &config);
         for index in 1..=nodes {

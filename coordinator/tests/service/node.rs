@@ -73,7 +73,7 @@ pub(crate) enum Script {
     KeepsAndRefuses(FailureCode),
     /// The same, but its reservation proofs are not signed.
     KeepsAndForges,
-    /// The same, but hangs at a request for a reservation proof until it gets another script.
+    /// The same, but hangs at a request to reserve more than nothing until it gets another script.
     KeepsAndHangs,
 }
 
@@ -403,8 +403,8 @@ impl Actor {
         if self.script() == Script::Slow && matches!(body, coordinator_frame::Body::Sign(_)) {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        let asks_for_proof =
-            matches!(body, coordinator_frame::Body::Announce(call) if !call.parts.is_empty());
+        let is_share = |part: &v1::Part| part.part.iter().any(|byte| *byte != 0);
+        let asks_for_proof = matches!(body, coordinator_frame::Body::Announce(call) if call.parts.iter().any(is_share));
         while asks_for_proof && self.script() == Script::KeepsAndHangs {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

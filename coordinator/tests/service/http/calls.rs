@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::{MACHINE, Served, anonymous, call, serve, submission};
 use crate::service::{
     cluster::{LOOKS, cancellation, freeze, sign, vote},
-    node::{Script, connect_all},
+    node::{Node, Script, connect_all, wait_connected},
 };
 
 const OPERATOR: &str = "erin";
@@ -241,12 +241,20 @@ above = { require = [{ group = "treasury", min = 1 }] }
 "#;
     served.cluster.install(&served.running, policy + budget, 1).await;
 
-    let counter = json!({
-        "budget": "daily", "bound": "max", "unit": "SOL", "window_ms": 86_400_000, "max": "1.5",
-        "used": "0", "left": "1.5", "hard_cap": false, "exceeded": false,
-    });
-    let all = served.get(MACHINE, "/v1/budgets").await.ok();
-    assert_eq!(all, json!({ "items": [counter], "omitted": 0 }));
+    let mut nodes = Vec::new();
+    for (index, left) in [(1, "0"), (2, "0.75"), (3, "1.5")] {
+        nodes.push(Node::connect(&served.cluster, &served.running, index, Script::Keeps).await);
+        wait_connected(&served.cluster, &served.running, nodes.len()).await;
+        let mut counter = json!({
+            "budget": "daily", "bound": "max", "unit": "SOL", "window_ms": 86_400_000, "max": "1.5",
+            "used": "0", "left": left, "hard_cap": false, "exceeded": false,
+        });
+        if index < 3 {
+            counter["reduced"] = json!(true);
+        }
+        let all = served.get(MACHINE, "/v1/budgets").await.ok();
+        assert_eq!(all, json!({ "items": [counter], "omitted": 0 }));
+    }
 
     let intent = served.cluster.intent(1, 2_000);
     let target = format!("/v1/budgets?request={}", hex::encode(intent.digest()));

@@ -135,8 +135,9 @@ async fn rotating_signers_and_restarts_do_not_exceed_a_budget() {
             }
         }
     }
-    // Each node has 1 SOL, and reserves 0.3 SOL of a payment: nine shares make four signatures.
-    assert_eq!(signed, 4);
+    // Each node has 1 SOL, and without a proof reserves 0.4 SOL of a payment: six shares make three
+    // signatures.
+    assert_eq!(signed, 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -173,12 +174,12 @@ async fn a_restored_node_has_no_share_of_a_budget_for_one_window() {
     world.cluster.connected(3).await.expect("it reconnects");
     world.cluster.caught_up().await.expect("it catches up");
 
-    let large = world.order("large", 2 * SOL + 1).await;
+    let large = world.order("large", 3 * SOL / 2 + 1).await;
     let deadline = Deadline::start();
     while !world.client.explain(&large).await.is_ok_and(|it| it.state == State::Announced) {
         deadline.pause("the node reports that it has no quota").await;
     }
-    let fitting = world.order("fitting", 2 * SOL).await;
+    let fitting = world.order("fitting", 3 * SOL / 2).await;
     world.assert_released(&fitting).await;
 }
 

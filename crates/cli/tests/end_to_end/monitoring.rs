@@ -28,7 +28,7 @@ use crate::end_to_end::{
 const LIMIT: u64 = 10_000_000;
 
 /// The largest amount in lamports that needs no approvals.
-const LARGE: u64 = LIMIT / 2;
+const LARGE: u64 = LIMIT / 3;
 
 const SPENT: &str = "QuorateLimitNearlySpent";
 
@@ -154,8 +154,9 @@ async fn each_failure_fires_exactly_its_alerts() {
 
     a_coordinator_asks_without_approvals(&mut watched, &saved).await;
     let calm = watched.when(is_settled).await;
-    watched.world.pay("second", LARGE / 100 * 95).await;
-    watched.world.pay("third", LARGE / 100 * 95).await;
+    for name in ["second", "third", "fourth"] {
+        watched.world.pay(name, LARGE / 100 * 95).await;
+    }
     let used =
         |now: &MetricsSnapshot| now.sum("quorate_limit_used_ratio", &["wallet/hot/native"]) / 3.0;
     let spent = watched.when(|now| used(now) > 0.94).await;

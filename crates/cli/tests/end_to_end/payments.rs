@@ -239,17 +239,12 @@ async fn signers_of_two_wallets_find_their_own_requests_for_equal_bytes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn versions_count_once_in_the_first_window_of_a_limit() {
     let treasury = Treasury::new().await;
-    // The coordinator passes over the planned signers if only others have a pool entry ready. A
-    // full pool lasts for all seven signatures.
-    treasury.until_pools_are_full().await;
     let tenth = DAILY / 10;
-    let first = treasury.pay("hot", "first", transfer(0, 2, PAYEE, tenth), &[]).await;
-    // This payment changes which nodes have the most quota left.
+    treasury.pay("hot", "first", transfer(0, 2, PAYEE, tenth), &[]).await;
     treasury.pay("hot", "second", transfer(1, 2, PAYEE, 3 * tenth), &[]).await;
     for gwei in 3..6 {
         let raw = transfer(0, gwei, PAYEE, tenth);
-        let bump = treasury.pay("hot", &format!("bump-{gwei}"), raw, &[]).await;
-        assert_eq!(bump.status().signers, first.status().signers);
+        treasury.pay("hot", &format!("bump-{gwei}"), raw, &[]).await;
     }
     // The limit has room for this and its replacement only if each payment counts once.
     for gwei in [2, 3] {

@@ -129,6 +129,9 @@ impl LimitState {
                 && proof.key_id == *public.key_id().as_bytes()
                 && proof.sharing == position_of(public);
             let refusal = match self.check_proof(now, &proof, peer_times) {
+                // Before its restore, this node may have relied on the same reservation for a share
+                // that it has forgotten. No other proof could be shown yet, so the call goes on.
+                Ok(_) if self.may_have_missed(WallTime::from_ms(proof.given_ms), now) => continue,
                 Ok(number) if is_for_request => {
                     verified.valid.push((number, proof));
                     continue;
@@ -196,16 +199,6 @@ impl LimitState {
                     format_utc(now.wall_ms)
                 ),
                 "ask the node again; if this persists, correct the clocks of both nodes",
-            ));
-        }
-
-        // A proof from before this node's restore is refused: the node may have relied on the same
-        // reservations for a share that it has forgotten.
-        if self.may_have_missed(issued_at, now) {
-            return Err(NodeRefusal::new(
-                FailureCode::Stale,
-                format!("the reservation proof of node {number} predates this node's return"),
-                "ask the node again in a few minutes",
             ));
         }
         Ok(number)

@@ -239,10 +239,9 @@ fn five_hosts_found_a_cluster_recover_its_key_and_replace_a_node_by_the_guides()
     readers.wait_until_fit();
     readers.assert_key_is_recoverable(["south", "west", "sixth"]);
 
-    // The new node must now sign, and vouch for the limit.
+    // A transfer needs four nodes, so the new one must now take part.
     readers.founders.stop("quorate-node@2");
-    readers.founders.stop("quorate-node@4");
-    readers.founders.wait_for_connected(&[1, 5, 6]);
+    readers.founders.wait_for_connected(&[1, 4, 5, 6]);
     readers.pay(3);
 
     readers.founders.assert_secrets_stayed();

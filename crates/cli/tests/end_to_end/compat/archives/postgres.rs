@@ -49,7 +49,8 @@ fn assert_budgets(cluster: &ArchivedCluster, names: &[&str]) {
     }
 
     let counters = |budgets: &Value| -> Vec<Value> {
-        let fields = ["budget", "bound", "initiator", "max", "used", "left"];
+        // Less may be left than was recorded, because that release reserved unequal shares.
+        let fields = ["budget", "bound", "initiator", "max", "used"];
         let budgets = budgets.as_array().into_iter().flatten();
         let named = budgets.filter(|budget| names.iter().any(|name| budget["budget"] == *name));
         named.map(|budget| json!(fields.map(|field| &budget[field]))).collect()
