@@ -933,10 +933,15 @@ export interface components {
             hard_cap: boolean;
             /** @description Only if the budget has a counter for each initiator. */
             initiator?: string;
-            /** @description Left out for `each`. */
+            /** @description The largest payment that fits now. Left out for `each`. */
             left?: string;
             /** @description The bound's value. Left out for `each` if the budget has no such key. */
             max?: string;
+            /**
+             * @description `left` is below `max` less `used`: a quota holder is away or has no quota, or was away for a
+             *     payment in the window. Left out otherwise.
+             */
+            reduced?: boolean;
             /**
              * Format: int64
              * @description The time at which `left` next rises. With `request`, the time from which the request fits if

@@ -103,9 +103,15 @@ class BudgetStatus(BaseModel):
     exceeded: Annotated[bool, Field(description="The request does not fit.")]
     hard_cap: Annotated[bool, Field(description="No approval lets a payment exceed the budget.")]
     initiator: Annotated[str | None, Field(description="Only if the budget has a counter for each initiator.")] = None
-    left: Annotated[str | None, Field(description="Left out for `each`.")] = None
+    left: Annotated[str | None, Field(description="The largest payment that fits now. Left out for `each`.")] = None
     max: Annotated[
         str | None, Field(description="The bound's value. Left out for `each` if the budget has no such key.")
+    ] = None
+    reduced: Annotated[
+        bool | None,
+        Field(
+            description="`left` is below `max` less `used`: a quota holder is away or has no quota, or was away for a\npayment in the window. Left out otherwise."
+        ),
     ] = None
     refills_ms: Annotated[
         int | None,
