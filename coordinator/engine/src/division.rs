@@ -171,7 +171,7 @@ impl<'a> QuotaPlanner<'a> {
             let account = self.account(meter, version);
             let usage = account.usage(self.nodes, account.start_ms());
             let parts = usage.divide(*asked, *limit)?;
-            plan.needs_every_holder |= usage.needs_every_holder(*asked, *limit);
+            plan.is_tight |= usage.is_tight(*asked, *limit);
             plan.divisions.push(Division { meter: meter.clone(), asked: *asked, parts });
         }
 

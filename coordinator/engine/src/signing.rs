@@ -327,11 +327,13 @@ impl Signing {
     /// task has failed, but the tasks of a group finish, so that their observations about nodes are
     /// kept.
     pub(crate) async fn sign(self: &Arc<Self>, job: &SigningJob) -> Outcome {
-        if job.plan.needs_every_holder && !self.probe_holders(job).await {
+        if job.plan.is_tight
+            && let Err(found) = self.probe_holders(job).await
+        {
             let failure =
                 v1::Failure::new(v1::FailureCode::Unavailable, "a quota holder has failed");
             let result = Err(SigningFailure::Retryable(failure));
-            return Outcome { result, found: self.observe_proofs(job) };
+            return Outcome { result, found };
         }
 
         let tasks: Vec<(u32, &Task)> = (0..).zip(job.approved.tasks()).collect();

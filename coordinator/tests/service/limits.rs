@@ -279,7 +279,22 @@ async fn a_possibly_signed_request_stays_reserved_and_reports_until_when() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_holder_that_refuses_a_payment_that_needs_it_makes_no_other_reserve() {
+async fn a_refusal_says_that_an_earlier_absence_has_reduced_the_limit() {
+    let (cluster, running) = start(QUICK);
+    let policy = cluster.install_policy(&running).await;
+    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    drop(nodes.pop());
+    wait_connected(&cluster, &running, 2).await;
+    pay(&cluster, &running, &policy, &cluster.intent(1, LIMIT / 2 - FEE)).await;
+    nodes.push(Node::connect(&cluster, &running, 3, Script::Keeps).await);
+    wait_connected(&cluster, &running, 3).await;
+    let refused = pay(&cluster, &running, &policy, &cluster.intent(2, 1_000)).await;
+    let message = &refused.reasons[0].message;
+    assert!(message.ends_with("or was away for a payment"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_payment_that_a_holder_keeps_refusing_blocks_no_small_one() {
     let (cluster, running) = start(QUICK);
     let policy = cluster.install_policy(&running).await;
     let scripts = [Script::Keeps, Script::Keeps, Script::Refuses(FailureCode::Unavailable)];
@@ -295,19 +310,14 @@ async fn a_holder_that_refuses_a_payment_that_needs_it_makes_no_other_reserve() 
     until(&mut client, &status, "the first try ends", |status| status.failure.is_some()).await;
 
     assert_eq!(total(&nodes), QuotaShare::ZERO);
-}
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refusal_says_that_an_earlier_absence_has_reduced_the_limit() {
-    let (cluster, running) = start(QUICK);
-    let policy = cluster.install_policy(&running).await;
-    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
-    drop(nodes.pop());
-    wait_connected(&cluster, &running, 2).await;
-    pay(&cluster, &running, &policy, &cluster.intent(1, LIMIT / 2 - FEE)).await;
-    nodes.push(Node::connect(&cluster, &running, 3, Script::Keeps).await);
-    wait_connected(&cluster, &running, 3).await;
-    let refused = pay(&cluster, &running, &policy, &cluster.intent(2, 1_000)).await;
-    let message = &refused.reasons[0].message;
-    assert!(message.ends_with("or was away for a payment"), "{message}");
+    // Each try of the large payment claims the limit for a moment.
+    let deadline = Deadline::start();
+    for number in (2..=u8::MAX).cycle() {
+        let small = pay(&cluster, &running, &policy, &cluster.intent(number, 1_000)).await;
+        if small.state() == RequestState::Released {
+            break;
+        }
+        deadline.pause(&format!("{:?}", small.reasons)).await;
+    }
 }

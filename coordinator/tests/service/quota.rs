@@ -76,6 +76,7 @@ pub(crate) fn prove(
         (counter.expect("valid").digest(), share_of(part))
     };
     let mut parts = Vec::from_iter(announce.parts.iter().map(stated));
+    parts.retain(|(_, share)| !share.is_zero());
     parts.sort_unstable();
     let mut proof = ReservationProof {
         intent: SignedIntent::decode(&announce.signed_intent).expect("decodes").digest(),

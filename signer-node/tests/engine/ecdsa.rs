@@ -498,3 +498,99 @@ async fn a_false_key_record_makes_no_two_payments_versions_of_one() {
     }
     assert_eq!(accepted, 20, "under a limit of 30");
 }
+
+/// Five holders with a limit of 30 finney, and a decoy key. Node 5 has no share of the 3-of-4 key.
+async fn with_holder_without_share() -> (Cluster, PublicKeyPackage) {
+    let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 5, 4).await;
+    let decoy = cluster.generate("decoy", "ecdsa").await;
+    cluster.keys.clear();
+    let order =
+        v1::StartDkg { threshold: 3, nodes: vec![1, 2, 3, 4], ..Cluster::order("eth", "ecdsa") };
+    for node in 0..4 {
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
+    }
+    cluster.finish(&order).await;
+
+    let rules = format!(
+        "{}[[rule]]\nid = \"eth\"\neffect = \"allow\"\nmatch = {{ wallet = \"eth\", to = \"allowlist\" }}\n\
+         limits = [{{ scope = \"asset\", window = \"24h\", asset = \"native\", max = \"{}\" }}]\n",
+        RULES.split_once("[[rule]]").unwrap().0,
+        30 * FINNEY
+    );
+    let policy = cluster.document(&[&rules]);
+    cluster.install(&policy, &["erin", "frank"]).await;
+
+    let mut false_key = decoy.encode();
+    false_key[1..33].copy_from_slice(&cluster.key_id("eth"));
+    (cluster, PublicKeyPackage::decode(&false_key).unwrap())
+}
+
+/// Asks a node to reserve a fifth of 20 finney for a payment, and shows it a record of the key.
+async fn reserve_with_record(
+    cluster: &Cluster,
+    node: usize,
+    signed: &SignedIntent,
+    package: &PublicKeyPackage,
+) -> Result<(), Failure> {
+    let record = quorate_proto::link::KeyRecord { cluster_id: "c-01", name: "eth", package };
+    let confirmations = (1..).zip(0..4).map(|(node, at)| v1::Confirmation {
+        node,
+        signature: cluster.identity(at).sign(&record.digest()).to_vec().into(),
+    });
+    let meter = v1::Meter {
+        scope: "asset/ethereum:1/native".to_owned(),
+        window_ms: 24 * HOUR,
+        requests: false,
+    };
+    let share = Divisor { holders: 5, threshold: 3 }.share(Amount::from_u64(20 * FINNEY), 5);
+    let announce = v1::Announce {
+        signed_intent: signed.encode().into(),
+        sharing: Some(sharing_to_wire(sharing_of(package))),
+        parts: vec![v1::Part { meter: Some(meter), part: share.to_be_bytes().to_vec().into() }],
+        key: Some(v1::KeyRecord {
+            name: "eth".to_owned(),
+            package: package.encode().into(),
+            confirmations: confirmations.collect(),
+        }),
+        ..v1::Announce::default()
+    };
+    cluster.call(node, Call::Announce(announce)).await.map(drop)
+}
+
+/// Returns a payment of two thirds of the limit, and a replacement with a higher priority fee.
+fn payment_and_fee_bump(cluster: &Cluster) -> [SignedIntent; 2] {
+    let first = cluster.withdrawal(0, 179 * FINNEY / 10);
+    let mut bump = Intent { idempotency_key: "bump".to_owned(), ..first.intent().clone() };
+    bump.raw_tx[4] = 2;
+    [first, SignedIntent::sign(bump, &key("svc:payout")).unwrap()]
+}
+
+#[tokio::test]
+async fn a_shown_key_record_counts_a_raw_fee_bump_once() {
+    let (cluster, _) = with_holder_without_share().await;
+    let real = cluster.keys["eth"].clone();
+    // Node 4 is a member, and node 5 is not.
+    for node in [3, 4] {
+        for signed in payment_and_fee_bump(&cluster) {
+            let reserved = reserve_with_record(&cluster, node, &signed, &real).await;
+            assert_eq!(reserved, Ok(()), "node {}", node + 1);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_shown_key_record_that_changes_frees_no_quota() {
+    let (cluster, false_key) = with_holder_without_share().await;
+    let real = cluster.keys["eth"].clone();
+    let first = cluster.withdrawal(0, 179 * FINNEY / 10);
+    let second = cluster.withdrawal(1, 179 * FINNEY / 10);
+    reserve_with_record(&cluster, 4, &first, &real).await.unwrap();
+    for shown in [&real, &false_key] {
+        // The node may refuse to reserve the first payment again.
+        drop(reserve_with_record(&cluster, 4, &first, shown).await);
+        for shown in [&real, &false_key] {
+            let refusal = reserve_with_record(&cluster, 4, &second, shown).await.unwrap_err();
+            assert_eq!(refusal.code(), v1::FailureCode::Limit);
+        }
+    }
+}

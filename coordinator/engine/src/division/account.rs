@@ -1,6 +1,6 @@
 //! Computes the use of one limit counter, and the largest payment that a limit on it lets pass.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{cmp::Reverse, collections::BTreeMap, rc::Rc};
 
 use quorate_coordinator_store::store::{
     Case,
@@ -82,14 +82,17 @@ impl Usage {
         Some(group.into_iter().map(|node| (node, share)).collect())
     }
 
-    /// Returns whether the loss of one holder could leave enough of them, but too little quota for
-    /// an amount.
-    pub(super) fn needs_every_holder(&self, amount: Amount, limit: Amount) -> bool {
-        let mut others = self.remaining(limit);
-        let richest = others.iter().max_by_key(|(_, left)| **left).map(|(node, _)| *node);
-        others.retain(|node, _| Some(*node) != richest);
-        others.len() >= usize::from(self.divisor.threshold)
-            && self.divisor.largest_payment(&others) < amount
+    /// Returns whether the failure of the dishonest holders could leave enough others, but too little
+    /// quota for an amount.
+    pub(super) fn is_tight(&self, amount: Amount, limit: Amount) -> bool {
+        let threshold = usize::from(self.divisor.threshold);
+        let mut holders = Vec::from_iter(self.remaining(limit));
+        let spare = holders.len().saturating_sub(threshold).min(threshold.saturating_sub(1));
+
+        // At worst, those with the most quota fail.
+        holders.sort_by_key(|(_, left)| Reverse(*left));
+        let others = holders.into_iter().skip(spare).collect();
+        spare > 0 && self.divisor.largest_payment(&others) < amount
     }
 
     fn remaining(&self, limit: Amount) -> BTreeMap<u16, QuotaShare> {
@@ -138,12 +141,21 @@ impl CounterState<'_> {
         let holders = nodes.quota_holders.at(now_ms).into_iter().flatten().copied();
         let least = holders.filter(has_quota).map(reserved_by).min().unwrap_or_default();
 
+        // A request that waits for a faulty holder takes no quota, so it must not block others.
+        let spent = self.spent(since_ms);
+        let others = self.booked.steps.keys().filter(|node| **node != EVERYBODY);
+        let by_nodes = others.map(|node| self.booked.since(*node, since_ms));
+        let mut uncounted = refund(EVERYBODY);
+        if by_nodes.fold(QuotaShare::ZERO, QuotaShare::saturating_add) < spent {
+            uncounted = uncounted.max(self.case.books.unreserved(self.meter, since_ms));
+        }
+
         let reserving = nodes.reserving(now_ms).filter(has_quota);
         Usage {
             divisor,
             reported: least.times(divisor.holders),
             reserved: reserving.map(|node| (node, reserved_by(node))).collect(),
-            spent: self.spent(since_ms).saturating_sub(refund(EVERYBODY)),
+            spent: spent.saturating_sub(uncounted),
             queued: self.queued,
         }
     }

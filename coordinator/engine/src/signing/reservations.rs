@@ -101,9 +101,9 @@ impl Signing {
         signers: &[u16],
     ) -> Option<SignerEvidence> {
         // A signer without a share of its own signs only if the proofs alone cover the request. And if
-        // no holder can be spared, a signer that fails must not strand the others' released shares:
+        // the plan is tight, a signer that fails must not strand the others' released shares:
         // before its proof they are refundable, and after it another node can sign.
-        let all_prove = job.plan.needs_every_holder
+        let all_prove = job.plan.is_tight
             || !signers.iter().all(|signer| job.plan.reserves_everywhere(*signer));
         let provers = job.proofs.0.iter().filter(|(node, _)| all_prove || !signers.contains(node));
         let answers = provers.map(|(node, answer)| async move {
@@ -125,9 +125,12 @@ impl Signing {
         Some(evidence)
     }
 
-    /// Returns whether every holder of the plan proves a share of zero. A holder that fails only after
-    /// the others have reserved leaves them with less quota, until it agrees to a refund.
-    pub(super) async fn probe_holders(&self, job: &SigningJob) -> bool {
+    /// Asks every holder of the plan to prove a share of zero. A holder that fails only after the
+    /// others have reserved leaves them with less quota, until it agrees to a refund.
+    ///
+    /// # Errors
+    /// The observations about the holders, if one of them fails.
+    pub(super) async fn probe_holders(&self, job: &SigningJob) -> Result<(), Observations> {
         let mut empty = job.plan.clone();
         for share in empty.divisions.iter_mut().flat_map(|division| division.parts.values_mut()) {
             *share = QuotaShare::ZERO;
@@ -135,11 +138,25 @@ impl Signing {
 
         let empty = &empty;
         let probes = job.proofs.0.iter().map(|(node, answer)| async move {
-            let Err(error) = self.request_proof(job, *node, empty).await else { return true };
-            answer.get_or_init(|| async { Err(error) }).await;
-            false
+            match self.request_proof(job, *node, empty).await {
+                Ok(receipt) => ReservationProof::decode(&receipt.voucher),
+                Err(error) => {
+                    answer.get_or_init(|| async { Err(error) }).await;
+                    None
+                }
+            }
         });
-        join_all(probes).await.into_iter().all(|has_proved| has_proved)
+        let proofs = join_all(probes).await;
+        if proofs.iter().all(Option::is_some) {
+            return Ok(());
+        }
+
+        // A proof states everything that its node has reserved for the request, also in earlier runs.
+        let mut found = self.observe_proofs(job);
+        if proofs.iter().flatten().all(|proof| proof.parts.is_empty()) {
+            found.refused = job.plan.holders();
+        }
+        Err(found)
     }
 
     /// Returns the observations about the holders that were asked for a proof.

@@ -32,9 +32,9 @@ pub struct Division {
 pub struct Plan {
     /// The limit counters that bound or count the request.
     pub divisions: Vec<Division>,
-    /// Whether the request would no longer fit if a holder of the plan failed, although the others
+    /// Whether the request would no longer fit if the dishonest holders failed, although the others
     /// could sign smaller ones.
-    pub needs_every_holder: bool,
+    pub is_tight: bool,
     /// Identifies the versions of one payment, which count once because the chain confirms at most
     /// one. `None` if there can be no other version.
     pub version: Option<[u8; 32]>,
@@ -89,6 +89,12 @@ pub trait Books {
     #[doc(hidden)]
     fn refundable(&self, _meter: &LimitCounter, _since_ms: u64) -> BTreeMap<u16, QuotaShare> {
         BTreeMap::new()
+    }
+
+    /// Returns the total on a counter since a time of the unsigned requests for which no node has
+    /// reserved anything.
+    fn unreserved(&self, _meter: &LimitCounter, _since_ms: u64) -> QuotaShare {
+        QuotaShare::ZERO
     }
 
     /// Returns whether spending is left out, so that remaining amounts must not be reported.

@@ -192,3 +192,26 @@ async fn a_short_restart_costs_transfers_no_quota() {
         assert_eq!(client.sign(&approved, 0).await.round, 0);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_grace_period_ends_and_a_holder_that_keeps_disconnecting_gets_no_second() {
+    let (cluster, running) = start("[links]\nrestart_grace = \"5s\"\n");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+
+    drop(nodes.pop());
+    wait_connected(&cluster, &running, 2).await;
+    let sent = client.send(client.intent(1, LIMIT / 5)).await.expect("accepted");
+    client.approve(&sent.transfer_id).await;
+    let approved = client.until(&sent, "approved", "coordinator").await;
+    assert_eq!(code(client.attempt(&approved, 0).await), Some(FailureCode::Unavailable));
+
+    tokio::time::sleep(core::time::Duration::from_secs(5)).await;
+    let returned = Node::connect(&cluster, &running, 3, Script::Keeps).await;
+    wait_connected(&cluster, &running, 3).await;
+    drop(returned);
+    wait_connected(&cluster, &running, 2).await;
+    let approved = client.until(&sent, "approved", "coordinator").await;
+    assert_eq!(client.sign(&approved, 0).await.round, 0);
+}

@@ -435,6 +435,25 @@ impl View<'_> {
         }
         Ok(totals)
     }
+
+    fn read_unreserved(
+        &self,
+        meter: &LimitCounter,
+        since_ms: u64,
+    ) -> Result<QuotaShare, StoreError> {
+        let rows = self.reads.rows(BoundQuery::new(
+            "SELECT node, at_ms, until_ms, part FROM booked WHERE request IN \
+             (SELECT id FROM request WHERE state IN ('announced', 'approved', 'reserved', 'signing') UNION SELECT request FROM owed) \
+             AND request <> ? AND meter = ? AND at_ms >= ? \
+             AND NOT EXISTS (SELECT 1 FROM booked AS share WHERE share.request = booked.request AND share.node <> ?)",
+            params![self.own.as_bytes(), meter.digest(), to_sql(since_ms)?, EVERYBODY],
+        ))?;
+        let mut total = QuotaShare::ZERO;
+        for mut row in rows {
+            total = total.saturating_add(Entry::read(&mut row)?.1.part);
+        }
+        Ok(total)
+    }
 }
 
 impl Books for View<'_> {
@@ -459,6 +478,10 @@ impl Books for View<'_> {
 
     fn refundable(&self, meter: &LimitCounter, since_ms: u64) -> BTreeMap<u16, QuotaShare> {
         self.or_full(self.read_refundable(meter, since_ms), BTreeMap::new())
+    }
+
+    fn unreserved(&self, meter: &LimitCounter, since_ms: u64) -> QuotaShare {
+        self.or_full(self.read_unreserved(meter, since_ms), QuotaShare::ZERO)
     }
 
     fn report_conflict_keys(&self, keys: &[[u8; 32]]) {

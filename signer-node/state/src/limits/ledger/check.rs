@@ -97,19 +97,21 @@ impl LimitCheck<'_> {
         let held_version =
             |conflict_key: &[u8; 32]| self.held_version(conflict_key, self.now.wall_ms);
         let version = conflict::version(conflict_keys, held_version);
+        let of_sender =
+            conflict::account_nonce(conflict_keys).and_then(|it| self.sender_version(&it));
+        of_sender.or(version).unwrap_or(*self.intent.as_bytes())
+    }
 
-        // A false key can give two senders one address, and so one nonce. The intent names the true
-        // sender. An attempt's version comes from its transfers, which no key affects.
-        let raw = self.shown_key_of.filter(|intent| PayloadKind::of(&intent.raw_tx).is_none());
-        match (raw, conflict::account_nonce(conflict_keys)) {
-            (Some(intent), Some(nonce)) => Sha256::new_with_prefix(b"quorate/sender-nonce/v1")
-                .chain_update(nonce)
-                .chain_update(intent.key_id)
-                .chain_update(&intent.wallet)
-                .finalize()
-                .into(),
-            _ => version.unwrap_or(*self.intent.as_bytes()),
+    /// Returns the version id for an account nonce that comes from a shown key. A false key can give
+    /// two senders one address, and so one nonce, but the intent names the true sender.
+    fn sender_version(&self, nonce: &[u8; 32]) -> Option<[u8; 32]> {
+        let intent = self.shown_key_of?;
+        // An attempt's version comes from its transfers, which no key affects.
+        if PayloadKind::of(&intent.raw_tx).is_some() {
+            return None;
         }
+        let hash = Sha256::new_with_prefix(b"quorate/sender-nonce/v1").chain_update(nonce);
+        Some(hash.chain_update(intent.key_id).chain_update(&intent.wallet).finalize().into())
     }
 
     fn is_holder(&self, node: u16) -> bool {
@@ -331,7 +333,9 @@ impl LedgerView for LimitCheck<'_> {
 
     fn held_version(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
         self.holder(key, now_ms)?;
-        self.ledger.conflict_holders.get(key).map(|holder| holder.version)
+        let version = self.ledger.conflict_holders.get(key)?.version;
+        // The policy recognises a fee bump by a version that is the nonce's own digest.
+        Some(if self.sender_version(key) == Some(version) { *key } else { version })
     }
 
     fn earlier(&self, _uses: &[ConflictKey], _now_ms: u64) -> Option<EarlierRequest> {
