@@ -3,17 +3,11 @@
 from fractions import Fraction
 from functools import partial
 
-from cluster import FOUNDING_NODES
-from model import BUDGETED, THRESHOLD, Payment
+from model import BUDGETED, Payment
 from operations import payments
 from party import Answer
 from waiting import until
 from world import World
-
-#: The most that a payment costs if only its signers reserve it, as in releases before 0.2.
-_COST_BY_SIGNERS = Fraction(len(FOUNDING_NODES), THRESHOLD)
-#: The cost of a payment while one holder has no quota: `(N - f) / (m - f)`, with `f` one below the threshold.
-_COST_WITHOUT_ONE = Fraction(len(FOUNDING_NODES) - THRESHOLD + 1, len(FOUNDING_NODES) - THRESHOLD)
 
 
 def spend(world: World, is_release: bool = False) -> None:
@@ -21,11 +15,14 @@ def spend(world: World, is_release: bool = False) -> None:
     wallets = [wallet for wallet in BUDGETED if world.signs_transfers or not wallet.is_relayed]
     wallets = [wallet for wallet in wallets if world.decisions.payable(wallet.chain)]
     sent = [world.new_payment(world.rng.choice(wallets), world.rng.randint(1, 3)) for _ in range(3) if wallets]
+    nodes, threshold = world.cluster.shape.nodes, world.cluster.shape.threshold
     for payment in sent:
         if world.transfers_from:
-            world.checker.budget_costs[payment.serial] = _COST_WITHOUT_ONE
+            # One holder has no quota: `(N - f) / (m - f)`, with `f` one below the threshold.
+            world.checker.budget_costs[payment.serial] = Fraction(nodes - threshold + 1, nodes - threshold)
         elif is_release:
-            world.checker.budget_costs[payment.serial] = _COST_BY_SIGNERS
+            # Before 0.2, only the signers reserve a payment.
+            world.checker.budget_costs[payment.serial] = Fraction(nodes, threshold)
         payments.submit(world, payment)
     for payment in sent:
         answer = until(f"{payment} is signed or exceeds the budget", partial(_read_if_decided, world, payment, sent))
@@ -42,4 +39,5 @@ def _read_if_decided(world: World, payment: Payment, rivals: list[Payment]) -> A
 
 def _has_enough_holders(world: World) -> bool:
     """Returns whether the founding nodes hold the quota, and at most one has lost it for this window by a restore."""
-    return set(world.cluster.nodes) == set(FOUNDING_NODES) and len(world.transfers_from) <= 1
+    founding = range(1, world.cluster.shape.nodes + 1)
+    return set(world.cluster.nodes) == set(founding) and len(world.transfers_from) <= 1
