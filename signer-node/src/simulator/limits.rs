@@ -11,6 +11,7 @@ mod honest_coordinator;
 mod honest_spending;
 mod model;
 mod policy;
+mod reuse;
 pub(super) mod rule;
 mod world;
 
