@@ -29,7 +29,10 @@ use sha2::{Digest as _, Sha256};
 use super::Ledger;
 use crate::id::RequestDigest;
 use crate::limits::proofs::VerifiedProofs;
-use crate::time::{NowExt as _, WallTime, WitnessedTime};
+use crate::time::{NowExt as _, TimeSpan, WallTime, WitnessedTime};
+
+/// The longest time between two reservations for one signature (specification, 9.4).
+const SIGNING_SPAN: TimeSpan = TimeSpan::from_minutes(25);
 
 /// This node's role in a request.
 #[derive(Clone, Debug)]
@@ -123,6 +126,12 @@ impl LimitCheck<'_> {
         u16::try_from(count).unwrap_or(u16::MAX)
     }
 
+    /// Returns whether another signer may have counted under an earlier list of quota holders.
+    fn holders_changed_recently(&self) -> bool {
+        let since = self.now.witnessed_time() - SIGNING_SPAN;
+        self.holders.sets(since.as_ms(), self.now.witnessed_ms).nth(1).is_some()
+    }
+
     /// Returns the divisor for a window that begins at a witnessed time.
     fn divisor(&self, start: WitnessedTime) -> Divisor {
         // A removed holder may have spent its quota in this window, so the largest set divides.
@@ -196,6 +205,9 @@ impl LimitCheck<'_> {
         if divisor.group_sizes().any(|size| has_group(size, &BTreeSet::new())) {
             return Some(QuotaShare::ZERO);
         }
+        // Under another list, a signer may have reserved less than this node would assume.
+        let only_own = BTreeSet::from([self.own_index]);
+        let signers = if self.holders_changed_recently() { &only_own } else { signers };
         // Each other signer counts at most as many holders, and so reserves at least as much, or
         // else its own count covers the signature.
         let size = divisor.group_sizes().rev().find(|size| has_group(*size, signers))?;
