@@ -79,6 +79,13 @@ impl Nodes {
         Divisor { holders: self.quota_holders.most(since_ms, now_ms), threshold: self.highest }
     }
 
+    /// Returns whether the quota holders changed within a day. A node needs every proof for much less
+    /// time, but it may learn of the change late.
+    fn holders_changed_recently(&self, now_ms: u64) -> bool {
+        const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+        self.quota_holders.sets(now_ms.saturating_sub(DAY_MS), now_ms).nth(1).is_some()
+    }
+
     /// Names the offline and the silent nodes, if there are any.
     pub(crate) fn describe_missing(&self) -> Option<String> {
         refusal::describe(&self.offline, &self.silent, &BTreeSet::new())
@@ -172,6 +179,7 @@ impl<'a> QuotaPlanner<'a> {
             let usage = account.usage(self.nodes, account.start_ms());
             let parts = usage.divide(*asked, *limit)?;
             plan.is_tight |= usage.is_tight(*asked, *limit);
+            plan.follows_holder_change = self.nodes.holders_changed_recently(now_ms);
             plan.divisions.push(Division { meter: meter.clone(), asked: *asked, parts });
         }
 

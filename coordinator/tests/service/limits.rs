@@ -321,3 +321,20 @@ async fn a_payment_that_a_holder_keeps_refusing_blocks_no_small_one() {
         deadline.pause(&format!("{:?}", small.reasons)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_signers_prove_their_shares_after_the_quota_holders_change() {
+    let (cluster, running) = start(QUICK);
+    let first = cluster.install_policy(&running).await;
+    let text =
+        cluster.policy().edit("version = 1", &format!("version = 2\nprev_hash = \"{first}\""));
+    let text = text.edit("[governance]", "[ledger]\nnodes = [1, 2]\n[governance]");
+    let policy = cluster.install(&running, text, 2).await;
+    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+
+    let paid = pay(&cluster, &running, &policy, &cluster.intent(1, 1_000)).await;
+
+    assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
+    let proofs = nodes.iter().map(|node| node.books.lock().expect("lock").asked);
+    assert_eq!(Vec::from_iter(proofs), [1, 1, 0]);
+}

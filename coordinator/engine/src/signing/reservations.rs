@@ -104,6 +104,7 @@ impl Signing {
         // the plan is tight, a signer that fails must not strand the others' released shares:
         // before its proof they are refundable, and after it another node can sign.
         let all_prove = job.plan.is_tight
+            || job.plan.follows_holder_change
             || !signers.iter().all(|signer| job.plan.reserves_everywhere(*signer));
         let provers = job.proofs.0.iter().filter(|(node, _)| all_prove || !signers.contains(node));
         let answers = provers.map(|(node, answer)| async move {

@@ -35,6 +35,9 @@ pub struct Plan {
     /// Whether the request would no longer fit if the dishonest holders failed, although the others
     /// could sign smaller ones.
     pub is_tight: bool,
+    /// Whether a signer may count the other signers only by their proofs, as it does after the quota
+    /// holders change.
+    pub follows_holder_change: bool,
     /// Identifies the versions of one payment, which count once because the chain confirms at most
     /// one. `None` if there can be no other version.
     pub version: Option<[u8; 32]>,
