@@ -40,7 +40,7 @@ pub fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
 /// Also if the file is not such text.
 pub fn read_text(path: &Path, most: u64) -> io::Result<String> {
     text::decode(&Zeroizing::new(read(path, most)?))
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not UTF-8 or UTF-16 text"))
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, text::NOT_TEXT))
 }
 
 /// Like [`read`], for an open file.

@@ -104,11 +104,34 @@ fn encoding_separators_titles_and_empty_rows_change_nothing() {
             let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
             let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
             let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
-            let (bare, old_mac) = (little[2..].to_vec(), text.replace('\n', "\r").into_bytes());
-            for bytes in [little, big, bare, old_mac, marked.into_bytes(), text.into_bytes()] {
+            assert!(refusal(&little[2..]).contains("UTF-16 without a byte order mark"));
+            let old_mac = text.replace('\n', "\r").into_bytes();
+            for bytes in [little, big, old_mac, marked.into_bytes(), text.into_bytes()] {
                 assert_eq!(entries(bytes), expected());
             }
         }
+    }
+}
+
+#[test]
+fn spaces_around_quotes_change_nothing() {
+    let text = format!("address, label, tag\n{SOLANA},  \"Doe, \"\"J\"\"\" , \"\"\n");
+    assert!(entries(text)[0].ends_with("  Doe, \"J\""));
+}
+
+/// Safe's export has the heading of the first file.
+#[test]
+fn a_chain_may_be_given_by_its_id_or_its_name() {
+    for (heading, first, second) in [
+        ("chainId", "10", "137"),
+        ("Network", "Optimism", "Polygon PoS"),
+        ("blockchain", "oeth", "eip155:137"),
+    ] {
+        let text =
+            format!("address,name,{heading}\r\n{ETHEREUM},a,{first}\r\n{ETHEREUM},a,{second}\r\n");
+        let import = read_for("evm", text.as_bytes()).expect("valid");
+        let chains = import.entries.iter().map(|entry| entry.recipient.chain.to_string());
+        assert_eq!(Vec::from_iter(chains), ["ethereum:10", "ethereum:137"]);
     }
 }
 
@@ -155,7 +178,7 @@ fn a_bad_row_refuses_the_file_and_names_its_line_and_cause() {
         (format!("{ETHEREUM},a,,,,{SOLANA}"), "second address"),
         (format!("{ETHEREUM},a,,,,,more"), "has no heading"),
         (format!("#{ETHEREUM},a"), "starts with #"),
-        (format!("\"{ETHEREUM},a"), "has the character"),
+        (format!("{ETHEREUM},\"Big\" Corp"), "starts with a quote"),
         (format!("arb1:{ETHEREUM},a"), "is for the network ethereum:42161"),
         (format!("ethereum:{ETHEREUM}?value=1e18,a"), "asks for an amount"),
         (format!("solana:{SOLANA}?memo=7,a"), "asks for a memo"),
@@ -198,7 +221,7 @@ fn a_heading_in_camel_case_does_not_hide_a_memo() {
 #[test]
 fn no_address_is_lost_to_a_quote_or_a_heading() {
     let stray = format!("address,label\n{ETHEREUM},\"Acme\n{BITCOIN},b\n{SOLANA},c\"\n");
-    assert_eq!(entries(stray).len(), 3);
+    assert!(refusal(stray).contains("line 2 opens a quote"));
     let late = format!("{ETHEREUM},a\naddress,label\n{BITCOIN},b");
     assert!(refusal(late).contains("line 1: the line is above the heading"));
     assert!(refusal(format!("address,addr,label\n{SOLANA},{BITCOIN},a")).contains("mean the same"));
@@ -224,7 +247,7 @@ fn a_second_address_is_found_in_any_cell() {
 
 #[test]
 fn a_column_that_may_hold_the_memo_or_chain_is_not_ignored() {
-    for (heading, name) in [("Memo (optional)", "`tag`"), ("Chain ID", "`chain`")] {
+    for (heading, name) in [("Memo (optional)", "`tag`"), ("Target chain", "`chain`")] {
         let said = refusal(format!("address,label,{heading}\n{SOLANA},Acme,137"));
         assert!(said.contains(heading) && said.contains(name), "{said}");
     }

@@ -22,11 +22,8 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<String>, Error> {
         return Err(invalid(path, "the file has 64 KiB or more; check the path"));
     }
 
-    Ok(Zeroizing::new(match bytes.as_slice() {
-        [0xff, 0xfe, text @ ..] => from_utf16(text, u16::from_le_bytes),
-        [0xfe, 0xff, text @ ..] => from_utf16(text, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8_lossy(text).into_owned(),
-    }))
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+    Ok(Zeroizing::new(text.into_owned()))
 }
 
 /// Reads a secret key of 64 hexadecimal digits. No error shows the file's content.
@@ -39,11 +36,4 @@ pub(crate) fn read_key(path: &Path) -> Result<Zeroizing<[u8; 32]>, Error> {
 
 pub(crate) fn invalid(path: &Path, problem: impl Display) -> Error {
     ErrorKind::InvalidInput.with(format!("{}: {problem}", path.display()))
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let units = bytes.as_chunks().0.iter().copied().map(unit);
-    let mut text = String::with_capacity(bytes.len());
-    text.extend(char::decode_utf16(units).map(|next| next.unwrap_or(char::REPLACEMENT_CHARACTER)));
-    text
 }

@@ -105,7 +105,7 @@ pub(crate) fn read_line(path: &Path) -> Result<Zeroizing<String>, DeviceError> {
 
     let wrong = |what: &str| Cause::File.error(format_args!("{} {what}", path.display()));
     let text = text::decode(&bytes).map(Zeroizing::new);
-    let text = text.ok_or_else(|| wrong("is not UTF-8 or UTF-16 text; save it as UTF-8"))?;
+    let text = text.ok_or_else(|| wrong(&format!("is {}", text::NOT_TEXT)))?;
     let line = text.trim_end_matches(['\r', '\n']);
     if line.is_empty() || line.contains(char::is_control) {
         return Err(wrong("must hold one line, and nothing but the secret"));

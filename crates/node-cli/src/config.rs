@@ -75,8 +75,7 @@ impl<'a> ConfigFile<'a> {
                 ));
             }
 
-            let text =
-                text::decode(&bytes).ok_or_else(|| io::Error::other("not UTF-8 or UTF-16 text"))?;
+            let text = text::decode(&bytes).ok_or_else(|| io::Error::other(text::NOT_TEXT))?;
             Ok(Self { path, text, untrusted })
         };
         read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))

@@ -18,6 +18,7 @@ mod block_lists;
 mod blockhash;
 mod budget_changes;
 mod budget_words;
+mod chain_names;
 mod chains;
 mod comparison;
 mod contract_calls;

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::{
     amount::Amount,
-    chain::{
-        Address, Asset, Chain, Family, SpellingError, implementation, token_address, token_at,
-    },
+    chain::{Address, Asset, Chain, SpellingError, token_address, token_at},
     document::{
         Document,
         address_book::entry::{AddressListEntry, Recipient},
@@ -142,14 +140,7 @@ fn matching_chains(
     address: &Address,
     name: &str,
 ) -> Result<Vec<Chain>, FieldError> {
-    let lower = name.to_lowercase();
-    let is_named = |chain: &Chain| match (lower.as_str(), chain.family()) {
-        ("", _) | ("bitcoin" | "btc", Family::Bitcoin) | ("solana" | "sol", Family::Solana) => true,
-        // Other EVM chains are other networks with the same addresses, so they need their id.
-        ("ethereum" | "eth", _) => *chain == Chain::Ethereum(1),
-        (name, family) if name == implementation(family).info().prefix => true,
-        _ => Chain::parse(&lower) == Ok(*chain),
-    };
+    let is_named = |chain: &Chain| name.is_empty() || chain.is_named(name);
     let named: Vec<Chain> = list.chains.iter().copied().filter(is_named).collect();
     if named.is_empty() {
         let (id, all) = (&list.id, joined(&list.chains));

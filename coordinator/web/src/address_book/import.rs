@@ -69,6 +69,9 @@ const HEADINGS: [(Column, &str); 7] = [
 /// has no heading of its own.
 const EITHER: &str = "recipient wallet destination account to 收款人";
 
+/// Headings that stand for the chain if no other does.
+const CHAIN_IDS: &str = "chainid networkid chainname networkname";
+
 /// Words that mark an unknown heading as a column that must not be ignored: a payment without its
 /// memo, or on another chain, can be lost.
 const ESSENTIAL: [(Column, &str, &str); 2] = [
@@ -199,6 +202,11 @@ impl<'t> Layout<'t> {
                 .or_insert(index);
         }
 
+        // Some files have a chain's id beside its name.
+        if let Some(index) = heading.cells.iter().position(|cell| is_among(cell, CHAIN_IDS)) {
+            columns.entry(Column::Chain).or_insert(index);
+        }
+
         if first.is_none() && !columns.contains_key(&Column::Address) {
             return Err(ImportError::Empty);
         }
@@ -269,6 +277,7 @@ impl<'t> Layout<'t> {
 
     /// Refuses a row in which something that matters would be overlooked.
     fn check(&self, row: &Row<'_>, list: &AddressList) -> Result<(), String> {
+        row.check_quotes()?;
         if row.is_comment() {
             return Err("the line starts with # but has an address; delete the line, or put its first cell in quotes".to_owned());
         }

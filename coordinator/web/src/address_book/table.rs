@@ -1,15 +1,14 @@
 //! Reads CSV files as spreadsheets and editors save them.
-//!
-//! An ordinary CSV parser follows a quote across lines, so one stray quote swallows the addresses
-//! below it. Here a quoted cell continues on the next line only if it hides no address.
 
-use std::borrow::Cow;
+mod rows;
+
+use self::rows::{Rows, without_padding_before_quotes};
 
 /// The maximum number of cells in a row.
 const MAX_COLUMNS: usize = 256;
 
 /// The candidates for the separator, in order of preference.
-const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
+const SEPARATORS: [u8; 4] = *b"\t;,|";
 
 /// The number of rows from which the separator is detected.
 const SAMPLE_ROWS: usize = 200;
@@ -21,7 +20,9 @@ const LONG_WORD: usize = 22;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TableError {
     /// The file is binary, such as an archive or a workbook.
-    #[error("not a text file; unpack it, or save it as CSV")]
+    #[error(
+        "not a text file, or UTF-16 without a byte order mark; unpack it, or save it as CSV UTF-8"
+    )]
     NotText,
     /// The file has more rows than the limit.
     #[error("more than {0} rows; split the file")]
@@ -29,6 +30,9 @@ pub enum TableError {
     /// The row on this line has too many cells.
     #[error("line {0} has more than {MAX_COLUMNS} cells; put each address on its own line")]
     TooManyColumns(usize),
+    /// The row on this line has a quoted cell that hides the rows below it.
+    #[error("line {0} opens a quote that runs over the rows below; close the quote, or delete it")]
+    OpenQuote(usize),
 }
 
 /// A decoded file with its separator.
@@ -36,7 +40,7 @@ pub enum TableError {
 pub struct Table {
     /// The text, with line feeds as its only line ends.
     text: String,
-    separator: char,
+    separator: u8,
 }
 
 /// A row with at least one non-empty cell.
@@ -47,15 +51,17 @@ pub struct Row<'t> {
     /// The row as it was written.
     pub text: &'t str,
     /// The cells without quotes and padding. Trailing empty cells are left out.
-    pub cells: Vec<Cow<'t, str>>,
+    pub cells: Vec<String>,
+    /// Whether a cell starts with a quote but does not end with it, as in `"1"5`.
+    pub has_stray_quote: bool,
 }
 
 impl Table {
-    /// Decodes UTF-8 or UTF-16 and detects the separator. In any other encoding, addresses are
-    /// intact and non-ASCII characters become U+FFFD.
+    /// Decodes UTF-8, or UTF-16 with a byte order mark, and detects the separator. In a code page,
+    /// addresses are intact and non-ASCII characters become U+FFFD.
     ///
     /// # Errors
-    /// The file is not text, or has too many rows or columns.
+    /// The file is not text, has too many rows or columns, or a quote hides a row.
     pub fn read(bytes: &[u8], max_rows: usize) -> Result<Self, TableError> {
         Self::read_with_heading(bytes, max_rows, &|_| false)
     }
@@ -69,26 +75,20 @@ impl Table {
         max_rows: usize,
         is_heading: &dyn Fn(&Row<'_>) -> bool,
     ) -> Result<Self, TableError> {
-        let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
+        let (text, ..) = encoding_rs::UTF_8.decode(bytes);
         if text.contains('\0') {
             return Err(TableError::NotText);
         }
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
 
-        let (text, separator) = match declared_separator(&text) {
-            // The directive's line end stays, so that lines keep their numbers.
-            Some((separator, rest)) => (format!("\n{rest}"), separator),
-            None => {
-                let has_heading = |separator: &char| {
-                    let rows = Rows { rest: &text, line: 1, separator: *separator };
-                    rows.take(SAMPLE_ROWS).any(|row| is_heading(&row))
-                };
-                let separator = SEPARATORS.into_iter().find(has_heading);
-                let separator = separator.unwrap_or_else(|| detect_separator(&text));
-                (text, separator)
-            }
-        };
+        let (separator, text) = declared_separator(&text).unwrap_or_else(|| {
+            let has_heading =
+                |separator: &u8| sample(&text, *separator).any(|row| is_heading(&row));
+            let separator = SEPARATORS.into_iter().find(has_heading);
+            (separator.unwrap_or_else(|| detect_separator(&text)), &text)
+        });
 
-        let table = Self { text, separator };
+        let table = Self { text: without_padding_before_quotes(text, separator), separator };
         for (index, row) in table.rows().enumerate() {
             if index >= max_rows {
                 return Err(TableError::TooManyRows(max_rows));
@@ -96,13 +96,20 @@ impl Table {
             if row.cells.len() > MAX_COLUMNS {
                 return Err(TableError::TooManyColumns(row.line));
             }
+            // A note may have several lines, but one stray quote must not swallow other rows.
+            let hides_address = |cell: &String| cell.contains('\n') && has_long_word(cell);
+            if row.text.contains('\n')
+                && (row.has_stray_quote || row.cells.iter().any(hides_address))
+            {
+                return Err(TableError::OpenQuote(row.line));
+            }
         }
         Ok(table)
     }
 
     /// Iterates over the rows that are not empty.
     pub fn rows(&self) -> impl Iterator<Item = Row<'_>> + Clone {
-        Rows { rest: &self.text, line: 1, separator: self.separator }
+        Rows::new(&self.text, 1, self.separator)
     }
 }
 
@@ -110,13 +117,26 @@ impl Row<'_> {
     /// Returns a cell, or the empty string if the row is shorter.
     #[must_use]
     pub fn cell(&self, column: usize) -> &str {
-        self.cells.get(column).map_or("", |cell| cell)
+        self.cells.get(column).map_or("", String::as_str)
     }
 
     /// Returns whether the row starts with an unquoted `#`.
     #[must_use]
     pub fn is_comment(&self) -> bool {
         self.text.trim_start_matches(is_padding).starts_with('#')
+    }
+
+    /// Refuses a row whose cells lack a part of its text.
+    ///
+    /// # Errors
+    /// The row has a stray quote.
+    pub const fn check_quotes(&self) -> Result<(), &'static str> {
+        if self.has_stray_quote {
+            return Err(
+                "a cell starts with a quote, but does not end with it; delete the quotes, or put the whole cell in quotes and double those inside",
+            );
+        }
+        Ok(())
     }
 
     /// Returns whether a cell has an address, or what may be a damaged one. Such a row is never a
@@ -143,7 +163,8 @@ pub fn heading_words(heading: &str) -> Vec<String> {
 
 /// Returns whether a cell is in scientific notation, such as `1.23457E+11`, to which spreadsheets
 /// round long numbers.
-pub(super) fn is_rounded_number(cell: &str) -> bool {
+#[must_use]
+pub fn is_rounded_number(cell: &str) -> bool {
     let is_number = |text: &str| {
         text.starts_with(|c: char| c.is_ascii_digit())
             && text.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | ','))
@@ -166,132 +187,38 @@ fn is_padding(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}'..='\u{200f}' | '\u{1a}')
 }
 
-fn decode(bytes: &[u8]) -> Cow<'_, str> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, odd) = bytes.as_chunks::<2>();
-        let characters = char::decode_utf16(pairs.iter().copied().map(unit));
-        let characters = characters.map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER));
-        characters.chain(odd.iter().map(|_| char::REPLACEMENT_CHARACTER)).collect()
-    };
-    match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // UTF-16 without a byte order mark, if it starts with an ASCII character.
-        [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes),
-    }
+/// Reads a first line such as `sep=;`. Returns the separator, and the text from the end of that
+/// line on, so that lines keep their numbers.
+fn declared_separator(text: &str) -> Option<(u8, &str)> {
+    let (first, rest) = text.split_at(text.find('\n')?);
+    let (name, value) = first.trim_matches([' ', '"']).split_once('=')?;
+    let separator = value.bytes().next().filter(|c| *c == b'\t' || c.is_ascii_punctuation())?;
+    let is_alone = value.bytes().all(|c| c == separator);
+    (name.eq_ignore_ascii_case("sep") && is_alone).then_some((separator, rest))
 }
 
-/// Reads a first line such as `sep=;`, and returns the separator and the other lines.
-fn declared_separator(text: &str) -> Option<(char, &str)> {
-    let (first, rest) = text.split_once('\n')?;
-    let (name, value) = first.trim_matches([' ', '"']).split_once('=')?;
-    let separator = value.chars().next().filter(|c| *c == '\t' || c.is_ascii_punctuation())?;
-    let is_alone = value.chars().all(|c| c == separator);
-    (name.eq_ignore_ascii_case("sep") && is_alone).then_some((separator, rest))
+fn sample(text: &str, separator: u8) -> impl Iterator<Item = Row<'_>> {
+    Rows::new(text, 1, separator).take(SAMPLE_ROWS)
 }
 
 /// Selects the separator that puts the most addresses into cells of their own. Counting characters
 /// would be misled by titles and by commas in labels.
-fn detect_separator(text: &str) -> char {
-    let score = |separator: &char| {
-        let rows = Rows { rest: text, line: 1, separator: *separator };
-        let rows: Vec<Row<'_>> = rows.take(SAMPLE_ROWS).collect();
-        let is_address = |cell: &Cow<'_, str>| {
-            cell.len() > LONG_WORD && cell.chars().all(|c| c.is_ascii_alphanumeric())
-        };
+fn detect_separator(text: &str) -> u8 {
+    let is_address =
+        |cell: &String| cell.len() > LONG_WORD && cell.chars().all(|c| c.is_ascii_alphanumeric());
+    let score = |separator: u8| {
+        let rows = Vec::from_iter(sample(text, separator));
         let with_address = rows.iter().filter(|row| row.cells.iter().any(is_address)).count();
-        (with_address, rows.iter().filter(|row| row.text.contains(*separator)).count())
+        (with_address, rows.iter().filter(|row| row.text.as_bytes().contains(&separator)).count())
     };
-    let candidates = SEPARATORS.into_iter().rev().map(|separator| (separator, score(&separator)));
+    let candidates = SEPARATORS.into_iter().rev().map(|separator| (separator, score(separator)));
     // `max_by_key` returns the last of equal candidates.
     let best = candidates.max_by_key(|(_, score)| *score);
-    best.filter(|(_, (_, used_in))| *used_in > 0).map_or(',', |(separator, _)| separator)
+    best.filter(|(_, (_, used_in))| *used_in > 0).map_or(b',', |(separator, _)| separator)
 }
 
-#[derive(Clone)]
-struct Rows<'t> {
-    rest: &'t str,
-    line: usize,
-    separator: char,
-}
-
-impl<'t> Rows<'t> {
-    /// Consumes a cell, up to the separator or line end after it.
-    fn take_cell(&mut self) -> Cow<'t, str> {
-        let ends = [self.separator, '\n'];
-        let is_space = |c: char| is_padding(c) && !ends.contains(&c);
-        let start = self.rest.trim_start_matches(is_space);
-        // `="…"` is how exports keep a spreadsheet from converting a value.
-        let opened = start.strip_prefix('"').or_else(|| start.strip_prefix("=\""));
-        if let Some((inside, after)) = opened.and_then(split_at_closing_quote) {
-            let after = after.trim_start_matches(is_space);
-            let is_whole_cell = after.is_empty() || after.starts_with(ends);
-            if is_whole_cell && !(inside.contains('\n') && has_long_word(inside)) {
-                self.rest = after;
-                let inside = inside.trim_matches(is_padding);
-                if !inside.contains('"') {
-                    return inside.into();
-                }
-                let cell = inside.replace("\"\"", "\"");
-                let value = cell.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
-                return value.unwrap_or(&cell).to_owned().into();
-            }
-        }
-        let (cell, after) = start.split_at(start.find(ends).unwrap_or(start.len()));
-        self.rest = after;
-        cell.trim_end_matches(is_padding).into()
-    }
-
-    fn take_row(&mut self) -> Row<'t> {
-        let (start, mut cells, mut empty) = (self.rest, Vec::new(), 0_usize);
-        loop {
-            let cell = self.take_cell();
-            if cell.is_empty() {
-                empty = empty.saturating_add(1);
-            } else if cells.len() <= MAX_COLUMNS {
-                let skipped = std::mem::take(&mut empty).min(MAX_COLUMNS);
-                cells.extend(std::iter::repeat_n(Cow::Borrowed(""), skipped).chain([cell]));
-            }
-            match self.rest.strip_prefix(self.separator) {
-                Some(rest) => self.rest = rest,
-                None => break,
-            }
-        }
-        let text = start.get(..start.len().saturating_sub(self.rest.len())).unwrap_or(start);
-        let row = Row { line: self.line, text, cells };
-        self.rest = self.rest.strip_prefix('\n').unwrap_or(self.rest);
-        self.line = self.line.saturating_add(text.split('\n').count());
-        row
-    }
-}
-
-impl<'t> Iterator for Rows<'t> {
-    type Item = Row<'t>;
-
-    fn next(&mut self) -> Option<Row<'t>> {
-        while !self.rest.is_empty() {
-            let row = self.take_row();
-            if !row.text.chars().all(|c| is_padding(c) || c == '"' || SEPARATORS.contains(&c))
-                && !row.cells.is_empty()
-            {
-                return Some(row);
-            }
-        }
-        None
-    }
-}
-
-/// Splits the text after an opening quote at the first quote that is not doubled.
-fn split_at_closing_quote(text: &str) -> Option<(&str, &str)> {
-    let mut quotes = text.match_indices('"').map(|(at, _)| at).peekable();
-    while let Some(at) = quotes.next() {
-        let after = at.checked_add(1)?;
-        if quotes.next_if_eq(&after).is_none() {
-            return text.get(..at).zip(text.get(after..));
-        }
-    }
-    None
+/// Returns whether a row has nothing but separators and empty cells.
+fn is_blank(text: &str) -> bool {
+    let is_separator = |c: char| SEPARATORS.map(char::from).contains(&c);
+    text.chars().all(|c| is_padding(c) || c == '"' || is_separator(c))
 }

@@ -32,7 +32,7 @@ pub mod calls;
 pub mod decoder;
 pub(super) mod family;
 pub(crate) mod message;
-mod networks;
+pub(crate) mod networks;
 
 pub use self::decoder::EvmRefusal;
 use self::decoder::{built_in_function, is_withdrawal_request_contract};

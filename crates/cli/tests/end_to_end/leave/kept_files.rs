@@ -54,7 +54,7 @@ fn three_splits() -> (tempfile::TempDir, [String; 2]) {
 fn saved_pages(page: &str) -> [Vec<u8>; 5] {
     [
         utf16(&page.replace('\n', "\r\n")),
-        page.encode_utf16().filter(|it| *it < 0x80).flat_map(u16::to_be_bytes).collect(),
+        format!("\u{feff}{page}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
         format!("\u{feff}{}", page.to_uppercase()).into(),
         page.replace("words:", "Words").into(),
         // Windows-1252

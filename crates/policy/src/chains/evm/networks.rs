@@ -20,7 +20,7 @@ pub(crate) enum DataFee {
 /// One well-known chain.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Network {
-    chain_id: u64,
+    pub(crate) chain_id: u64,
     pub(crate) name: &'static str,
     /// The symbol of the native coin.
     pub(crate) coin: &'static str,
@@ -32,7 +32,7 @@ const fn row(chain_id: u64, name: &'static str, coin: &'static str, data_fee: Da
     Network { chain_id, name, coin, data_fee }
 }
 
-const NETWORKS: &[Network] = &[
+pub(crate) const NETWORKS: &[Network] = &[
     row(1, "Ethereum", "ETH", DataFee::None),
     row(10, "OP Mainnet", "ETH", DataFee::Extra),
     row(14, "Flare", "FLR", DataFee::None),

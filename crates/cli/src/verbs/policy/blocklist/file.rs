@@ -27,7 +27,8 @@ pub(super) fn read(
     let comments = comments.map(|path| bounded::read(path, bounded::LIST_FILE)).transpose()?;
     let (file, mut bytes) = (File::open(path).map_err(unreadable)?, Vec::new());
     (&file).take(HEAD).read_to_end(&mut bytes).map_err(unreadable)?;
-    let list = if !ascii::convert(&bytes).trim_start().starts_with('<') {
+    let is_xml = ascii::convert(&bytes).is_ok_and(|head| head.trim_start().starts_with('<'));
+    let list = if !is_xml {
         bytes.extend(read_open(&file, bounded::LIST_FILE).map_err(unreadable)?);
         parse(&bytes, column, comments.as_deref())
     } else if column.is_some() || comments.is_some() {
@@ -44,9 +45,9 @@ fn parse(
     column: Option<&str>,
     comments: Option<&[u8]>,
 ) -> Result<ParsedList, String> {
-    let text = ascii::convert(bytes);
+    let text = ascii::convert(bytes)?;
     if let Some(comments) = comments {
-        return ofac::parse(&text, Some(&ascii::convert(comments)));
+        return ofac::parse(&text, Some(&ascii::convert(comments)?));
     }
     if json::is_json(&text) {
         return json::parse(&text, column);
@@ -55,8 +56,7 @@ fn parse(
         Ok(table) if !ofac::has_marker(&text) || table::has_address_cell(&table) => {
             table::parse(&table, column)
         }
-        // An uncompressed archive would show the marker too.
-        Err(error) if !ofac::has_marker(&text) || text.contains('\0') => Err(error.to_string()),
+        Err(error) if !ofac::has_marker(&text) => Err(error.to_string()),
         _ => ofac::parse(&text, None),
     }
 }
@@ -109,19 +109,26 @@ mod tests {
                 assert_eq!(found.invalid, []);
             }
         }
-        std::fs::write(&path, b"PK\x03\x04\0\0").unwrap();
-        assert!(read(&path, None, None).unwrap_err().message.contains("not a text file"));
+        let unmarked = SOLANA.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [b"PK\x03\x04\0\0".to_vec(), unmarked] {
+            std::fs::write(&path, &bytes).unwrap();
+            assert!(read(&path, None, None).unwrap_err().message.contains("not a text file"));
+            assert!(super::parse(b"", None, Some(&bytes)).unwrap_err().contains("not a text file"));
+        }
     }
 
     #[test]
     fn no_line_is_dropped_silently() {
         let (cut, typo) = (ETHEREUM.replace("Aed", ""), ETHEREUM.replace("Aed", "AeD"));
         let text =
-            format!("{cut}\r\n\"stray\r\n{BITCOIN}\r\n\r\n{typo}\r\n{SOLANA} {SOLANA}\r\n{SOLANA}");
+            format!("{cut}\r\nstray\"\r\n{BITCOIN}\r\n\r\n{typo}\r\n{SOLANA} {SOLANA}\r\n{SOLANA}");
         let found = parse(text.as_bytes(), None).unwrap();
         assert_eq!(found.addresses, all());
         assert_eq!(found.heading, None);
         assert_eq!((lines(&found.invalid), lines(&found.doubtful)), (vec![1, 2, 6], vec![5]));
+
+        let stray = parse(format!("{SOLANA}\n\"stray\n{BITCOIN}").as_bytes(), None);
+        assert!(stray.unwrap_err().contains("line 2 opens a quote"));
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl BlockList {
 /// Converts a file to the text that the readers of block lists see.
 #[must_use]
 pub fn to_ascii(bytes: &[u8]) -> String {
-    ascii::convert(bytes)
+    ascii::convert(bytes).unwrap_or_default()
 }
 
 /// Returns each word of a text that is an address, with that address.

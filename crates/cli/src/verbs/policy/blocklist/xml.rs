@@ -55,7 +55,6 @@ struct Scanner {
 /// Reads a document of at most [`bounded::XML_LIST_FILE`] bytes. Memory does not grow with its size,
 /// only with the number of addresses.
 pub(super) fn parse(source: impl Read) -> Result<ParsedList, String> {
-    let source = source.take(bounded::XML_LIST_FILE.saturating_add(1));
     let mut reader = Reader::from_reader(AsciiReader::new(source));
     reader.config_mut().expand_empty_elements = true;
     let (mut scanner, mut buffer) = (Scanner::default(), Vec::new());
@@ -63,7 +62,7 @@ pub(super) fn parse(source: impl Read) -> Result<ParsedList, String> {
         buffer.clear();
         reader.get_mut().budget = MAX_ITEM;
         let event = reader.read_event_into(&mut buffer);
-        if reader.get_ref().source().limit() == 0 {
+        if reader.get_ref().length > bounded::XML_LIST_FILE {
             return Err(format!("larger than {} bytes", bounded::XML_LIST_FILE));
         }
         let line = reader.get_ref().line;

@@ -87,6 +87,7 @@ pub(in crate::verbs::backup::recover) fn read(
 }
 
 fn parse(row: &Row<'_>) -> Result<Balance, String> {
+    row.check_quotes()?;
     if row.cells.len() > COLUMNS.len() {
         return Err(format!("the row has more than {} cells", COLUMNS.len()));
     }
