@@ -3,16 +3,20 @@
 pub(crate) mod amounts;
 mod assets;
 mod columns;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod unread;
 
 use std::collections::BTreeMap;
 
-use quorate_client::{Transfer, TransferStatus};
-use quorate_coordinator::address_book::{
-    entry::read_recipient,
-    table::{Row, Table},
+use quorate_client::{Transfer, TransferStatus, input};
+use quorate_coordinator::{
+    address_book::{
+        entry::read_recipient,
+        table::{Row, Table, is_rounded_number},
+    },
+    statement::decimal,
 };
 use quorate_policy::{
     amount::Amount,
@@ -33,7 +37,10 @@ use sha2::{Digest as _, Sha256};
 
 use self::{
     amounts::AmountCell,
+    assets::Unit,
     columns::{Column, Columns},
+    terms::Vocabulary,
+    unread::{Paid, Unread},
 };
 use crate::args::transfer::{DecimalMark, TransferImportArgs};
 
@@ -127,15 +134,19 @@ pub(crate) fn read(
     args: &TransferImportArgs,
     initiator: &str,
 ) -> Result<PayoutFile, String> {
+    if input::text(bytes).is_some_and(|text| input::is_safe_batch(&text)) {
+        return Err(input::SAFE_BATCH.to_owned());
+    }
     let table = Table::read(bytes, MAX_ROWS).map_err(|error| error.to_string())?;
-    let columns = Columns::of(&table, &args.ignore_column)?;
-    let (rows, mut notes) = columns.payment_rows(&table);
-    notes.extend(columns.ignored());
+    let vocabulary = Vocabulary::of(policy);
+    let columns = Columns::of(&table, &vocabulary, &args.ignore_column)?;
+    let (rows, skipped) = columns.payment_rows(&table);
+    let note = |row: &Row<'_>| format!("line {}: skipped {}", row.line, quoted(row.text));
+    let mut notes = Vec::from_iter(skipped.iter().map(note).chain(columns.ignored()));
     if rows.is_empty() || rows.len() > MAX_PAYOUTS {
         return Err(format!("the file has {} payments; it needs 1 to {MAX_PAYOUTS}", rows.len()));
     }
     check_batch(columns.has(Column::Reference), args.batch.as_deref())?;
-    unread::check_columns(&columns, &rows, policy, args.asset.as_deref())?;
 
     let mark = args.decimal_mark.or_else(|| decimal_mark(&columns, &rows));
     if args.decimal_mark.is_none() {
@@ -144,20 +155,37 @@ pub(crate) fn read(
     }
     let reader = RowReader { columns: &columns, policy, args, initiator, mark };
 
+    let mut unread = Unread::new(policy, &vocabulary, &columns);
     let (mut payouts, mut problems, mut lines) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let mut kinds: Vec<Paid> = Vec::new();
     for row in &rows {
-        let payout = reader.read(row).and_then(|payout| {
-            match *lines.entry(payout.transfer.idempotency_key.clone()).or_insert(row.line) {
-                first if first == row.line => Ok(payout),
-                first if args.batch.is_some() => Err(format!(
-                    "line {first} pays the same recipient the same asset; merge the rows, or put one into another batch"
-                )),
-                first => Err(format!("line {first} has the same reference")),
+        let mut refuse = |problem| problems.push(format!("line {}: {problem}", row.line));
+        let (payout, paid) = match reader.read(row) {
+            Ok(read) => read,
+            Err(problem) => {
+                refuse(problem);
+                continue;
             }
-        });
-        match payout {
-            Ok(payout) => payouts.push(payout),
-            Err(problem) => problems.push(format!("line {}: {problem}", row.line)),
+        };
+
+        unread.check_row(row, paid).into_iter().for_each(&mut refuse);
+        match *lines.entry(payout.transfer.idempotency_key.clone()).or_insert(row.line) {
+            first if first == row.line => payouts.push(payout),
+            first if args.batch.is_some() => refuse(format!(
+                "line {first} pays the same recipient the same asset; merge the rows, or put one into another batch"
+            )),
+            first => refuse(format!("line {first} has the same reference")),
+        }
+        if !kinds.iter().any(|kind| (kind.chain, kind.unit) == (paid.chain, paid.unit)) {
+            kinds.push(paid);
+        }
+    }
+
+    // A row that was refused may be the one that a title speaks of.
+    if problems.is_empty() {
+        for row in &skipped {
+            let problem = unread.check_text(row.text, &kinds).err();
+            problems.extend(problem.map(|problem| format!("line {}: {problem}", row.line)));
         }
     }
     if problems.is_empty() {
@@ -225,9 +253,9 @@ fn check_batch(has_references: bool, batch: Option<&str>) -> Result<(), String> 
     }
 }
 
-/// The asset and the amount of a row.
+/// The unit and the amount of a row.
 struct RowAmount {
-    asset: Asset,
+    unit: Unit,
     amount: Amount,
     /// The amount with its symbol, in the notation of the policy.
     stated: String,
@@ -242,7 +270,7 @@ struct RowReader<'a> {
 }
 
 impl RowReader<'_> {
-    fn read(&self, row: &Row<'_>) -> Result<Payout, String> {
+    fn read(&self, row: &Row<'_>) -> Result<(Payout, Paid), String> {
         assets::refuse_nft(self.columns, row)?;
         self.columns.check(row)?;
         let cell = |column| self.columns.cell(row, column);
@@ -253,15 +281,15 @@ impl RowReader<'_> {
         let chain = self.chain(wallet)?;
 
         let named = cell(Column::Chain);
-        if !named.is_empty() && !named.eq_ignore_ascii_case(&chain.to_string()) {
+        if !named.is_empty() && !chain.is_named(named) {
             return Err(format!(
                 "the row names chain {}, but wallet {wallet} is on {chain}",
                 quoted(named)
             ));
         }
 
-        let RowAmount { asset, amount, stated } = self.amount(row, chain)?;
-        unread::check_tokens(self.columns, row, self.policy, chain, asset)?;
+        let RowAmount { unit, amount, stated } = self.amount(row, chain)?;
+        let asset = unit.asset;
         let recipient = read_recipient(cell(Column::Recipient), chain, Some((asset, amount)))
             .map_err(|error| error.message)?;
         assets::refuse_token_as_recipient(self.columns, self.policy, chain, recipient)?;
@@ -291,7 +319,8 @@ impl RowReader<'_> {
         transfer.memo.clone_from(&payment.memo);
         transfer.note = checked_note([cell(Column::Name), cell(Column::Note)])?;
         transfer.fee_cap = fee_cap.to_owned();
-        Ok(Payout { line: row.line, transfer, payment, chain, asset, amount })
+        let payout = Payout { line: row.line, transfer, payment, chain, asset, amount };
+        Ok((payout, Paid { chain, unit, recipient }))
     }
 
     fn chain(&self, selector: &str) -> Result<Chain, String> {
@@ -307,32 +336,28 @@ impl RowReader<'_> {
         let cell = AmountCell::parse(text).map_err(invalid)?;
         let number = cell.number(self.mark).map_err(invalid)?;
 
-        let names = assets::names(self.columns, row, cell.symbol, self.args.asset.as_deref())?;
-        let asset = assets::resolve(self.policy, chain, &names)?;
+        let default = self.args.asset.as_deref();
+        let unit =
+            assets::unit_of_row(self.policy, chain, self.columns, row, cell.symbol, default)?;
+        let asset = unit.asset;
         let (symbol, decimals) = network_unit(self.policy, chain, asset).ok_or_else(|| {
             format!(
                 "the policy does not name token {asset} on {chain}, so its decimals are unknown; check the address, or add the token with `quorate wallet asset add`"
             )
         })?;
 
-        let stated = format!("{number} {symbol}");
-        let amount = WrittenAmount::parse(&stated)
-            .and_then(|written| written.in_unit(symbol, decimals))
+        let (name, places) =
+            unit.subunit.map_or((symbol, decimals), |subunit| (subunit.name, subunit.decimals));
+        let amount = WrittenAmount::parse(&format!("{number} {name}"))
+            .and_then(|written| written.in_unit(name, places))
             .map_err(|error| format!("invalid amount: {error}"))?;
-        Ok(RowAmount { asset, amount, stated })
+        let stated = format!("{} {symbol}", decimal(&amount.to_string(), decimals.into()));
+        Ok(RowAmount { unit, amount, stated })
     }
 }
 
-/// Returns whether a cell is a long number in scientific notation, which has lost digits.
-fn is_rounded(cell: &str) -> bool {
-    let digits = cell.split_once("E+").or_else(|| cell.split_once("e+"));
-    digits.is_some_and(|(mantissa, _)| {
-        mantissa.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
-    })
-}
-
 fn refuse_rounded(name: &str, cell: &str) -> Result<(), String> {
-    if !is_rounded(cell) {
+    if !is_rounded_number(cell) {
         return Ok(());
     }
     Err(format!(

@@ -15,7 +15,7 @@ use quorate_coordinator::{
     address_book::table::{Row, Table, TableError},
     statement::Valuation,
 };
-use quorate_policy::amount::Amount;
+use quorate_policy::{amount::Amount, time::format_utc};
 use quorate_proto::books::SignedAmount;
 
 use self::{
@@ -41,6 +41,8 @@ pub(crate) struct PriceList {
     prices: BTreeMap<u64, (Price, usize)>,
     /// As the file writes it; empty if it does not.
     currency: String,
+    /// The latest time for which the file should have a price of the asset.
+    expected_ms: u64,
 }
 
 impl PriceList {
@@ -74,7 +76,8 @@ impl PriceList {
         let has_joined_pairs = !rows.clone().any(is_named);
         let reader = RowReader { columns: &columns, names, args, mark, order, has_joined_pairs };
 
-        let mut list = Self { prices: BTreeMap::new(), currency: columns.currency_in_heading() };
+        let currency = columns.currency_in_heading();
+        let mut list = Self { prices: BTreeMap::new(), currency, expected_ms: 0 };
         let problems = rows.clone().filter_map(|row| {
             Some(format!("line {}: {}", row.line, reader.read(&row, &mut list).err()?))
         });
@@ -111,6 +114,17 @@ impl PriceList {
     pub(crate) fn latest_above(&self, ceiling: Amount, decimals: u8) -> Option<(u64, String)> {
         let (time_ms, (price, _)) = self.prices.last_key_value()?;
         price.exceeds(ceiling, decimals).then(|| (*time_ms, price.to_string()))
+    }
+
+    /// Checks that the asset's prices do not end before the file does.
+    pub(crate) fn check_complete(&self) -> Result<(), String> {
+        match self.prices.last_key_value() {
+            Some((last_ms, _)) if *last_ms < self.expected_ms => Err(format!(
+                "the file has later rows than its last price, of {}; add the missing price",
+                format_utc(*last_ms)
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Checks that the file names this currency, or none.
@@ -155,22 +169,26 @@ impl RowReader<'_> {
             Some(asset) => quote_currency(asset, self.names),
             None => Some(""),
         };
+        let time_ms = TimeCell::parse(&time).and_then(|cell| {
+            cell.instant(self.order, self.args.date_order.is_some(), columns.is_utc())
+        });
         let Some(quote) = quote else {
+            // A price lasts a day, so another asset's row calls for one in the day before it.
+            let due_ms = time_ms.unwrap_or(0).saturating_sub(MAX_AGE_MS - 1);
+            list.expected_ms = list.expected_ms.max(due_ms);
             return Ok(());
         };
         columns.check_cell_count(row)?;
 
-        let about_time = |cause| format!("the date {} {cause}", quoted(&time));
-        let cell = TimeCell::parse(&time).map_err(about_time)?;
-        let time_ms = cell.instant(self.order, self.args.date_order.is_some(), columns.is_utc());
-        let time_ms = time_ms.map_err(about_time)?;
+        let time_ms = time_ms.map_err(|cause| format!("the date {} {cause}", quoted(&time)))?;
+        list.expected_ms = list.expected_ms.max(time_ms);
 
         let about_price = |cause| format!("the price {} {cause}", quoted(text));
         let Some(cell) = PriceCell::parse(text).map_err(about_price)? else {
             return Ok(());
         };
         let price = cell.price(self.mark).map_err(about_price)?;
-        for currency in [columns.currency(row), quote, &cell.currency] {
+        for currency in columns.currencies(row).chain([quote, &cell.currency]) {
             list.check_currency(currency)?;
         }
 

@@ -219,6 +219,9 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     if let Some(raw_tx) = text.as_deref().and_then(message::typed::find) {
         return typed_data(raw_tx, wanted, wallet);
     }
+    if text.as_deref().is_some_and(is_safe_batch) {
+        return Err(Refusal::Json { reason: SAFE_BATCH });
+    }
     if let Some(input) = text.as_deref().and_then(|text| json(text, wanted)) {
         return input;
     }
@@ -250,8 +253,21 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     }
 }
 
-/// Decodes a text file in UTF-8 or UTF-16 and removes any byte-order mark. Returns `None` if it is
-/// not text.
+/// The refusal of a file for which [`is_safe_batch`] holds.
+#[doc(hidden)]
+pub const SAFE_BATCH: &str = "it is a batch of Safe's Transaction Builder; to pay it from the Safe, create it there and submit the Safe transaction's typed data; to pay it from this wallet instead, write its payments into a CSV file in whole units, not the batch's base units, for `quorate transfer import`";
+
+/// Returns whether a text is a batch file of Safe's Transaction Builder.
+#[doc(hidden)]
+#[must_use]
+pub fn is_safe_batch(text: &str) -> bool {
+    let has_key = |key| text.contains(&format!("\"{key}\""));
+    text.trim_start().starts_with('{')
+        && ["chainId", "meta", "transactions"].into_iter().all(has_key)
+}
+
+/// Decodes a text file in UTF-8, or in UTF-16 with a byte-order mark, and removes the mark. Returns
+/// `None` if it is not text.
 #[must_use]
 pub fn text(file: &[u8]) -> Option<String> {
     quorate_proto::text::decode(file)

@@ -8,7 +8,11 @@ use std::{fmt::Display, time::Duration};
 use quorate_coordinator_engine::clock;
 use quorate_policy::{
     chain::Asset,
-    document::{Effect, Rule, relayer::relayer_of, units::format::format_amount},
+    document::{
+        Effect, Rule,
+        relayer::relayer_of,
+        units::{format::format_amount, written::WrittenAmount},
+    },
     id::WalletId,
     intent::Intent,
     labels::Labels,
@@ -103,6 +107,8 @@ fn invalid(field: &str, why: impl Display) -> Problem {
 pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     let (document, created_ms) = (visit.document(), clock::now_ms());
     let Draft { wallet, amount, recipient, fee_cap, memo, reference, note } = draft;
+    WrittenAmount::check_typed(&amount).map_err(|error| invalid("amount", error))?;
+    WrittenAmount::check_typed(&fee_cap).map_err(|error| invalid("fee_cap", error))?;
     let prepared = PastedAddress::parse(&recipient)
         .map_err(PrepareError::Recipient)
         .and_then(|pasted| pasted_recipient(document, &wallet, &amount, &pasted))

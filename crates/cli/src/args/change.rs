@@ -162,10 +162,10 @@ pub(crate) struct ApproverRemoveArgs {
 #[derive(Debug, Args)]
 pub(crate) struct SpendingArgs {
     /// The most that the wallet may spend in any 24 hours, such as "50 SOL"
-    #[arg(long, value_name = "AMOUNT")]
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) daily_limit: WrittenAmount,
     /// Payments above this amount need approvals and wait for --delay
-    #[arg(long, value_name = "AMOUNT")]
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) approve_above: WrittenAmount,
     /// The number of approvals for such a payment [default: as for the wallet's coin, or 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -275,7 +275,7 @@ pub(crate) struct WalletAddArgs {
     #[arg(long = "initiator", value_name = "ID")]
     pub(crate) initiators: Vec<PrincipalId>,
     /// The highest fee of one transaction [default: 0.001 SOL, 0.01 ETH or 0.0005 BTC]
-    #[arg(long, value_name = "AMOUNT")]
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) max_fee: Option<WrittenAmount>,
     #[command(flatten)]
     pub(crate) spending: SpendingArgs,
@@ -359,7 +359,7 @@ pub(crate) enum LimitCommand {
 #[derive(Debug, Args)]
 pub(crate) struct LimitSetArgs {
     /// The new limit, such as "80 SOL"
-    #[arg(value_name = "AMOUNT")]
+    #[arg(value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) amount: WrittenAmount,
     /// The wallet
     #[arg(long, value_name = "WALLET")]

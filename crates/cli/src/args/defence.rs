@@ -90,7 +90,7 @@ pub(crate) struct LimitArgs {
     #[arg(long, value_name = "ID")]
     pub(crate) wallet: Vec<WalletId>,
     /// Maximum total, including fees: "50 SOL", or an integer in base units
-    #[arg(long, value_name = "AMOUNT", group = "bound")]
+    #[arg(long, value_name = "AMOUNT", group = "bound", value_parser = super::amount::for_policy)]
     pub(crate) max: Option<WrittenAmount>,
     /// Maximum number of transactions
     #[arg(long, value_name = "N", group = "bound", requires = "window")]

@@ -18,7 +18,7 @@ pub(crate) struct PolicyTryArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) wallet: String,
     /// The amount with its unit, such as "2 ETH"
-    #[arg(long)]
+    #[arg(long, value_parser = super::amount::typed)]
     pub(crate) amount: String,
     /// The recipient's address, or its label in the allow-list [default: an address that the policy
     /// does not name]

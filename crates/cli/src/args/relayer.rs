@@ -131,7 +131,7 @@ pub(crate) struct RelayerInitArgs {
     #[arg(long, value_name = "URL")]
     pub(crate) webhook: Option<SecretArg>,
     /// Sweeper: sweep an address that holds more than this, such as "0.1 ETH"; one for each asset
-    #[arg(long = "over", value_name = "AMOUNT")]
+    #[arg(long = "over", value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) thresholds: Vec<WrittenAmount>,
     /// Sweeper: the time between passes [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = Period::parse)]

@@ -84,7 +84,7 @@ pub(crate) enum TargetState {
 pub(crate) struct TransferOptions {
     /// The highest fee per transfer, such as "0.002 ETH" [default: the wallet's; for a sweep, at
     /// most five times the current fee]
-    #[arg(long, value_name = "AMOUNT")]
+    #[arg(long, value_name = "AMOUNT", value_parser = super::amount::typed)]
     pub(crate) fee_cap: Option<String>,
     /// Time in which a transfer must be approved and signed, in seconds; `auto` is a day plus the
     /// policy's delay
@@ -112,7 +112,7 @@ pub(crate) struct TransferSendArgs {
     pub(crate) wallet: Option<String>,
     /// The amount with its unit, such as "25 USDC"; in a sweep, "all USDC" is the whole balance,
     /// and "all" is all coins less the fee cap
-    #[arg(long, required = true)]
+    #[arg(long, required = true, value_parser = super::amount::typed)]
     pub(crate) amount: Option<String>,
     /// The recipient; without it, ID/7 pays the wallet's main address and ID/to/7 pays deposit
     /// address 7
@@ -207,15 +207,15 @@ pub(crate) enum DecimalMark {
 /// `quorate transfer import`.
 #[derive(Debug, Args)]
 pub(crate) struct TransferImportArgs {
-    /// The payout file: CSV with a heading and at most 10,000 payments; - for standard input
+    /// The payout file: CSV with at most 10,000 payments; - for standard input
     pub(crate) file: PathBuf,
     /// The wallet of rows that name none
     #[arg(long)]
     pub(crate) wallet: Option<String>,
-    /// The asset of rows that name none, such as USDC
+    /// The asset of rows that name none, such as USDC, or a fraction of the coin, such as sats
     #[arg(long, value_name = "SYMBOL")]
     pub(crate) asset: Option<String>,
-    /// Skip a column that is not understood, even if it holds addresses or symbols; can be repeated
+    /// Skip a column that has no bearing on the amount, asset, network or recipient; can be repeated
     #[arg(long, value_name = "NAME")]
     pub(crate) ignore_column: Vec<String>,
     /// The name of this payout, for a file without a `reference` column; always use the same name
@@ -250,7 +250,7 @@ pub(crate) struct TransferImportArgs {
 #[derive(Debug, Args)]
 pub(crate) struct TransferSweepArgs {
     /// Sweep an address that holds more than this, such as "100 USDC"; repeat it for each asset
-    #[arg(long, required = true, num_args = 1.., value_name = "AMOUNT")]
+    #[arg(long, required = true, num_args = 1.., value_name = "AMOUNT", value_parser = super::amount::typed)]
     pub(crate) over: Vec<String>,
     /// Only this wallet; can be repeated [default: all with deposit addresses and a relayer]
     #[arg(long)]

@@ -33,11 +33,15 @@ impl<'a> AmountCell<'a> {
             )
         } else if !digits.chars().all(is_numeric) {
             Err(
-                "must be a number without a currency sign, optionally followed by a space and the asset, as in \"25.5 USDC\"",
+                "must be a number, optionally followed by a space and the asset, as in \"25.5 USDC\"; Quorate does not convert currencies, so work out an amount with a currency sign in its asset",
             )
         } else {
             Ok(Self { digits, symbol })
         }
+    }
+
+    pub(super) fn has_space(&self) -> bool {
+        self.digits.contains(char::is_whitespace)
     }
 
     /// Returns the number with a decimal point and without other separators. Without the file's

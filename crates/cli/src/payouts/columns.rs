@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_coordinator::address_book::{
     entry::read_address,
-    table::{Row, Table, heading_words},
+    table::{Row, Table},
 };
 
-use super::{quoted, unread::ignore_flag};
+use super::{amounts::AmountCell, quoted, terms::Vocabulary};
 
 /// The number of rows among which the heading is sought.
 const HEADING_ROWS: usize = 100;
@@ -27,10 +27,12 @@ pub(super) enum Column {
     Wallet,
 }
 
+const AMOUNTS: &str = "amount value quantity betrag montant importe 金额 数量";
+
 /// The accepted headings, in lower case and without spaces or punctuation. Those of the reference
 /// decide idempotency keys, so a later release must neither add nor remove one.
 const HEADINGS: [(Column, &str); 11] = [
-    (Column::Amount, "amount value quantity betrag montant importe 金额 数量"),
+    (Column::Amount, AMOUNTS),
     (Column::Asset, "asset token coin currency symbol währung 资产 币种"),
     (Column::Chain, "chain network blockchain 链 网络"),
     (Column::Memo, "memo tag destinationtag 附言"),
@@ -48,17 +50,6 @@ const HEADINGS: [(Column, &str); 11] = [
 
 /// Headings that stand for the address, or for the name if another column has the address.
 const RECIPIENT_OR_NAME: &str = "recipient to destination receiver payee beneficiary 收款人";
-
-/// Words that mark an unknown heading as a column that changes a payment.
-const ESSENTIAL: [(Column, &str, &str); 3] = [
-    (
-        Column::Asset,
-        "asset",
-        "asset token coin currency ccy crypto cryptocurrency denomination mint symbol ticker",
-    ),
-    (Column::Chain, "chain", "chain chainid network"),
-    (Column::Memo, "memo", "memo tag"),
-];
 
 /// The labels of a row that sums up the others. A name that only starts with one is a payee.
 const TOTALS: &str =
@@ -86,6 +77,26 @@ fn column_of(cell: &str) -> Option<Column> {
     named(cell).or_else(|| named(name_and_unit(cell).0).filter(|it| *it == Column::Amount))
 }
 
+/// Returns all that a heading of amounts says apart from its name: `€` for `Amount €`, and `sats`
+/// for `amount_in_sats`.
+fn unit_in(heading: &str) -> Option<&str> {
+    let is_punctuation = |c: char| c.is_whitespace() || "*:._-#?/'()[]".contains(c);
+    let heading = heading.trim_matches(is_punctuation);
+    let rest = AMOUNTS.split(' ').find_map(|name| {
+        let is_name = |text: &str| text.eq_ignore_ascii_case(name);
+        match heading.split_at_checked(name.len()) {
+            Some((start, rest)) if is_name(start) => Some(rest),
+            _ => {
+                let (rest, end) =
+                    heading.split_at_checked(heading.len().checked_sub(name.len())?)?;
+                is_name(end).then_some(rest)
+            }
+        }
+    })?;
+    let rest = rest.trim_matches(is_punctuation);
+    Some(["in ", "in_", "In "].iter().find_map(|word| rest.strip_prefix(word)).unwrap_or(rest))
+}
+
 /// The positions of a file's columns.
 #[derive(Debug)]
 pub(super) struct Columns<'t> {
@@ -96,21 +107,36 @@ pub(super) struct Columns<'t> {
 }
 
 impl<'t> Columns<'t> {
-    pub(super) fn of(table: &'t Table, ignored: &[String]) -> Result<Self, String> {
+    pub(super) fn of(
+        table: &'t Table,
+        vocabulary: &Vocabulary,
+        ignored: &[String],
+    ) -> Result<Self, String> {
+        // As in `Amount USDC`. Beside a plain `Amount`, such a column is not read.
+        let has_unit =
+            |cell: &String| unit_in(cell).and_then(|unit| vocabulary.topic(unit)).is_some();
         let is_heading = |row: &Row<'_>| {
             let has = |column| row.cells.iter().any(|cell| column_of(cell) == Some(column));
             let has_either = row.cells.iter().any(|cell| is_among(cell, RECIPIENT_OR_NAME));
-            has(Column::Amount) && (has(Column::Recipient) || has_either)
+            (has(Column::Amount) || row.cells.iter().any(has_unit))
+                && (has(Column::Recipient) || has_either)
         };
-        let heading = table.rows().take(HEADING_ROWS).find(is_heading).ok_or(
-            "the file has no heading with the columns `recipient` and `amount`; add one, such as `recipient,amount,asset,reference`",
-        )?;
+        let Some(heading) = table.rows().take(HEADING_ROWS).find(is_heading) else {
+            return Self::of_list(table);
+        };
+        heading.check_quotes().map_err(|cause| format!("line {}: {cause}", heading.line))?;
 
         let line = heading.line;
         let mut positions = BTreeMap::new();
         let named =
             heading.cells.iter().enumerate().filter_map(|(at, it)| Some((at, column_of(it)?)));
         let mut named: Vec<_> = named.collect();
+        if !named.iter().any(|(_, column)| *column == Column::Amount) {
+            let cells = heading.cells.iter().enumerate();
+            named.extend(
+                cells.filter(|(_, cell)| has_unit(cell)).map(|(at, _)| (at, Column::Amount)),
+            );
+        }
         let has_address = named.iter().any(|(_, column)| *column == Column::Recipient);
         let either = if has_address { Column::Name } else { Column::Recipient };
         let cells = heading.cells.iter().enumerate();
@@ -144,28 +170,30 @@ impl<'t> Columns<'t> {
         let is_unread =
             |index: &usize| !is_ignored(*index) && !positions.values().any(|at| at == index);
         let unread = (0..heading.cells.len()).filter(is_unread).collect();
-        let columns = Self { positions, unread, heading };
-        columns.check_headings()?;
-        Ok(columns)
+        Ok(Self { positions, unread, heading })
     }
 
-    /// Refuses an unread column whose heading suggests that it changes a payment.
-    fn check_headings(&self) -> Result<(), String> {
-        let is_present = |column: Column| {
-            self.has(column) || (column == Column::Asset && self.has(Column::TokenAddress))
-        };
-        for (_, name, words) in ESSENTIAL.iter().filter(|(column, ..)| !is_present(*column)) {
-            let has_word = |cell: &&str| heading_words(cell).iter().any(|it| is_among(it, words));
-            if let Some(cell) = self.unread.iter().map(|at| self.heading.cell(*at)).find(has_word) {
-                return Err(format!(
-                    "line {}: column {} may hold the {name}; if it does, rename it to `{name}`, otherwise pass {}",
-                    self.heading.line,
-                    quoted(cell),
-                    ignore_flag(cell)
-                ));
-            }
+    /// Reads a list as Electrum and Disperse take it: an address and an amount in each line. It has
+    /// no title, because that could be a heading which is not understood.
+    fn of_list(table: &Table) -> Result<Self, String> {
+        if !table.rows().find(|row| !row.is_comment()).is_some_and(|row| row.may_have_address()) {
+            return Err("the file has no heading with the columns `recipient` and `amount`; add one, such as `recipient,amount,asset,reference`".to_owned());
         }
-        Ok(())
+        let cells = vec!["recipient".to_owned(), "amount".to_owned()];
+        Ok(Self {
+            positions: [(Column::Recipient, 0), (Column::Amount, 1)].into(),
+            unread: BTreeSet::new(),
+            heading: Row { line: 0, text: "", cells, has_stray_quote: false },
+        })
+    }
+
+    const fn is_list(&self) -> bool {
+        self.heading.line == 0
+    }
+
+    /// Returns whether `--out` has written the file.
+    pub(super) fn is_results_file(&self) -> bool {
+        self.heading.cells.iter().any(|cell| cell == "vouched_by")
     }
 
     /// Returns whether the file has the format of Safe's CSV Airdrop.
@@ -175,13 +203,9 @@ impl<'t> Columns<'t> {
             && self.heading.text.contains(',')
     }
 
-    /// Returns the heading and the value of each filled cell in an unread column.
-    pub(super) fn unread<'r>(
-        &'r self,
-        row: &'r Row<'r>,
-    ) -> impl Iterator<Item = (&'r str, &'r str)> {
-        let cells = self.unread.iter().map(|at| (self.heading.cell(*at), row.cell(*at)));
-        cells.filter(|(_, cell)| !cell.is_empty())
+    /// Returns the position and the heading of each unread column.
+    pub(super) fn unread(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.unread.iter().map(|at| (*at, self.heading.cell(*at)))
     }
 
     pub(super) fn has(&self, column: Column) -> bool {
@@ -196,7 +220,8 @@ impl<'t> Columns<'t> {
 
     /// Returns the unit in the heading of the amounts, or an empty string.
     pub(super) fn unit(&self) -> &str {
-        name_and_unit(self.cell(&self.heading, Column::Amount)).1
+        let heading = self.cell(&self.heading, Column::Amount);
+        unit_in(heading).unwrap_or(heading)
     }
 
     fn column_at(&self, index: usize) -> Option<Column> {
@@ -216,11 +241,11 @@ impl<'t> Columns<'t> {
         (!names.is_empty()).then(|| format!("ignored columns: {}", names.join(", ")))
     }
 
-    /// Returns the rows that must be payments, and a note for each title, comment, total and footer.
-    pub(super) fn payment_rows(&self, table: &'t Table) -> (Vec<Row<'t>>, Vec<String>) {
-        let (mut rows, mut notes) = (Vec::new(), Vec::new());
+    /// Returns the rows that must be payments, and then the titles, comments, totals and footers.
+    pub(super) fn payment_rows(&self, table: &'t Table) -> (Vec<Row<'t>>, Vec<Row<'t>>) {
+        let (mut rows, mut skipped) = (Vec::new(), Vec::new());
         let last = table.rows().filter(Row::may_have_address).last().map_or(0, |row| row.line);
-        for row in table.rows().filter(|row| row.cells != self.heading.cells) {
+        for mut row in table.rows().filter(|row| row.cells != self.heading.cells) {
             let is_label = |cell: &str| is_among(name_and_unit(cell).0, TOTALS);
             let first = row.cells.iter().find(|cell| !cell.is_empty());
             let recipient = self.cell(&row, Column::Recipient);
@@ -229,16 +254,32 @@ impl<'t> Columns<'t> {
             let is_footer = row.line > last && row.cells.len() == 1 && row.cell(0).contains(' ');
             let is_text = row.line < self.heading.line || row.is_comment() || is_total || is_footer;
             if is_text && !row.may_have_address() {
-                notes.push(format!("line {}: skipped {}", row.line, quoted(row.text)));
-            } else {
-                rows.push(row);
+                skipped.push(row);
+                continue;
             }
+
+            // Disperse also separates by a space or an equals sign.
+            if let [cell] = row.cells.as_slice()
+                && self.is_list()
+                && let Some((address, amount)) = cell.split_once([' ', '='])
+            {
+                row.cells =
+                    vec![address.to_owned(), amount.trim_start_matches([' ', '=']).to_owned()];
+            }
+            rows.push(row);
         }
-        (rows, notes)
+        (rows, skipped)
     }
 
     /// Refuses a row in which a part of a payment would be overlooked.
     pub(super) fn check(&self, row: &Row<'_>) -> Result<(), String> {
+        row.check_quotes()?;
+        // `5 100` may be an amount and a further column.
+        let has_one_number =
+            || AmountCell::parse(row.cell(1)).is_ok_and(|amount| !amount.has_space());
+        if self.is_list() && !(row.cells.len() == 2 && has_one_number()) {
+            return Err("without a heading, a line must have an address and then a plain amount; add a heading that names the file's columns, such as `recipient,amount,note`".into());
+        }
         if row.is_comment() || row.line < self.heading.line {
             return Err(
                 "the line has an address, but starts with # or is above the heading; put quotes around its first cell, or move or delete it"

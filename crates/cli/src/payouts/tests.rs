@@ -1,6 +1,7 @@
 //! The readings of amounts and assets, and the derivation of keys.
 
 mod files;
+mod units;
 
 use super::{amounts::detect_mark, *};
 

@@ -1,93 +1,239 @@
-//! Checks of the columns that are not read. None of them may name an asset that is not paid.
+//! The columns and lines that no payment is read from.
+//!
+//! A file is paid only if everything in it that could bear on the amount, asset, network or
+//! recipient is understood, which here means that it agrees with the payment.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use quorate_coordinator::address_book::{entry::read_address, table::Row};
+use quorate_coordinator::address_book::{
+    entry::read_address,
+    table::{Row, heading_words},
+};
 use quorate_policy::{
-    chain::{Asset, Chain, token_at},
+    chain::{Address, Asset, Chain, token_at},
     document::{Document, units::format::network_unit},
 };
 
 use super::{
-    amounts::AmountCell,
-    columns::{Column, Columns, is_among, letters},
-    quoted, shortened,
+    assets::{self, Unit},
+    columns::{Column, Columns, is_among},
+    quoted,
+    terms::{Term, Topic, Vocabulary},
 };
 
-/// Symbols and units that are recognised even if the policy does not name them. None of them is
-/// also a name or an ordinary word.
-const COMMON_SYMBOLS: &str =
-    "btc eth trx bnb usdc usdt eurc pyusd weth wbtc gwei lamports mbtc sats";
-/// Like [`COMMON_SYMBOLS`], but in a phrase they may mean something else.
-const COMMON_NAMES: &str = "sol dai bitcoin ether tether tetherusd usdcoin";
-
-/// Refuses a file in which an unread column may name the asset of a row with no asset cell.
-pub(super) fn check_columns(
-    columns: &Columns<'_>,
-    rows: &[Row<'_>],
-    policy: &Document,
-    default: Option<&str>,
-) -> Result<(), String> {
-    let symbols = known_symbols(policy);
-    let unit = columns.unit();
-    let default = letters(if unit.is_empty() { default.unwrap_or_default() } else { unit });
-    let is_other_symbol = |word: &str| {
-        let word = letters(word);
-        word != default && symbols.contains(&word)
-    };
-
-    let mut problems = BTreeMap::new();
-    for row in rows.iter().filter(|row| columns.cell(row, Column::Asset).is_empty()) {
-        let amount = AmountCell::parse(columns.cell(row, Column::Amount));
-        let has_symbol = amount.is_ok_and(|amount| !amount.symbol.is_empty());
-
-        for (heading, cell) in columns.unread(row) {
-            // Beside "2 USDC", a phrase is about something else, as the fee in a results file is.
-            let is_phrase = cell.contains(char::is_whitespace);
-            if is_phrase && has_symbol {
-                continue;
-            }
-
-            // In a phrase or an email address, "Sol" is a person and only "SOL" an asset.
-            let is_symbol = |word: &str| {
-                let needs_capitals =
-                    cell.contains('@') || (is_phrase && !is_among(word, COMMON_SYMBOLS));
-                (!needs_capitals || word.matches(char::is_uppercase).count() > 1)
-                    && is_other_symbol(word)
-            };
-            if symbols.contains(&letters(cell)) || words(cell).any(is_symbol) || has_address(cell) {
-                problems.entry(heading).or_insert_with(|| {
-                    format!("line {}: {}", row.line, unread_asset(heading, cell))
-                });
-            }
-        }
-    }
-
-    if problems.is_empty() {
-        return Ok(());
-    }
-    Err(format!("nothing was sent:\n{}", shortened(problems.into_values().collect())))
+/// The subject that a heading gives its cells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Subject {
+    Amount,
+    Asset,
+    Network,
+    Memo,
+    /// Its cells are names or text, as "Sol", "Base" and "ENG" are under `Team`.
+    Unrelated,
+    Unknown,
 }
 
-/// Refuses a row in which an unread column has the address of another token of the policy.
-pub(super) fn check_tokens(
-    columns: &Columns<'_>,
-    row: &Row<'_>,
-    policy: &Document,
-    chain: Chain,
-    paid: Asset,
-) -> Result<(), String> {
-    for (heading, cell) in columns.unread(row) {
-        let token = read_address(cell).ok().and_then(token_at).filter(|token| *token != paid);
-        if let Some((symbol, _)) = token.and_then(|token| network_unit(policy, chain, token)) {
-            return Err(format!(
-                "column {} has the address of {symbol}, but the row pays another asset; correct the row, or pass {}",
-                quoted(heading),
-                ignore_flag(heading)
-            ));
+/// The first subject that has a word of a heading is the heading's.
+const SUBJECTS: [(Subject, &str); 5] = [
+    (Subject::Network, "chain chainid network blockchain netzwerk réseau reseau 链 网络"),
+    (
+        Subject::Asset,
+        "asset token coin currency ccy cur curr crypto cryptocurrency fiat denomination denom mint \
+         symbol ticker unit units uom decimals scale multiplier währung waehrung einheit devise \
+         unité moneda unidad moeda valuta 单位 币种 货币",
+    ),
+    (Subject::Amount, "amount amt value quantity qty betrag montant importe 金额 数量"),
+    (Subject::Memo, "memo tag"),
+    (
+        Subject::Unrelated,
+        "name firstname lastname surname employee manager approver approved owner author contact \
+         initials email team department dept division office center centre project role title grade \
+         level city country region location language skill status state date day weekday month \
+         period timezone hours invoice order bank",
+    ),
+];
+
+/// The headings that have a word of another subject, but are unrelated.
+const UNRELATED_HEADINGS: &str = "businessunit orgunit organizationalunit unitprice valuedate";
+
+/// The columns of a results file that are about a transfer's outcome.
+const OUTCOME_HEADINGS: &str = "fee detail";
+
+/// The addresses that exports write for a chain's coin.
+const COIN_PLACEHOLDERS: &str =
+    "0x0000000000000000000000000000000000000000 0xeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeeee";
+
+/// The parts of a payment that the rest of its row must agree with.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Paid {
+    pub(super) chain: Chain,
+    pub(super) unit: Unit,
+    pub(super) recipient: Address,
+}
+
+#[derive(Debug)]
+struct UnreadColumn<'a> {
+    index: usize,
+    heading: &'a str,
+    subject: Subject,
+    terms: Vec<Term>,
+}
+
+/// Checks the parts of a file that are not read.
+#[derive(Debug)]
+pub(super) struct Unread<'a> {
+    policy: &'a Document,
+    vocabulary: &'a Vocabulary,
+    columns: Vec<UnreadColumn<'a>>,
+    /// The columns that have refused the file, so that each is named once.
+    refused: BTreeSet<usize>,
+}
+
+impl<'a> Unread<'a> {
+    pub(super) fn new(
+        policy: &'a Document,
+        vocabulary: &'a Vocabulary,
+        columns: &'a Columns<'_>,
+    ) -> Self {
+        let mut unread = Vec::new();
+        for (index, heading) in columns.unread() {
+            // Its amounts have their symbols, and the fee is in another.
+            if columns.is_results_file() && is_among(heading, OUTCOME_HEADINGS) {
+                continue;
+            }
+            let subject = match subject_of(heading) {
+                Subject::Memo if columns.has(Column::Memo) => Subject::Unknown,
+                subject => subject,
+            };
+            let terms = vocabulary.in_heading(heading);
+            unread.push(UnreadColumn { index, heading, subject, terms });
+        }
+        Self { policy, vocabulary, columns: unread, refused: BTreeSet::new() }
+    }
+
+    /// Returns a problem for each column of the row that disagrees with its payment for the first
+    /// time.
+    pub(super) fn check_row(&mut self, row: &Row<'_>, paid: Paid) -> Vec<String> {
+        let mut problems = Vec::new();
+        for column in &self.columns {
+            if !self.refused.contains(&column.index)
+                && let Err(problem) = self.check_cell(column, row.cell(column.index), paid)
+            {
+                self.refused.insert(column.index);
+                problems.push(problem);
+            }
+        }
+        problems
+    }
+
+    /// Refuses a title, comment or total that names something which no row pays.
+    pub(super) fn check_text(&self, text: &str, payments: &[Paid]) -> Result<(), String> {
+        for term in self.vocabulary.in_phrase(text) {
+            if !payments.iter().any(|paid| self.agrees(&term, *paid)) {
+                return Err(format!(
+                    "the text names {}, which no row pays, and Quorate does not convert currencies; check that each amount is in its row's asset, then delete the line",
+                    quoted(&term.text)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_cell(&self, column: &UnreadColumn<'_>, cell: &str, paid: Paid) -> Result<(), String> {
+        let disagrees = |term: &&Term| !self.agrees(term, paid);
+        if let Some(term) = column.terms.iter().find(disagrees) {
+            return Err(self.describe(column.heading, term, paid));
+        }
+
+        let cell = cell.trim_start_matches('\'');
+        let is_understood = match column.subject {
+            _ if cell.is_empty() => return Ok(()),
+            Subject::Asset => self.is_paid_unit(cell, paid),
+            Subject::Network => paid.chain.is_named(cell),
+            Subject::Amount | Subject::Memo | Subject::Unrelated | Subject::Unknown => false,
+        };
+        if is_understood {
+            return Ok(());
+        }
+
+        let terms = match column.subject {
+            Subject::Unrelated => self.vocabulary.in_phrase(cell),
+            _ => self.vocabulary.in_unknown_cell(cell),
+        };
+        if let Some(term) = terms.iter().find(disagrees) {
+            return Err(self.describe(column.heading, term, paid));
+        }
+
+        let (about, remedy) = match column.subject {
+            Subject::Unrelated | Subject::Unknown => return Ok(()),
+            Subject::Amount => ("amount", "keep one column of amounts"),
+            Subject::Asset => {
+                ("asset or unit", "name the asset in a column `asset`, and write the amounts in it")
+            }
+            Subject::Network => ("network", "pay from a wallet on that network"),
+            Subject::Memo => ("memo", "rename the column to `memo`"),
+        };
+        Err(format!(
+            "column {} may give the {about}, but its value {} is not understood; if it does, {remedy}; only if it does not, pass {}",
+            quoted(column.heading),
+            quoted(cell),
+            ignore_flag(column.heading)
+        ))
+    }
+
+    fn agrees(&self, term: &Term, paid: Paid) -> bool {
+        let Term { text, topic } = term;
+        match topic {
+            Topic::Currency | Topic::Subunit | Topic::Asset => self.is_paid_unit(text, paid),
+            Topic::Network => {
+                paid.chain.is_named(text) || assets::is_of_type(paid.unit.asset, text)
+            }
+            Topic::Address => {
+                read_address(text).is_ok_and(|address| {
+                    address == paid.recipient || token_at(address) == Some(paid.unit.asset)
+                }) || self.is_paid_unit(text, paid)
+            }
         }
     }
-    Ok(())
+
+    fn is_paid_unit(&self, name: &str, paid: Paid) -> bool {
+        if is_among(name, COIN_PLACEHOLDERS) {
+            return paid.unit.asset == Asset::Native;
+        }
+        assets::resolve_name(self.policy, paid.chain, name).is_ok_and(|unit| unit == paid.unit)
+    }
+
+    /// Says what a column names. Skipping one that names a unit would pay the wrong amount, so that
+    /// is not offered.
+    fn describe(&self, heading: &str, term: &Term, paid: Paid) -> String {
+        let chain = paid.chain;
+        let flag = ignore_flag(heading);
+        let symbol = network_unit(self.policy, chain, paid.unit.asset).map_or("", |unit| unit.0);
+        let cause = match term.topic {
+            Topic::Currency => format!(
+                "a currency, but the row pays {symbol}, and Quorate does not convert currencies; work out each amount in its asset, then delete the column"
+            ),
+            Topic::Subunit => "a unit that the amount's heading does not; put the amounts' unit into that heading, as in `Amount (sats)`".to_owned(),
+            Topic::Network => format!(
+                "but the wallet is on {chain}; pay from a wallet on that network, or only if the column is about something else, pass {flag}"
+            ),
+            Topic::Asset | Topic::Address => format!(
+                "but the row pays {symbol} to {}; correct the row, or only if the column bears on neither the amount, the asset nor the recipient, pass {flag}",
+                paid.recipient
+            ),
+        };
+        format!("column {} names {}, {cause}", quoted(heading), quoted(&term.text))
+    }
+}
+
+fn subject_of(heading: &str) -> Subject {
+    if is_among(heading, UNRELATED_HEADINGS) {
+        return Subject::Unrelated;
+    }
+    let words = heading_words(heading);
+    let has_word = |names: &str| words.iter().any(|word| is_among(word, names));
+    let known = SUBJECTS.iter().find(|(_, names)| has_word(names));
+    known.map_or(Subject::Unknown, |(subject, _)| *subject)
 }
 
 /// Returns the option that skips a column.
@@ -97,42 +243,4 @@ pub(super) fn ignore_flag(heading: &str) -> String {
         return format!("--ignore-column {name}");
     }
     format!("--ignore-column {}", quoted(&name))
-}
-
-fn unread_asset(heading: &str, cell: &str) -> String {
-    format!(
-        "column {} is not understood, and its value {} may name the asset; if it does, rename the column to `asset`, otherwise pass {}",
-        quoted(heading),
-        quoted(cell),
-        ignore_flag(heading)
-    )
-}
-
-fn known_symbols(policy: &Document) -> BTreeSet<String> {
-    let named = policy.assets().iter().map(|entry| entry.name.as_str());
-    let wallets = policy.wallets().values();
-    let coins = wallets.filter_map(|wallet| network_unit(policy, wallet.chain, Asset::Native));
-    named
-        .chain(coins.map(|(symbol, _)| symbol))
-        .chain(COMMON_SYMBOLS.split(' '))
-        .chain(COMMON_NAMES.split(' '))
-        .map(letters)
-        .collect()
-}
-
-fn words(cell: &str) -> impl Iterator<Item = &str> {
-    cell.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty())
-}
-
-/// Returns whether a cell has an address, even in a link, shortened or mistyped.
-fn has_address(cell: &str) -> bool {
-    let is_shortened = cell.starts_with("0x") && (cell.contains('…') || cell.contains("..."));
-    let is_address = |word: &str| {
-        let digits = word.trim_start_matches("0x").trim_start_matches("0X");
-        // An EVM address has 40 digits, and a transaction hash 64.
-        let is_evm = (38..=42).contains(&digits.len())
-            && (digits != word || digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        is_evm || (word.len() > 25 && read_address(word).is_ok())
-    };
-    is_shortened || words(cell).any(is_address)
 }

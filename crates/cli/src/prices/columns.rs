@@ -1,9 +1,10 @@
 //! The heading of a price file, and the rows that are not prices.
 
 use quorate_coordinator::address_book::table::{Row, Table};
+use quorate_policy::document::units::foreign::{is_currency, is_currency_sign};
 
 use super::{
-    number::{PriceCell, is_currency_code, is_currency_sign},
+    number::{PriceCell, is_currency_code},
     time::TimeCell,
 };
 use crate::payouts::quoted;
@@ -21,12 +22,10 @@ const ASSETS: &str = "asset symbol ticker coin token pair 资产 币种 currency
 /// The headings of the prices' currency, if another column has the asset.
 const CURRENCIES: &str = "quote quotecurrency fiat currency währung";
 const TIMES_OF_DAY: &str = "time uhrzeit 时间";
-/// The words that are a unit without brackets. Any three letters would also match `price_low`.
-const UNITS: [&str; 3] = [UTC, FIAT, DOLLAR_TOKENS];
+/// The words that mark any other heading as that of a currency, as in `vs_currency`.
+const CURRENCY_WORDS: &str = "currency ccy fiat unit vscurrency pricecurrency";
 const DOLLAR_TOKENS: &str = "usdt usdc";
 const UTC: &str = "utc gmt";
-const FIAT: &str = "usd eur gbp chf jpy cny hkd sgd krw inr aud nzd cad brl mxn \
-    sek nok dkk pln czk try aed zar";
 
 fn is_listed(list: &str, word: &str) -> bool {
     list.split(' ').any(|it| it.eq_ignore_ascii_case(word))
@@ -34,7 +33,7 @@ fn is_listed(list: &str, word: &str) -> bool {
 
 /// Returns whether a word is a well-known currency of prices.
 pub(super) fn is_known_currency(word: &str) -> bool {
-    is_listed(FIAT, word) || is_listed(DOLLAR_TOKENS, word)
+    is_currency(word) || is_listed(DOLLAR_TOKENS, word)
 }
 
 /// A heading, split into its name and the currency or time zone after it.
@@ -62,8 +61,9 @@ impl Heading {
         let mut unit = unit.trim().to_owned();
         if unit.is_empty() {
             let has_several = words.len() > 1;
-            let code =
-                words.pop_if(|last| has_several && UNITS.iter().any(|it| is_listed(it, last)));
+            // Any three letters would also match `price_low`.
+            let is_unit = |word: &str| is_listed(UTC, word) || is_known_currency(word);
+            let code = words.pop_if(|last| has_several && is_unit(last));
             let sign = || name.chars().filter(|c| is_currency_sign(*c)).collect();
             unit = code.map_or_else(sign, |code| code.to_uppercase());
         }
@@ -110,7 +110,7 @@ pub(super) struct PriceColumns<'t> {
     time_of_day: Option<usize>,
     price: usize,
     asset: Option<usize>,
-    currency: Option<usize>,
+    currencies: Vec<usize>,
     is_utc: bool,
 }
 
@@ -152,10 +152,18 @@ impl<'t> PriceColumns<'t> {
             let mut rows =
                 table.rows().filter(|row| row.line > heading.line && row.cells != heading.cells);
             cells.get(at).is_some_and(|it| it.rank(CURRENCIES).is_some())
-                && rows.all(|row| cell(&row, at).is_empty() || is_listed(FIAT, cell(&row, at)))
+                && rows.all(|row| cell(&row, at).is_empty() || is_currency(cell(&row, at)))
         };
         let asset = asset.filter(|at| !has_only_fiat(*at));
-        let currency = best(&|it| it.rank(CURRENCIES), asset)?;
+        let mut currencies = Vec::from_iter(best(&|it| it.rank(CURRENCIES), asset)?);
+        let read = [Some(time), time_of_day, Some(price), asset, currencies.first().copied()];
+        for (at, title) in cells.iter().enumerate().filter(|(at, _)| !read.contains(&Some(*at))) {
+            let rows =
+                table.rows().filter(|row| row.line > heading.line && row.cells != heading.cells);
+            if has_only_currencies(rows, at, title, names) {
+                currencies.push(at);
+            }
+        }
 
         let mut times = [time].into_iter().chain(time_of_day).filter_map(|at| cells.get(at));
         if let Some(other) = times.clone().find(|it| it.names_other_zone()) {
@@ -166,7 +174,7 @@ impl<'t> PriceColumns<'t> {
             ));
         }
         let is_utc = times.any(Heading::names_utc);
-        Ok(Self { heading, time, time_of_day, price, asset, currency, is_utc })
+        Ok(Self { heading, time, time_of_day, price, asset, currencies, is_utc })
     }
 
     pub(super) fn describe(&self) -> String {
@@ -202,8 +210,8 @@ impl<'t> PriceColumns<'t> {
         self.asset.map(|at| cell(row, at))
     }
 
-    pub(super) fn currency<'r>(&self, row: &'r Row<'_>) -> &'r str {
-        self.currency.map_or("", |at| cell(row, at))
+    pub(super) fn currencies<'r>(&self, row: &'r Row<'_>) -> impl Iterator<Item = &'r str> {
+        self.currencies.iter().map(|at| cell(row, *at))
     }
 
     pub(super) fn currency_in_heading(&self) -> String {
@@ -230,7 +238,8 @@ impl<'t> PriceColumns<'t> {
             text.contains(char::is_alphabetic) && !text.contains(|c: char| c.is_ascii_digit())
         };
         let cells = row.cells.iter().enumerate();
-        let mut others = cells.filter(|(at, _)| ![self.asset, self.currency].contains(&Some(*at)));
+        let mut others =
+            cells.filter(|(at, _)| self.asset != Some(*at) && !self.currencies.contains(at));
         let has_price = || matches!(PriceCell::parse(self.price(row)), Ok(Some(_)));
         is_word(time)
             || (time.is_empty() && (!has_price() || others.any(|(_, cell)| is_word(cell))))
@@ -239,6 +248,7 @@ impl<'t> PriceColumns<'t> {
 
     /// An unquoted `1,234.50` is two cells, and would be read as 1.
     pub(super) fn check_cell_count(&self, row: &Row<'_>) -> Result<(), String> {
+        row.check_quotes()?;
         let next = row.cell(self.price.saturating_add(1));
         let is_split = !row.text.contains('"')
             && row.text.matches(',').count() > self.heading.text.matches(',').count()
@@ -249,6 +259,26 @@ impl<'t> PriceColumns<'t> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a column names the currency of the prices, whatever its heading is.
+fn has_only_currencies<'t>(
+    rows: impl Iterator<Item = Row<'t>>,
+    column: usize,
+    heading: &Heading,
+    asset_names: &[String],
+) -> bool {
+    let is_titled = heading.words.iter().any(|word| is_listed(CURRENCY_WORDS, word));
+    // The first rows show it, and every row is then checked against them.
+    let mut filled = rows.take(HEADING_ROWS).filter(|row| !cell(row, column).is_empty()).peekable();
+    filled.peek().is_some()
+        && filled.all(|row| {
+            let code = cell(&row, column);
+            let is_code = is_known_currency(code)
+                || code.chars().all(is_currency_sign)
+                || (is_titled && is_currency_code(code));
+            is_code && !asset_names.iter().any(|name| name.eq_ignore_ascii_case(code))
+        })
 }
 
 /// Returns a cell without the apostrophe that marks text in a spreadsheet.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use alloy_primitives::U512;
 use quorate_coordinator::statement::decimal;
-use quorate_policy::amount::Amount;
+use quorate_policy::{amount::Amount, document::units::foreign::is_currency_sign};
 use quorate_proto::books::SignedAmount;
 
 use crate::{args::transfer::DecimalMark, payouts::amounts::AmountCell};
@@ -18,11 +18,6 @@ const MISSING: [&str; 10] = ["", ".", "-", "–", "—", "null", "nan", "na", "n
 /// The signs that belong to one currency, or to the currencies that its code stands for.
 const SIGNS: [(&str, &str); 4] =
     [("€", "EUR"), ("£", "GBP"), ("¥", "JPY CNY"), ("$", "USD AUD CAD HKD MXN NZD SGD")];
-
-pub(super) fn is_currency_sign(c: char) -> bool {
-    // The second range is Unicode's block of currency symbols.
-    matches!(c, '$' | '¢'..='¥' | '\u{20a0}'..='\u{20cf}' | '￥')
-}
 
 /// Returns whether a word may be a code such as `EUR` or `USDT`.
 pub(super) fn is_currency_code(word: &str) -> bool {

@@ -143,3 +143,30 @@ fn values_are_exact() {
     );
     assert_eq!((value("0").value, value("0").currency), ("0".into(), "EUR".into()));
 }
+
+#[test]
+fn any_column_of_currencies_is_read() {
+    for (heading, cell) in
+        [("vs_currency", "eur"), ("vs_currency", "btc"), ("in", "EUR"), ("x", "€")]
+    {
+        let file = format!("date,symbol,{heading},price\n2026-12-02,eth,{cell},2900\n");
+        let list = read(file.as_bytes(), &PriceArgs::default()).expect(&file);
+        assert!(list.check_priced_in("USD").is_err(), "{file}");
+    }
+    let file = "date,base_currency,source,price\n2026-12-02,ETH,CMC,2900\n";
+    assert_eq!(read(file.as_bytes(), &PriceArgs::default()).unwrap().currency, "");
+}
+
+#[test]
+fn prices_that_end_before_the_file_are_incomplete() {
+    let check = |row| {
+        let file = format!("date,asset,price\n2026-01-05,ETH,2500\n{row}\n");
+        read(file.as_bytes(), &PriceArgs::default()).unwrap().check_complete()
+    };
+    for row in ["2027-01-04,ETH,#N/A", "2027-01-04,ETH,", "2026-01-06,BTC,1"] {
+        assert!(check(row).unwrap_err().contains("2026-01-05"), "{row}");
+    }
+    for row in ["2026-01-04,ETH,#N/A", "2026-01-05T23:00:00Z,BTC,1"] {
+        assert_eq!(check(row), Ok(()), "{row}");
+    }
+}

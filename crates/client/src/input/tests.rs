@@ -142,8 +142,6 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
     ]
     .map(String::into_bytes)
     .into();
-    files.push(units().flat_map(u16::to_le_bytes).collect());
-    files.push(units().flat_map(u16::to_be_bytes).collect());
     files.push([0xfeff].into_iter().chain(units()).flat_map(u16::to_le_bytes).collect());
     files.push([0xfeff].into_iter().chain(units()).flat_map(u16::to_be_bytes).collect());
     files
@@ -201,6 +199,9 @@ fn unusable_files_are_refused_with_their_cause() {
     let cut = text("eth-1559-payload")[..51].to_vec();
     let refused = read(&cut, &wallet_of("eth", &files));
     assert_eq!(refused, Err(Refusal::OddHex { digits: 49 }));
+    let batch = br#"{"version": "1.0", "chainId": "1", "meta": {}, "transactions": []}"#;
+    let refused = read(batch, &wallet_of("eth", &files)).unwrap_err().to_string();
+    assert!(refused.contains("Transaction Builder"), "{refused}");
     let refused = read(b"to be filled in", &wallet_of("eth", &files));
     assert_eq!(
         refused.expect_err("no transaction").to_string(),

@@ -8,8 +8,8 @@ use crate::{
     payouts::{Payout, derived_key, read},
 };
 
-const ANN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
-const BOB: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
+pub(super) const ANN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+pub(super) const BOB: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
 const USDC: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
 /// A token that the policy does not name.
 const UNNAMED: &str = "0x6b175474e89094c44da98b954eedeac495271d0f";
@@ -36,10 +36,16 @@ key_id = "3333333333333333333333333333333333333333333333333333333333333333"
 chain = "ethereum:137"
 max_fee = "10000000000000000"
 kinds = ["transfer"]
+[[wallet]]
+id = "btc"
+key_id = "4444444444444444444444444444444444444444444444444444444444444444"
+chain = "bitcoin:mainnet"
+max_fee = "100000"
+kinds = ["transfer"]
 [[relayer]]
 id = "polygon-relayer"
 key = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
-wallets = ["polygon"]
+wallets = ["polygon", "btc"]
 retry_approvals = [{{ group = "treasury", min = 2 }}]
 "#
     );
@@ -51,19 +57,19 @@ fn arguments(flags: &str) -> TransferImportArgs {
     parse_args(&Vec::from_iter(line.split_whitespace())).expect("valid arguments")
 }
 
-fn payouts(file: &str, flags: &str) -> Result<Vec<Payout>, String> {
+pub(super) fn payouts(file: &str, flags: &str) -> Result<Vec<Payout>, String> {
     read(file.as_bytes(), &policy(), &arguments(flags), "backend").map(|file| file.payouts)
 }
 
 #[track_caller]
-fn assert_pays(file: &str, flags: &str, amounts: &[&str]) {
+pub(super) fn assert_pays(file: &str, flags: &str, amounts: &[&str]) {
     let payouts = payouts(file, flags).expect(file);
     let stated = Vec::from_iter(payouts.iter().map(|payout| payout.transfer.amount.as_str()));
     assert_eq!(stated, amounts, "{file}");
 }
 
 #[track_caller]
-fn assert_refused(file: &str, flags: &str, causes: &[&str]) {
+pub(super) fn assert_refused(file: &str, flags: &str, causes: &[&str]) {
     let error = payouts(file, flags).expect_err(file);
     assert!(causes.iter().all(|cause| error.contains(cause)), "{file}\n{error}");
 }
@@ -81,13 +87,11 @@ fn an_unread_column_with_an_address_or_a_symbol_refuses_the_file() {
         "0xA0b8…eB48",
         "USDC",
         "'usdc\u{200b}",
-        "$USDT",
         "dollar",
         "usdt_erc20",
-        "USD Coin (USDC)",
-        "Tether USD",
+        "Tether",
+        "PEPE",
         "usdc (erc20)",
-        "gwei",
     ];
     for cell in cells {
         let file = format!("Contract,to,amount\n,{ANN},0.5\n{cell},{BOB},20");
@@ -101,6 +105,10 @@ fn an_unread_column_with_an_address_or_a_symbol_refuses_the_file() {
         format!("contract,to,amount\n{UNNAMED},{ANN},20 ETH"),
         format!("contract,to,amount,asset\n{UNNAMED},{ANN},20,"),
         format!("contract,to,amount,asset\n{USDC},{ANN},20,ETH"),
+        format!("token_address,to,amount,asset\n{UNNAMED},{ANN},20,ETH"),
+        format!("payee account,to,amount,asset\n{BOB},{ANN},20,ETH"),
+        format!("Net amount,to,amount,asset\n18,{ANN},20,ETH"),
+        format!("decimals,to,amount,asset\n18,{ANN},20,ETH"),
         format!("ticker,to,amount\nPEPE,{ANN},20"),
         format!("TokenSymbol,to,amount\nPEPE,{ANN},20"),
         format!("crypto,to,amount\nPEPE,{ANN},20"),
@@ -123,9 +131,12 @@ fn other_unread_columns_are_skipped() {
         assert_pays(&format!("extra,to,amount\n{cell},{ANN},2"), "--asset ETH", &["2 ETH"]);
     }
 
-    assert_pays(&format!("to,amount,fee\n{ANN},2 USDC,0.001 ETH"), "", &["2 USDC"]);
-    let file = format!("to,amount,asset,token_address,gas\n{ANN},2,ETH,{UNNAMED},SOL");
+    let results = format!("recipient,amount,vouched_by,fee\n{ANN},2 USDC,nodes,0.001 ETH");
+    assert_pays(&results, "", &["2 USDC"]);
+    let file = format!("to,amount,asset,token_address\n{ANN},2,ETH,0x{}", "Ee".repeat(20));
     assert_pays(&file, "", &["2 ETH"]);
+    let file = format!("to,amount,asset,ticker,chainId,contract\n{ANN},2,USDC,usdc,1,{USDC}");
+    assert_pays(&file, "", &["2 USDC"]);
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn compare(
 ) -> Result<Option<Advice>, String> {
     prices.check_priced_in(currency)?;
     let Some((time_ms, price)) = prices.latest_above(ceiling, BUDGET_DECIMALS) else {
-        return Ok(None);
+        return prices.check_complete().map(|()| None);
     };
 
     let ceiling = decimal(&ceiling.to_string(), BUDGET_DECIMALS.into());

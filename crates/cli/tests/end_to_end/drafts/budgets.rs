@@ -94,7 +94,12 @@ fn lint_compares_ceilings_with_the_latest_prices() {
         about_ceilings("2026-12-01,SOL,200\n2026-12-02,SOL,300.01"),
         "the ceiling of SOL is 300 USD, below its price of 300.01 USD at 2026-12-02T00:00:00Z"
     );
-    for rows in ["2026-12-02,ETH,4000", "2026-12-02,SOL/EUR,100", "2026-12-02,SOL,soon"] {
+    for rows in [
+        "2026-12-02,ETH,4000",
+        "2026-12-02,SOL/EUR,100",
+        "2026-12-02,SOL,soon",
+        "2025-12-02,SOL,100\n2026-12-02,SOL,#N/A",
+    ] {
         assert_eq!(about_ceilings(rows), "the ceiling of SOL was not checked against prices.csv");
     }
 }

@@ -1,5 +1,6 @@
 //! The names and decimals of assets on a set of chains.
 
+pub mod foreign;
 pub mod format;
 pub mod written;
 

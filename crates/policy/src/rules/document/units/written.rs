@@ -4,6 +4,7 @@
 use core::fmt;
 use core::str::FromStr;
 
+use super::foreign;
 use crate::base::amount::{Amount, AmountError};
 use crate::chains::types::{Asset, Chain, Coin};
 
@@ -57,11 +58,11 @@ pub enum UnitError {
         "amount has a comma that does not separate thousands; use a point for decimals, as in \"1,234.5\""
     )]
     Comma,
-    /// The point could be a thousands separator.
+    /// The only point or comma could mark decimals or thousands.
     #[error(
-        "\"{number}\" is ambiguous, because the point could separate thousands; write \"{}\" or \"{}\"",
-        .number.trim_end_matches('0').trim_end_matches('.'),
-        .number.replace('.', ",")
+        "\"{number}\" is ambiguous, because its separator could mark decimals or thousands; write \"{}\" or \"{}\"",
+        .number.replace(',', ".").trim_end_matches('0').trim_end_matches('.'),
+        .number.replace(['.', ','], "")
     )]
     AmbiguousPoint {
         /// The number.
@@ -89,9 +90,7 @@ pub enum UnitError {
         expected: String,
     },
     /// No asset has the symbol.
-    #[error(
-        "no asset is named {symbol} on the chains of these wallets; check the symbol, or name the token in the policy with `[[asset]]`"
-    )]
+    #[error("no asset is named {symbol} on the chains of these wallets; {}", foreign::remedy(.symbol))]
     UnknownSymbol {
         /// The symbol.
         symbol: String,
@@ -165,6 +164,19 @@ impl WrittenAmount {
         }
         check_number(number)?;
         Ok(Self(Form::WithUnit { number: number.to_owned(), symbol: symbol.to_owned() }))
+    }
+
+    /// Refuses a number such as `1,125`, which is 1.125 in much of the world. A policy or a program
+    /// may write it, since their syntax is fixed, but a person who types it may mean either.
+    ///
+    /// # Errors
+    /// [`UnitError::AmbiguousPoint`].
+    pub fn check_typed(text: &str) -> Result<(), UnitError> {
+        let number = text.split(' ').next().unwrap_or_default();
+        if number.matches([',', '.']).eq([","]) && check_number(number).is_ok() {
+            return Err(UnitError::AmbiguousPoint { number: number.to_owned() });
+        }
+        Ok(())
     }
 
     /// Parses a form field that shows its unit, so that a number without a symbol is in that unit.
