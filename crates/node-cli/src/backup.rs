@@ -19,6 +19,7 @@ pub mod pages;
 pub mod records;
 pub mod recovery;
 pub mod shelf;
+pub mod typed_words;
 pub mod words;
 
 use quorate_core::{backup::BackupError, keys::PublicKeyPackage};

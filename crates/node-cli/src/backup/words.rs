@@ -11,6 +11,8 @@ use quorate_core::backup::{PART_BYTES, PartsError, RecoveryPart};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
+use super::typed_words::{self, NumberingError};
+
 /// The number of words in a part.
 pub const WORDS: usize = 36;
 /// The number of bits that a word encodes.
@@ -31,6 +33,9 @@ pub enum PartProblem {
         /// The most similar word on the list.
         nearest: &'static str,
     },
+    /// The numbers that were typed with the words are faulty.
+    #[error(transparent)]
+    Numbering(#[from] NumberingError),
     /// Too few or too many words.
     #[error("a part has {WORDS} words, but {0} were given")]
     Count(usize),
@@ -133,56 +138,28 @@ fn bytes_of(numbers: &[u16]) -> Option<Zeroizing<Vec<u8>>> {
     (found == check(part)).then(|| Zeroizing::new(part.to_vec()))
 }
 
-/// Parses a part from its words, or their first four letters, in order. Digits and punctuation are
-/// ignored.
-///
-/// If the text contains `words`, in any case, only the text after it is read, so a printed page can
-/// be passed unchanged.
+/// Parses a part from its words, as [`typed_words`] reads them, or from a whole printed page.
 ///
 /// # Errors
 /// [`PartProblem`], which names the wrong word where possible.
 pub fn read(text: &str) -> Result<RecoveryPart, PartProblem> {
-    let mut typed: Vec<Zeroizing<String>> = text
-        .split(|c: char| !c.is_alphabetic())
-        .filter(|word| !word.is_empty())
-        .map(|word| Zeroizing::new(word.to_lowercase()))
-        .collect();
-    // No word of the list ends like this.
-    if let Some(heading) = typed.iter().rposition(|word| word.ends_with("words")) {
-        typed.drain(..=heading);
-    }
+    let typed = typed_words::split(text, WORDS)?;
     if typed.len() != WORDS {
         return Err(PartProblem::Count(typed.len()));
     }
 
     let mut numbers = Zeroizing::new(Vec::with_capacity(WORDS));
     for (at, word) in (1_usize..).zip(&typed) {
-        numbers.push(number_of(word).ok_or_else(|| PartProblem::NotAWord {
+        let (number, _) = typed_words::look_up(word).ok_or_else(|| PartProblem::NotAWord {
             at,
             word: word.to_string(),
             nearest: nearest(word),
-        })?);
+        })?;
+        numbers.push(number);
     }
 
     let bytes = bytes_of(&numbers).ok_or_else(|| diagnose(&numbers))?;
     RecoveryPart::dangerous_from_bytes(&bytes).map_err(|e| PartProblem::Foreign(e.to_string()))
-}
-
-/// Returns the index of a word, given in full or by its first four letters.
-fn number_of(word: &str) -> Option<u16> {
-    let list = Language::English.word_list();
-    let exact = list.iter().position(|known| *known == word);
-    let short = || {
-        let mut known = list
-            .iter()
-            .enumerate()
-            .filter(|(_, known)| word.chars().count() == 4 && known.starts_with(word));
-        match (known.next(), known.next()) {
-            (Some((at, _)), None) => Some(at),
-            _ => None,
-        }
-    };
-    u16::try_from(exact.or_else(short)?).ok()
 }
 
 /// Locates the error by trying every single-word change and every swap of neighbours.
@@ -279,6 +256,22 @@ mod tests {
         ];
         assert_eq!((read[0].index().get(), read[1].index().get()), (1, 3));
         assert_eq!(join(&read).expect("two are enough").public(), key.public());
+    }
+
+    #[test]
+    fn numbered_words_are_read_by_their_numbers() {
+        let (_, parts) = parts(2, 3);
+        let words = print(&parts[0]);
+        let line = |index: usize| format!("{} {}\n", index + 1, words[index]);
+
+        let by_columns: String = (0..6).flat_map(|top| (top..WORDS).step_by(6)).map(line).collect();
+        assert_eq!(*print(&read(&by_columns).expect("all words")), *words);
+
+        for left_out in [0, 10, 35] {
+            let text: String = (0..WORDS).filter(|index| *index != left_out).map(line).collect();
+            let problem = read(&text).expect_err("a word is missing");
+            assert_eq!(problem.to_string(), format!("word {} is missing", left_out + 1));
+        }
     }
 
     /// Returns a different word from the list.
