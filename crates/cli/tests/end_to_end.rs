@@ -44,6 +44,7 @@ mod health;
 mod hostile;
 mod import;
 mod import_abi;
+mod import_formats;
 mod incidents;
 mod install;
 mod key_fork;

@@ -140,7 +140,7 @@ pub(crate) enum KeyCommand {
     Create(KeyCreateArgs),
     /// Import an existing key. Anyone who kept a copy of it can still sign alone
     #[command(
-        after_help = "Examples:\n  quorate key import eth-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/60'/0'/0/0\"\n  quorate key import btc-old --scheme bip340 --mnemonic-file words.txt --path \"m/86'/0'/0'\" --expect-address bc1p…\n  quorate key import tron-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/195'/0'/0/0\" --expect-address T…\n  quorate key import sol-old --scheme ed25519 --seed-file id.json --dry-run\nThe file may be - for standard input."
+        after_help = "Examples:\n  quorate key import eth-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/60'/0'/0/0\"\n  quorate key import btc-old --scheme bip340 --mnemonic-file words.txt --path \"m/86'/0'/0'\" --expect-address bc1p…\n  quorate key import tron-old --scheme ecdsa --mnemonic-file words.txt --path \"m/44'/195'/0'/0/0\" --expect-address T…\n  quorate key import sol-old --scheme ed25519 --seed-file id.json --dry-run\n  quorate key import sol-old --scheme ed25519 --mnemonic-file words.txt --path \"m/44'/501'/0'/0'\"\n  quorate key import btc-old --scheme ecdsa --secret-file account.xprv --dry-run\n  quorate key import eth-old --scheme ecdsa --secret-file keystore.json --passphrase-file passphrase.txt\nThe file may be - for standard input."
     )]
     Import(KeyImportArgs),
     /// List the keys, with the age of their shares and their next refresh
@@ -224,9 +224,9 @@ pub(crate) struct KeyImportArgs {
     /// The name, scheme and committee of the key
     #[command(flatten)]
     pub(crate) key: KeyCreateArgs,
-    /// A file with the secret scalar as 64 hexadecimal digits (secp256k1 big-endian, Ed25519
-    /// little-endian), a Bitcoin WIF key, or a --seed-file format that includes the public key; -
-    /// for standard input
+    /// A file with an extended private key (xprv), descriptors that hold one, an Ethereum keystore,
+    /// a Bitcoin WIF key, the secret scalar as 64 hexadecimal digits (secp256k1 big-endian, Ed25519
+    /// little-endian), or a --seed-file format that includes the public key; - for standard input
     #[arg(
         long,
         value_name = "FILE",
@@ -241,11 +241,11 @@ pub(crate) struct KeyImportArgs {
     /// A file with a BIP 39 mnemonic, 12 to 24 English words; - for standard input
     #[arg(long, value_name = "FILE", requires = "path")]
     pub(crate) mnemonic_file: Option<PathBuf>,
-    /// The BIP 32 derivation path from the mnemonic, such as m/44'/60'/0'/0/0
-    #[arg(long, value_name = "PATH", requires = "mnemonic_file")]
+    /// The derivation path from the mnemonic or the extended private key, such as m/44'/60'/0'/0/0
+    #[arg(long, value_name = "PATH", conflicts_with = "seed_file")]
     pub(crate) path: Option<String>,
-    /// A file with the BIP 39 passphrase of the mnemonic, if it has one
-    #[arg(long, value_name = "FILE", requires = "mnemonic_file")]
+    /// A file with the passphrase of the keystore, or the BIP 39 passphrase of the mnemonic
+    #[arg(long, value_name = "FILE", conflicts_with = "seed_file")]
     pub(crate) passphrase_file: Option<PathBuf>,
     /// Import only if the key, or one of its first child keys, has this address
     #[arg(long, value_name = "ADDRESS")]

@@ -104,6 +104,18 @@ fn secp256k1_children_equal_those_of_rust_bitcoin() {
         let keystore: Value = serde_json::from_str(&keystore).expect("JSON");
         assert_eq!(keystore["address"], hex::encode(evm_address(dir, index)));
     }
+
+    // `key import` reads every file back.
+    for (file, expected, path) in [
+        ("btc/main.wif", address.to_string(), "m"),
+        ("btc/descriptor.txt", address.to_string(), "m/0/0"),
+        ("btc/descriptors.json", address.to_string(), "m/0/0"),
+        ("eth/1.json --passphrase-file eth/passphrase.txt", evm_address(dir, 1).to_string(), "m"),
+    ] {
+        let source = format!("--scheme ecdsa --secret-file {file} --expect-address {expected}");
+        let shown = run_ok(dir, &format!("key import old --dry-run {source}"));
+        assert_eq!(shown["matched_address"]["path"], path, "{file}");
+    }
 }
 
 #[test]

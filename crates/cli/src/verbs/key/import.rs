@@ -5,6 +5,12 @@
 //! share of exactly this key.
 
 mod address;
+mod address_type;
+mod descriptor;
+mod extended;
+mod format;
+mod keystore;
+mod mnemonic;
 mod secret;
 
 use std::path::Path;
@@ -29,7 +35,7 @@ use quorate_proto::v1;
 use rand_core::UnwrapErr;
 use serde_json::json;
 
-use self::address::ImportedKey;
+use self::address::{ImportedKey, KeyAddress};
 use self::secret::{Form, ImportedSecret};
 use super::{new_key_chains, wait_for_confirmations, withheld_line};
 use crate::{
@@ -61,10 +67,18 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         Suite::Secp256k1 => public_key::<Secp256k1>(&imported.secret)?,
     };
 
-    let known = ImportedKey { purpose, public_key: &public_key, chain_code: imported.chain_code };
-    expected(args, &known, &imported)?;
+    let known = ImportedKey {
+        purpose,
+        public_key: &public_key,
+        chain_code: imported.chain_code,
+        wallet: &imported.wallet,
+    };
+    let matched = expected(args, &known, imported.form)?;
+    if let Some(note) = &imported.wallet.note {
+        context.output.must_see(&format!("note: {note}"));
+    }
     if args.dry_run {
-        return Ok(dry_run(args, &known, &imported));
+        return Ok(dry_run(args, &known, imported.form, matched.as_ref()));
     }
 
     let cluster =
@@ -79,10 +93,11 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     let params = Params::new(threshold, parties).map_err(Fail::invalid)?;
 
     context.output.must_see(WARNING);
-    let from_stdin = [&args.secret_file, &args.seed_file, &args.mnemonic_file]
-        .into_iter()
-        .flatten()
-        .any(|file| file == Path::new("-"));
+    let from_stdin =
+        [&args.secret_file, &args.seed_file, &args.mnemonic_file, &args.passphrase_file]
+            .into_iter()
+            .flatten()
+            .any(|file| file == Path::new("-"));
     if args.expect_address.is_none() && !from_stdin && address::is_interactive() {
         known.confirm()?;
     }
@@ -185,7 +200,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         args.key.scheme,
         hex::encode(key.bytes()),
     );
-    if form == Form::Seed {
+    if purpose == Purpose::Ed25519 && form != Form::Scalar {
         human.push_str(&format!("\n\n{SCALAR}"));
     }
 
@@ -304,64 +319,70 @@ fn not_a_scalar() -> Fail {
     )
 }
 
-/// Checks the key against `--expect-address`.
+/// Finds the address of `--expect-address`, if that was given.
 fn expected(
     args: &KeyImportArgs,
     known: &ImportedKey<'_>,
-    imported: &ImportedSecret,
-) -> Result<(), Fail> {
+    form: Form,
+) -> Result<Option<KeyAddress>, Fail> {
     let Some(expected) = args.expect_address.as_deref().map(str::trim) else {
-        return Ok(());
+        return Ok(None);
     };
-    if known.has(expected) {
-        return Ok(());
+    if let Some(matched) = known.find(expected) {
+        return Ok(Some(matched));
     }
 
-    let fail = Fail::new(
-        Exit::CheckFailed,
-        format_args!(
-            "neither the key nor its first child keys have the address {expected}; the key's own address is {}",
-            known
-                .addresses()
-                .into_iter()
-                .map(|(_, address)| address)
-                .collect::<Vec<_>>()
-                .join(" or ")
-        ),
-    );
-
-    let is_seed = imported.form == Form::Scalar
+    let fail = known.mismatch(expected);
+    let is_seed = form == Form::Scalar
         && known.purpose == Purpose::Ed25519
         && secret::as_seed(args).is_some_and(|public_key| {
             let known = ImportedKey { public_key: &public_key, ..*known };
-            known.has(expected)
+            known.find(expected).is_some()
         });
-    Err(fail.hint(if is_seed {
-        "the address matches if these digits are a seed: pass the file with --seed-file"
-    } else {
-        "check the file, the path, the passphrase and the scheme"
-    }))
+    if is_seed {
+        return Err(fail.hint(
+            "the address matches if these digits are a seed: pass the file with --seed-file",
+        ));
+    }
+    Err(fail)
 }
 
 /// Describes the key that would be imported.
-fn dry_run(args: &KeyImportArgs, known: &ImportedKey<'_>, imported: &ImportedSecret) -> Reply {
+fn dry_run(
+    args: &KeyImportArgs,
+    known: &ImportedKey<'_>,
+    form: Form,
+    matched: Option<&KeyAddress>,
+) -> Reply {
     let public_key = hex::encode(known.public_key);
-    let form = imported.form.as_str();
+    let first_addresses = known.first_addresses();
     let mut human = format!(
-        "public key  {public_key}\n{}read as     {form}\n\nTo allow it, write\n  import = \"{} {public_key}\"\ninto node.toml of every node that \
-         is to hold it, above the first [section], and restart these nodes.",
+        "public key  {public_key}\n{}{}read as     {}\n\n",
+        matched.map(|matched| matched.line("matched")).unwrap_or_default(),
         known.lines(),
-        args.key.name,
+        form.as_str(),
     );
-    match (imported.form, known.purpose) {
-        (Form::Seed, _) => human.push_str(&format!("\n\n{SCALAR}")),
+    if matched.is_none() && !first_addresses.is_empty() {
+        human.push_str(
+            "Compare `first` with the old wallet's first receiving address. `address` is that of the key itself, which most wallets do not show.\n\n",
+        );
+    }
+    human.push_str(&format!(
+        "To allow it, write\n  import = \"{} {public_key}\"\ninto node.toml of every node that \
+         is to hold it, above the first [section], and restart these nodes.",
+        args.key.name,
+    ));
+    match (form, known.purpose) {
         (Form::Scalar, Purpose::Ed25519) => human.push_str(
             "\n\nIf this is not the address that you expect, the digits are a seed: pass the file with --seed-file.",
         ),
+        (_, Purpose::Ed25519) => human.push_str(&format!("\n\n{SCALAR}")),
         _ => {}
     }
+
     let json = json!({
-        "public_key": public_key, "dry_run": true, "addresses": known.json(), "read_as": form,
+        "public_key": public_key, "dry_run": true, "addresses": known.json(), "read_as": form.as_str(),
+        "first_addresses": first_addresses, "matched_address": matched,
     });
     Reply::new(human, json)
 }

@@ -5,26 +5,28 @@
 //! 64 hexadecimal digits are the scalar in `--secret-file` and the seed in `--seed-file`. Formats
 //! that include the public key are accepted by both flags, and the public key is checked.
 
-use std::borrow::Cow;
 use std::path::Path;
 
 use bitcoin::PrivateKey;
-use bitcoin::bip32::{DerivationPath, Xpriv};
 use ed25519_dalek::SigningKey;
 use ed25519_dalek::hazmat::ExpandedSecretKey;
 use quorate_core::id::{Purpose, Suite};
 use quorate_core::secret::SecretBytes;
-use zeroize::{Zeroize as _, Zeroizing};
+use zeroize::Zeroizing;
 
+use super::address::{OldWallet, bitcoin_chain};
+use super::address_type::AddressType;
+use super::format::Format;
+use super::{descriptor, extended, keystore, mnemonic};
 use crate::fail::Fail;
 use crate::{args::KeyImportArgs, bounded};
-
-/// The maximum size of a key file, in bytes.
-const MAX_FILE: u64 = 4096;
 
 /// The form in which a secret was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
+    Descriptor,
+    ExtendedKey,
+    Keystore,
     Mnemonic,
     Scalar,
     Seed,
@@ -35,11 +37,15 @@ pub(super) struct ImportedSecret {
     pub(super) secret: SecretBytes<32>,
     pub(super) chain_code: [u8; 32],
     pub(super) form: Form,
+    pub(super) wallet: OldWallet,
 }
 
 impl Form {
     pub(super) const fn as_str(self) -> &'static str {
         match self {
+            Self::Descriptor => "descriptor",
+            Self::ExtendedKey => "xprv",
+            Self::Keystore => "keystore",
             Self::Mnemonic => "mnemonic",
             Self::Scalar => "scalar",
             Self::Seed => "seed",
@@ -49,43 +55,98 @@ impl Form {
 
 /// Reads the key that the arguments name.
 pub(super) fn read(args: &KeyImportArgs, purpose: Purpose) -> Result<ImportedSecret, Fail> {
-    match (&args.secret_file, &args.seed_file, &args.mnemonic_file) {
-        (Some(file), _, _) if purpose.suite() == Suite::Ed25519 => ed25519(&text(file)?, false),
-        (Some(file), _, _) => secp256k1(&text(file)?),
-        (None, Some(file), _) if purpose.suite() == Suite::Ed25519 => ed25519(&text(file)?, true),
-        (None, Some(_), _) => Err(Fail::invalid(
+    let file = args.secret_file.as_ref().or(args.seed_file.as_ref());
+    let Some(file) = file.or(args.mnemonic_file.as_ref()) else {
+        return Err(Fail::invalid(
+            "pass --secret-file, --seed-file, or --mnemonic-file and --path",
+        ));
+    };
+    if args.passphrase_file.as_ref() == Some(file) {
+        return Err(Fail::invalid("the secret and its passphrase cannot come from the same input")
+            .hint("save the passphrase in a file of its own"));
+    }
+    let contents = text(file)?;
+    let passphrase = args.passphrase_file.as_deref().map(text).transpose()?;
+    let passphrase = passphrase.as_ref().map(|text| text.trim_end_matches(['\r', '\n']));
+
+    if let (Some(_), Some(path)) = (&args.mnemonic_file, &args.path) {
+        return mnemonic::read(&contents, passphrase.unwrap_or_default(), path, purpose);
+    }
+    if args.seed_file.is_some() && purpose.suite() != Suite::Ed25519 {
+        return Err(Fail::invalid(
             "a seed file is for ed25519 keys; the secret of a secp256k1 key is its scalar",
         )
-        .hint("pass it with --secret-file, or pass a mnemonic with --mnemonic-file")),
-        (None, None, Some(file)) => mnemonic(args, file, purpose),
-        (None, None, None) => {
-            Err(Fail::invalid("pass --secret-file, --seed-file, or --mnemonic-file and --path"))
+        .hint("pass it with --secret-file, or pass a mnemonic with --mnemonic-file"));
+    }
+
+    let text = contents.trim().trim_matches(['"', '\'']);
+    let format = Format::of(text)?;
+    // To ignore an option would import another key than the one that was meant.
+    if args.path.is_some() && format != Format::ExtendedKey {
+        return Err(Fail::invalid("--path applies only to a mnemonic or a plain extended key")
+            .hint("leave it out; this file determines its key"));
+    }
+    if passphrase.is_some() && format != Format::Keystore {
+        return Err(Fail::invalid("--passphrase-file applies only to a mnemonic or a keystore")
+            .hint("leave it out; this file is not encrypted"));
+    }
+
+    match (format, purpose) {
+        (Format::Bare, Purpose::Ed25519) => ed25519(text, args.seed_file.is_some()),
+        (Format::Bare, _) => secp256k1(text, purpose),
+        (Format::Keystore, Purpose::Ecdsa) => keystore::read(text, passphrase),
+        (Format::Keystore, _) => Err(Fail::invalid("a keystore holds an Ethereum or Tron key")
+            .hint("pass --scheme ecdsa, --secret-file and --passphrase-file")),
+        (_, Purpose::Ed25519) => {
+            Err(Fail::invalid("an extended private key or a descriptor holds a secp256k1 key")
+                .hint("pass --secret-file, and --scheme ecdsa or bip340"))
         }
+        (Format::Descriptors, _) => descriptor::read(text, purpose),
+        (Format::ExtendedKey, _) => extended::read(text, args.path.as_deref(), purpose),
     }
 }
 
-fn bare(secret: &mut [u8; 32], form: Form) -> ImportedSecret {
-    ImportedSecret { secret: SecretBytes::take(secret), chain_code: [0; 32], form }
+/// Takes a secret that has no chain code, and wipes the original.
+pub(super) fn bare(secret: &mut [u8; 32], form: Form) -> ImportedSecret {
+    let wallet = OldWallet::default();
+    ImportedSecret { secret: SecretBytes::take(secret), chain_code: [0; 32], form, wallet }
+}
+
+/// Takes a key that was in WIF.
+pub(super) fn wif(mut key: PrivateKey) -> Result<ImportedSecret, Fail> {
+    let mut imported = bare(&mut key.inner.secret_bytes(), Form::Scalar);
+    key.inner.non_secure_erase();
+    if !key.compressed {
+        return Err(Fail::invalid(
+            "this key uses uncompressed public keys, whose addresses are not supported",
+        )
+        .hint("move its coins with the wallet that it comes from"));
+    }
+    imported.wallet.chain = Some(bitcoin_chain(key.network));
+    Ok(imported)
 }
 
 /// Parses 64 hexadecimal digits or a Bitcoin WIF key.
-fn secp256k1(text: &str) -> Result<ImportedSecret, Fail> {
-    let text = text.trim();
-    if let Ok(mut key) = PrivateKey::from_wif(text) {
-        let mut bytes = key.inner.secret_bytes();
-        key.inner.non_secure_erase();
-        if !key.compressed {
-            bytes.zeroize();
-            return Err(Fail::invalid(
-                "this key uses uncompressed public keys, whose addresses are not supported",
-            )
-            .hint("move its coins with the wallet that it comes from"));
-        }
-        return Ok(bare(&mut bytes, Form::Scalar));
+fn secp256k1(text: &str, purpose: Purpose) -> Result<ImportedSecret, Fail> {
+    // Electrum writes the address type before the key.
+    let (address_type, text) = match text.split_once(':') {
+        Some(("p2pkh", key)) => (Some(AddressType::Legacy), key),
+        Some(("p2wpkh-p2sh", key)) => (Some(AddressType::NestedSegwit), key),
+        Some(("p2wpkh", key)) => (Some(AddressType::Segwit), key),
+        _ => (None, text),
+    };
+    if let Some(address_type) = address_type {
+        address_type.check(purpose, "the key is for")?;
     }
+    if let Ok(key) = PrivateKey::from_wif(text) {
+        return wif(key);
+    }
+
     let bytes = hexadecimal(text).ok_or_else(|| {
-        Fail::invalid("the secret must be 64 hexadecimal digits, or a Bitcoin key in WIF")
-            .hint("pass a mnemonic with --mnemonic-file and --path")
+        Fail::invalid(
+            "the secret is not 64 hexadecimal digits, a WIF key, an extended private key, a descriptor or a keystore",
+        )
+        .hint("check that the file has one whole key; a Solana key needs --scheme ed25519")
     })?;
     let mut bytes = <[u8; 32]>::try_from(&bytes[..]).map_err(|_| {
         Fail::invalid(format_args!(
@@ -148,7 +209,7 @@ fn public_key(seed: &[u8]) -> Option<[u8; 32]> {
 }
 
 /// Derives the scalar from a seed, as in RFC 8032.
-fn seed(seed: &[u8]) -> Result<ImportedSecret, Fail> {
+pub(super) fn seed(seed: &[u8]) -> Result<ImportedSecret, Fail> {
     let seed = <[u8; 32]>::try_from(seed).map(Zeroizing::new);
     let seed = seed.map_err(|_| Fail::invalid("a seed has 32 bytes"))?;
     let expanded = ExpandedSecretKey::from(&*seed);
@@ -171,71 +232,17 @@ fn hexadecimal(text: &str) -> Option<Zeroizing<Vec<u8>>> {
     hex::decode(digits).ok().map(Zeroizing::new)
 }
 
-fn mnemonic(args: &KeyImportArgs, file: &Path, purpose: Purpose) -> Result<ImportedSecret, Fail> {
-    let Some(path) = &args.path else {
-        return Err(Fail::invalid("--mnemonic-file needs --path"));
-    };
-    if purpose.suite() != Suite::Secp256k1 {
-        return Err(Fail::invalid(
-            "a mnemonic with a BIP 32 path yields only secp256k1 keys: ecdsa or bip340",
-        )
-        .hint("export the key from the wallet, and pass it with --seed-file"));
-    }
-
-    let words = words(&text(file)?);
-    let mnemonic = bip39::Mnemonic::parse_normalized(&words).map_err(|error| {
-        Fail::invalid(format!("invalid mnemonic: {error}; check the words and their order"))
-    })?;
-    let passphrase = match &args.passphrase_file {
-        Some(file) => text(file)?,
-        None => Zeroizing::new(String::new()),
-    };
-    let path: DerivationPath =
-        path.parse().map_err(|error| Fail::invalid(format!("invalid path: {error}")))?;
-
-    // BIP 39 requires NFKD, because systems encode the same letters differently.
-    let mut passphrase = Cow::Borrowed(passphrase.trim_end_matches(['\r', '\n']));
-    bip39::Mnemonic::normalize_utf8_cow(&mut passphrase);
-    let passphrase = Zeroizing::new(passphrase.into_owned());
-    let mut seed = Zeroizing::new(mnemonic.to_seed_normalized(&passphrase));
-
-    let curve = bitcoin::secp256k1::Secp256k1::new();
-    let mut derived = Xpriv::new_master(bitcoin::NetworkKind::Main, seed.as_ref())
-        .and_then(|master| master.derive_priv(&curve, &path))
-        .map_err(|error| Fail::invalid(format!("cannot derive a key at this path: {error}")))?;
-    seed.zeroize();
-
-    let mut bytes = derived.private_key.secret_bytes();
-    derived.private_key.non_secure_erase();
-    Ok(ImportedSecret {
-        secret: SecretBytes::take(&mut bytes),
-        chain_code: *derived.chain_code.as_bytes(),
-        form: Form::Mnemonic,
-    })
-}
-
-/// Extracts the words in lower case, because people add numbers, commas and capitals.
-fn words(text: &str) -> Zeroizing<String> {
-    let mut words = Zeroizing::new(String::with_capacity(text.len()));
-    let all = text.split(|c: char| !c.is_alphabetic());
-    for word in all.filter(|word| !word.is_empty()) {
-        if !words.is_empty() {
-            words.push(' ');
-        }
-        words.extend(word.chars().map(|c| c.to_ascii_lowercase()));
-    }
-    words
-}
-
 /// Reads a short secret text from a file or standard input.
 fn text(file: &Path) -> Result<Zeroizing<String>, Fail> {
-    let bytes = Zeroizing::new(bounded::read_or_stdin(file, MAX_FILE)?);
+    let bytes = Zeroizing::new(bounded::read_or_stdin(file, bounded::KEY_FILE)?);
     let text = quorate_client::input::text(&bytes).map(Zeroizing::new);
     text.ok_or_else(|| Fail::invalid(format_args!("{} is not text", file.display())))
 }
 
 #[cfg(test)]
 mod tests {
+    use bitcoin::bip32::{DerivationPath, Xpriv};
+
     use super::*;
 
     /// RFC 8032, section 7.1, test 2: secret key (the seed) and public key.
@@ -291,18 +298,19 @@ mod tests {
         // BIP 84, test vectors: the first receiving address.
         let wif = "KyZpNDKnfs94vbrwhJneDi77V6jF64PWPF8x5cdJb8ifgg2DUc9d";
         let known = "0330d54fd0dd420a6e5f8d3624f5f3482cae350f79d5f0753bf5beef9c2d91af3c";
-        let imported = secp256k1(&format!("{wif}\r\n")).expect("a key");
+        let imported = secp256k1(wif, Purpose::Ecdsa).expect("a key");
         let scalar = hex::encode(imported.secret.expose_secret());
         for text in [&scalar, &format!("0x{}", scalar.to_uppercase())] {
-            let imported = secp256k1(text).expect("a key");
+            let imported = secp256k1(text, Purpose::Ecdsa).expect("a key");
             let public =
                 super::super::public_key::<quorate_core::group::Secp256k1>(&imported.secret);
             assert_eq!(hex::encode(public.expect("a scalar")), known);
         }
         // From a rust-bitcoin test: a WIF key for uncompressed public keys.
-        let refused = secp256k1("5JYkZjmN7PVMjJUfJWfRFwtuXTGB439XV6faajeHPAM9Z2PT2R3");
+        let refused =
+            secp256k1("5JYkZjmN7PVMjJUfJWfRFwtuXTGB439XV6faajeHPAM9Z2PT2R3", Purpose::Ecdsa);
         assert!(refused.err().expect("refused").message.contains("uncompressed"));
-        assert!(secp256k1(scalar.split_at(62).0).is_err());
+        assert!(secp256k1(scalar.split_at(62).0, Purpose::Ecdsa).is_err());
     }
 
     #[test]
@@ -341,18 +349,5 @@ mod tests {
         for text in ["cafe\u{301}", "caf\u{e9}\n", "caf\u{e9}\r\n", "\u{feff}caf\u{e9}"] {
             assert_eq!(key(text.as_bytes()), expected, "{text:?}");
         }
-    }
-
-    #[test]
-    fn numbers_commas_and_capitals_in_a_mnemonic_are_ignored() {
-        let plain = "legal winner thank year wave sausage worth useful legal winner thank yellow";
-        let numbered: String = (1..)
-            .zip(plain.split(' '))
-            .map(|(number, word)| {
-                let (first, rest) = word.split_at(1);
-                format!("{number}. {}{rest},\r\n", first.to_uppercase())
-            })
-            .collect();
-        assert_eq!(*words(&numbered), plain);
     }
 }
