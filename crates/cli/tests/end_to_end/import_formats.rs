@@ -32,6 +32,8 @@ const ETHEREUM: &str = "0x3a4620533b1b61EdF4df475C89A88474468D5937";
 const PASSPHRASE: &str = "caf\u{e9} horse";
 const SCRYPT: &str = r#"{"address": "3a4620533b1b61EdF4df475C89A88474468D5937", "crypto": {"cipher": "aes-128-ctr", "cipherparams": {"iv": "39b052c3ad8716a36c64ffe8c53246e8"}, "ciphertext": "41cc7da371884d6c7d697f17bb8fa4aa34645b1c6442c7b475b0fa8fbd0617fd", "kdf": "scrypt", "kdfparams": {"dklen": 32, "n": 1024, "r": 8, "p": 1, "salt": "70f45e6f956e87cf6c53e96c275ce8f1"}, "mac": "8b125d5bb33219b39a6566f842b829d463377b46617839bf9b1feb7ba2a5e502"}, "id": "2bc6ad0e-b8d0-435a-abff-2fea23381e83", "version": 3}"#;
 const PBKDF2: &str = r#"{"address": "3a4620533b1b61EdF4df475C89A88474468D5937", "crypto": {"cipher": "aes-128-ctr", "cipherparams": {"iv": "15d56b596d4088650241ddb073260a42"}, "ciphertext": "1cfb1cb8d0291fb35521ab82829ba94324adf4c6670c0b558cf1793c7a7b766a", "kdf": "pbkdf2", "kdfparams": {"c": 1024, "dklen": 32, "prf": "hmac-sha256", "salt": "8ef6676331e5183f11f6a0c6ea3d064d"}, "mac": "a485ccc2cf417014f289f2db68d91652abe84538c3ce1c8768eaedeb759a167b"}, "id": "781b0fcc-f66b-4c90-a8ed-af09f7d68579", "version": 3}"#;
+/// Its IV lacks a leading zero byte.
+const SHORT_IV: &str = r#"{"address": "3a4620533b1b61EdF4df475C89A88474468D5937", "crypto": {"cipher": "aes-128-ctr", "cipherparams": {"iv": "01eed2d95fc73c91957feead2e2536"}, "ciphertext": "c7a0dfa8e8c59b92cf4478c6fc2c82088d6ef7e84529b7722c975276e351ee6c", "kdf": "pbkdf2", "kdfparams": {"c": 1024, "dklen": 32, "prf": "hmac-sha256", "salt": "6c094d3a780613de116b47811e130fb3"}, "mac": "d256473df49a4e20e5a3d0b8a7cf8ce027de0e0b5979d0b869d6f117bf28c4b2"}, "id": "9817584a-cfc9-4e3c-956c-719090d4294b", "version": 3}"#;
 
 const ECDSA: &str = "--scheme ecdsa --secret-file key";
 const BIP340: &str = "--scheme bip340 --secret-file key";
@@ -144,13 +146,17 @@ fn unusable_descriptors_are_refused_with_the_cause() {
 
 #[test]
 fn keystores_open_with_their_passphrase() {
-    for key in [SCRYPT, PBKDF2, &SCRYPT.replace("crypto", "Crypto")] {
+    for key in [SCRYPT, PBKDF2, SHORT_IV, &SCRYPT.replace("crypto", "Crypto")] {
         for passphrase in ["caf\u{e9} horse", "\u{feff}caf\u{e9} horse\r\n", "cafe\u{301} horse \n"]
         {
             assert!(dry_run(key.as_bytes(), passphrase, KEYSTORE, 0).contains(ETHEREUM));
         }
         assert!(dry_run(key.as_bytes(), "horse", KEYSTORE, 3).contains("does not open"));
     }
+
+    let tron = SCRYPT.replace(&ETHEREUM[2..], "TFHLCeJ5LntvYxZYpzEak8vBrVoUMa9nHb");
+    assert_shows(&tron, KEYSTORE, ETHEREUM);
+    assert_refused(&tron.replace("39b052", "39b053"), KEYSTORE, "does not have the address");
 
     assert_refused(SCRYPT, ECDSA, "--passphrase-file");
     assert_refused(SCRYPT, BIP340, "--scheme ecdsa");

@@ -88,7 +88,7 @@ fn decode(text: &str, purpose: Purpose) -> Result<ExtendedKey, Fail> {
     let length = length.map_err(|_| damaged())?;
 
     // The versions differ only in these bytes, and the library knows only two of them.
-    bytes[..4].copy_from_slice(&XPRV_VERSION);
+    *bytes.first_chunk_mut().ok_or_else(damaged)? = XPRV_VERSION;
     let key = Xpriv::decode(bytes.get(..length).unwrap_or_default());
     let mut key = ExtendedKey(key.map_err(|_| damaged())?);
     key.0.network = network;
