@@ -1,5 +1,6 @@
 //! Addresses as people paste them: the address that is read stands in the text before any
-//! parameter, padding changes nothing, and a text that names a chain or an amount pays no other.
+//! parameter unless a Bitcoin link has none there, padding changes nothing, and a text that names a
+//! chain or an amount pays no other.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -24,7 +25,9 @@ fuzz_target!(|text: &str| {
 
     let bare = pasted.address().to_string();
     let path = text.split('?').next().unwrap_or_default();
-    assert!(path.to_ascii_lowercase().contains(&bare.to_ascii_lowercase()));
+    let is_in_parameter = path.trim_end_matches('/').to_ascii_lowercase().ends_with("bitcoin:");
+    let place = if is_in_parameter { text } else { path };
+    assert!(place.to_ascii_lowercase().contains(&bare.to_ascii_lowercase()));
     assert_eq!(parse_bare(&bare), Ok(pasted.address()));
     assert!(parse_bare(text).is_err() || text.eq_ignore_ascii_case(&bare));
 

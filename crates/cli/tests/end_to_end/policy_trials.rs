@@ -324,3 +324,18 @@ fn a_delay_that_outlasts_the_expiry_is_named() {
     assert!(late("6d").contains("its delay outlasts the expiry"));
     assert!(!late("8d").contains("outlasts"));
 }
+
+#[test]
+fn a_recipient_may_be_a_link_that_agrees_with_the_payment() {
+    let policy = recipe("manager-approves");
+    let line = |link: &str| {
+        let to = format!("ethereum:0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359{link}");
+        let flags = "--wallet hot --initiator ann --amount 1_ETH --approved-by mia";
+        format!("try policy.toml {flags} --to {to}")
+    };
+    run(&policy, "", &line("@1?value=1e18"), 0);
+    for (link, cause) in [("@10", "for the network"), ("?value=2e18", "another amount")] {
+        let (_, error) = run(&policy, "", &line(link), 3);
+        assert!(error.contains(cause), "{error}");
+    }
+}

@@ -13,10 +13,15 @@ use unicode_properties::{GeneralCategory, UnicodeGeneralCategory};
 pub use self::error::PasteError;
 use crate::base::amount::{Amount, decimal};
 use crate::base::text::is_hidden;
+use crate::chains::bitcoin::address::unsupported_type;
+use crate::chains::evm::address::checksummed_on;
 use crate::chains::types::{Address, Asset, Chain, Family, SpellingError};
 
 /// The longest text that is read, without its padding.
 pub const MAX_PASTED_BYTES: usize = 4096;
+
+/// The chains that use the checksum of EIP-1191: Rootstock and its test network.
+const EIP_1191_CHAINS: [u64; 2] = [30, 31];
 
 /// An address, with the chain and the amount that were pasted with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,10 +30,12 @@ pub struct PastedAddress {
     chain: Option<Chain>,
     /// In base units of the native coin.
     amount: Option<Amount>,
+    /// If the text fails EIP-55, those of [`EIP_1191_CHAINS`] whose checksum it has.
+    checksum_chains: Option<[Option<Chain>; 2]>,
 }
 
 impl PastedAddress {
-    /// Parses an address, a link of BIP 21, EIP-681 or Solana Pay, or an address with a prefix of
+    /// Parses an address, a link of BIP 321, EIP-681 or Solana Pay, or an address with a prefix of
     /// EIP-3770 or CAIP-10.
     ///
     /// # Errors
@@ -40,7 +47,7 @@ impl PastedAddress {
         }
         let bare = read_address(text);
         let (Err(_), Some((prefix, rest))) = (&bare, text.split_once(':')) else {
-            return Ok(Self { address: bare?, chain: None, amount: None });
+            return bare;
         };
         check_unbroken(text)?;
 
@@ -60,11 +67,11 @@ impl PastedAddress {
     }
 
     fn prefixed(chain: Chain, text: &str) -> Result<Self, PasteError> {
-        let address = read_address(text)?;
-        if !address.is_on(chain) {
+        let bare = read_address(text)?;
+        if !bare.address.is_on(chain) {
             return Err(PasteError::PrefixMismatch);
         }
-        Ok(Self { address, chain: Some(chain), amount: None })
+        Ok(Self { chain: Some(chain), ..bare })
     }
 
     /// Returns the address without any check, for a search. A recipient comes from
@@ -83,7 +90,7 @@ impl PastedAddress {
     /// Returns whether the text names a chain or an amount, which a payment must agree with.
     #[must_use]
     pub const fn has_terms(&self) -> bool {
-        self.chain.is_some() || self.amount.is_some()
+        self.chain.is_some() || self.amount.is_some() || self.checksum_chains.is_some()
     }
 
     /// Returns the address as a recipient on a chain. `payment` is `None` where no single amount is
@@ -101,6 +108,9 @@ impl PastedAddress {
         }
         if !self.address.is_on(chain) {
             return Err(PasteError::NotOnChain(chain));
+        }
+        if self.checksum_chains.is_some_and(|chains| !chains.contains(&Some(chain))) {
+            return Err(PasteError::ChainChecksum);
         }
         let Some(amount) = self.amount else {
             return Ok(self.address);
@@ -122,8 +132,9 @@ impl PastedAddress {
 /// # Errors
 /// The text is anything else, including what [`PastedAddress::parse`] accepts.
 pub fn parse_bare(text: &str) -> Result<Address, PasteError> {
-    if let Ok(address) = read_address(text) {
-        return Ok(address);
+    if let Ok(bare) = read_address(text) {
+        // No chain is known here against which that checksum could be checked.
+        return if bare.has_terms() { Err(PasteError::ChainChecksum) } else { Ok(bare.address) };
     }
     PastedAddress::parse(text)?;
     Err(if read_address(trim(text)).is_ok() { PasteError::Padded } else { PasteError::NotBare })
@@ -157,9 +168,20 @@ fn check_unbroken(text: &str) -> Result<(), PasteError> {
 }
 
 /// Parses an address without padding or prefix, or finds out why the text is none.
-fn read_address(text: &str) -> Result<Address, PasteError> {
+fn read_address(text: &str) -> Result<PastedAddress, PasteError> {
+    let bare =
+        |address| PastedAddress { address, chain: None, amount: None, checksum_chains: None };
     match Address::read(text) {
-        Ok(address) | Err(SpellingError::Case(address)) => return Ok(address),
+        Ok(address) | Err(SpellingError::Case(address)) => return Ok(bare(address)),
+        Err(SpellingError::Checksum(address @ Address::Ethereum(account))) => {
+            let chains = EIP_1191_CHAINS.map(|id| {
+                text.ends_with(&checksummed_on(id, &account)).then_some(Chain::Ethereum(id))
+            });
+            if chains.iter().all(Option::is_none) {
+                return Err(PasteError::Checksum);
+            }
+            return Ok(PastedAddress { checksum_chains: Some(chains), ..bare(address) });
+        }
         Err(SpellingError::Checksum(_)) => return Err(PasteError::Checksum),
         Err(SpellingError::Unknown(_)) => {}
     }
@@ -170,7 +192,7 @@ fn read_address(text: &str) -> Result<Address, PasteError> {
 
     Err(match text.chars().find(|c| !c.is_ascii_alphanumeric()) {
         None if text.is_empty() => PasteError::Missing,
-        None => PasteError::Invalid,
+        None => unsupported_type(text).map_or(PasteError::Invalid, PasteError::Unsupported),
         Some(_) if text.contains('?') => PasteError::StrayParameters,
         Some(_) if is_name(text) => PasteError::Name,
         Some(c) => PasteError::Character(c),

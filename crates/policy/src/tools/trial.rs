@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 use self::keys::{StandInKeys, StandInSigner};
 use self::ledger::TrialLedger;
-use super::prepare::{PrepareError, Prepared, prepare};
+use super::prepare::{PrepareError, Prepared, pasted_recipient, prepare};
 use crate::base::moment::Moment;
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::base::text::shown;
 use crate::base::time::Period;
 use crate::chains::intent::{Intent, IntentError, MAX_LIFETIME_MS, SignedIntent};
-use crate::chains::pasted::parse_bare;
+use crate::chains::pasted::PastedAddress;
 use crate::chains::transaction::WalletKeys;
 use crate::chains::types::{Asset, Chain};
 use crate::rules::deposit::resolve_selector;
@@ -48,8 +48,8 @@ pub struct Payment {
     pub wallet: String,
     /// The amount with its unit.
     pub amount: String,
-    /// An address or the label of an `[[address]]`. Without it, the recipient is a stand-in that is
-    /// in no list but those of `listed_in`.
+    /// A pasted address or the label of an `[[address]]`. Without it, the recipient is a stand-in
+    /// that is in no list but those of `listed_in`.
     pub to: Option<String>,
     /// The address lists that gain the recipient, for this payment's asset and without a wait.
     pub listed_in: Vec<String>,
@@ -293,7 +293,11 @@ impl<'d> Trial<'d> {
         };
 
         // An address is never read as a label, which could name another one.
-        let mut entries = self.policy.addresses().iter().filter(|_| parse_bare(to).is_err());
+        if let Ok(pasted) = PastedAddress::parse(to) {
+            let Payment { wallet, amount, .. } = payment;
+            return Ok(pasted_recipient(self.policy, wallet, amount, &pasted)?.to_string());
+        }
+        let mut entries = self.policy.addresses().iter();
         let labelled = entries.find(|entry| entry.chain == chain && entry.label == *to);
         Ok(labelled.map_or_else(|| to.clone(), |entry| entry.to.to_string()))
     }

@@ -8,6 +8,9 @@ use quorate_policy::pasted::{MAX_PASTED_BYTES, PasteError, PastedAddress, parse_
 const ETHEREUM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
 const BITCOIN: &str = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4";
 const SOLANA: &str = "mvines9iiHiQTysrwkJjGf2gb9Ex9jXJX8ns3qwf2kN";
+/// Examples of BIP 350 and BIP 352.
+const VERSION_2: &str = "bc1zw508d6qejxtdg4y5r3zarvaryvaxxpcs";
+const SILENT_PAYMENT: &str = "sp1qqgste7k9hx0qftg6qmwlkqtwuy6cycyavzmzj85c6qdfhjdpdjtdgqjuexzk6murw56suy3e0rd2cgqvycxttddwsvgxe2usfpxumr70xc9pkqwv";
 
 fn chain(name: &str) -> Chain {
     Chain::parse(name).unwrap()
@@ -48,6 +51,52 @@ fn the_examples_of_bip_21() {
     );
     assert_eq!(link("?amount=50,000.00", 5_000_000_000_000), Err(PasteError::InvalidAmount));
     assert_eq!(link("?amount=20.3", 1), Err(PasteError::OtherAmount("20.3 BTC".to_owned())));
+}
+
+#[test]
+fn bip_321_offers_addresses_in_parameters() {
+    let taproot = "bc1p0xlxvlhemja6c4dqv22uapctqupfhlxm9h8z3k2e72q4k9hcz7vqzk5jj0";
+    for text in [
+        format!("bitcoin:?bc={BITCOIN}&bc={taproot}"),
+        format!("bitcoin:?amount=1&sp={SILENT_PAYMENT}&bc={VERSION_2}&bc={BITCOIN}"),
+        format!("bitcoin:{BITCOIN}?bc={taproot}"),
+        format!("bitcoin:?bc={BITCOIN}").to_uppercase(),
+    ] {
+        assert_eq!(read(&text, "bitcoin:mainnet", 100_000_000).as_deref(), Ok(BITCOIN), "{text}");
+    }
+
+    let test = "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx";
+    let link = format!("bitcoin:?tb={test}");
+    assert_eq!(read(&link, "bitcoin:testnet", 1).as_deref(), Ok(test));
+    assert!(matches!(read(&link, "bitcoin:mainnet", 1), Err(PasteError::NotOnChain(_))));
+}
+
+#[test]
+fn a_question_mark_in_a_text_is_no_separator_and_hides_no_amount() {
+    let link = |query| read(&format!("bitcoin:{BITCOIN}?{query}"), "bitcoin:mainnet", 1);
+    for query in ["message=Paid?%20Thanks", "label=Which?token&message=a?memo?", "message=?amount"]
+    {
+        assert_eq!(link(query).as_deref(), Ok(BITCOIN), "{query}");
+    }
+    assert_eq!(link("label=a?b?amount=2"), Err(PasteError::OtherAmount("2 BTC".to_owned())));
+}
+
+#[test]
+fn the_examples_of_eip_1191_are_valid_on_their_own_chains() {
+    let main = "0xFb6916095cA1Df60bb79ce92cE3EA74c37c5d359";
+    let test = "0xFb6916095CA1dF60bb79CE92ce3Ea74C37c5D359";
+    for (text, own, other) in [
+        (main.to_owned(), "ethereum:30", "ethereum:31"),
+        (test.to_owned(), "ethereum:31", "ethereum:30"),
+        (format!("ethereum:{main}"), "ethereum:30", "ethereum:1"),
+    ] {
+        assert_eq!(read(&text, own, 1).as_deref(), Ok(ETHEREUM));
+        assert_eq!(read(&text, other, 1), Err(PasteError::ChainChecksum));
+    }
+    assert_eq!(read(&format!("rsk:{main}"), "ethereum:30", 1).as_deref(), Ok(ETHEREUM));
+    assert_eq!(read(&format!("eth:{main}"), "ethereum:1", 1), Err(PasteError::ChainChecksum));
+    assert_eq!(parse_bare(main), Err(PasteError::ChainChecksum));
+    assert_eq!(read(&main.replace("359", "358"), "ethereum:30", 1), Err(PasteError::Checksum));
 }
 
 #[test]
@@ -178,7 +227,15 @@ fn a_refusal_names_its_cause() {
         (format!("bitcoin:{ETHEREUM}"), "an address of another"),
         (format!("eth:{BITCOIN}"), "an address of another"),
         (format!("bitcoin:{BITCOIN}"), "not an address on ethereum:1"),
-        ("bitcoin:?lno=lno1".to_owned(), "no address"),
+        ("bitcoin:?amount=1".to_owned(), "no address"),
+        ("bitcoin:?lno=lno1".to_owned(), "Lightning"),
+        ("bitcoin:?sp=sp1qsilentpayment".to_owned(), "silent payment"),
+        (SILENT_PAYMENT.to_owned(), "silent payment"),
+        (VERSION_2.to_owned(), "future SegWit version"),
+        (VERSION_2.to_uppercase(), "future SegWit version"),
+        (BITCOIN.replace("bc1q", "bc1z"), "Solana or Tron address"),
+        (format!("bitcoin:?tb={BITCOIN}"), "an address of another"),
+        (format!("bitcoin:?bc={BITCOIN}q&bc={BITCOIN}"), "copy it"),
         (format!("eth:{ETHEREUM}?value=1"), "outside a payment link"),
         (format!("{SOLANA}?memo=7"), "outside a payment link"),
         (format!("ethereum:{ETHEREUM}/approve?uint256=1"), "contract call"),

@@ -67,3 +67,19 @@ impl fmt::Debug for BitcoinAddress {
         write!(f, "BitcoinAddress({self})")
     }
 }
+
+/// Names the type of a Bitcoin payment instruction that cannot be paid.
+#[cfg(not(quorate_node_only))]
+pub(in crate::chains) fn unsupported_type(text: &str) -> Option<&'static str> {
+    let text = text.to_ascii_lowercase();
+    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| text.starts_with(prefix));
+    if starts(&["sp1q", "tsp1q", "sprt1q"]) {
+        Some("a silent payment address (BIP 352)")
+    } else if starts(&["lnbc", "lntb", "lno1", "lnurl1"]) {
+        Some("a Lightning invoice or offer")
+    } else if script::is_witness_program(&text) {
+        Some("a Bitcoin address of a future SegWit version or an anchor (BIP 350)")
+    } else {
+        None
+    }
+}

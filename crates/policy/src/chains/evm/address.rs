@@ -1,4 +1,4 @@
-//! The text form of EVM addresses (EIP-55).
+//! The text form of EVM addresses (EIP-55 and EIP-1191).
 
 use crate::base::digest::keccak256;
 use crate::chains::types::{Address, SpellingError};
@@ -6,8 +6,18 @@ use crate::chains::types::{Address, SpellingError};
 /// Returns the digits in EIP-55 case: a letter is upper case where the hash of the digits has a
 /// nibble of 8 or more.
 pub(in crate::chains) fn checksummed(account: &[u8; 20]) -> String {
+    cased_by_hash("", account)
+}
+
+/// Returns the digits in the case of EIP-1191, whose hash also covers the chain id.
+#[cfg(not(quorate_node_only))]
+pub(in crate::chains) fn checksummed_on(chain_id: u64, account: &[u8; 20]) -> String {
+    cased_by_hash(&format!("{chain_id}0x"), account)
+}
+
+fn cased_by_hash(prefix: &str, account: &[u8; 20]) -> String {
     let digits = hex::encode(account);
-    let hash = hex::encode(keccak256(digits.as_bytes()));
+    let hash = hex::encode(keccak256(format!("{prefix}{digits}").as_bytes()));
     let cased = |(digit, of_hash): (char, char)| match of_hash {
         '0'..='7' => digit,
         _ => digit.to_ascii_uppercase(),

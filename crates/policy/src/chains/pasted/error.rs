@@ -17,7 +17,7 @@ pub enum PasteError {
     #[error("is longer than {MAX_PASTED_BYTES} bytes; give only the address")]
     TooLong,
     /// The characters fit an address, but their number or checksum does not.
-    #[error("is not a Bitcoin, Ethereum or Solana address; copy it from its source again")]
+    #[error("is not a Bitcoin, Ethereum, Solana or Tron address; copy it from its source again")]
     Invalid,
     /// The mixed case fails the checksum of EIP-55.
     #[error("has a wrong EIP-55 checksum, as after a typing error; copy it from its source again")]
@@ -114,6 +114,14 @@ pub enum PasteError {
         "is a payment link (URI) or has a chain prefix; check its network and amount, then give the bare address"
     )]
     NotBare,
+    /// The text is of a known type that cannot be paid.
+    #[error("is {0}, which is not supported; ask the payee for an ordinary Bitcoin address")]
+    Unsupported(&'static str),
+    /// The mixed case is the checksum of EIP-1191 for another chain, or the chain is not known.
+    #[error(
+        "has the checksum of a Rootstock network (EIP-1191), which does not apply here; confirm the address and its network with the payee, then give it in lower case"
+    )]
+    ChainChecksum,
 }
 
 fn code_point(c: &char) -> String {

@@ -1,4 +1,4 @@
-//! Payment links: BIP 21, EIP-681, and the transfer requests of Solana Pay.
+//! Payment links: BIP 21 and its successor BIP 321, EIP-681, and the transfer requests of Solana Pay.
 
 use super::error::{PasteError, excerpt};
 use super::{PastedAddress, networks, read_address};
@@ -17,11 +17,54 @@ pub(super) fn parse(family: Family, text: &str) -> Result<PastedAddress, PasteEr
     let (target, chain) =
         if family == Family::Ethereum { split_ethereum_path(path)? } else { (path, None) };
 
-    let address = read_address(target)?;
-    if address.family() != family {
+    let parameters = parameters(query);
+    let bare = if family == Family::Bitcoin && target.is_empty() {
+        offered_address(&parameters)?
+    } else {
+        read_address(target)?
+    };
+    if bare.address.family() != family {
         return Err(PasteError::PrefixMismatch);
     }
-    Ok(PastedAddress { address, chain, amount: requested_amount(family, query)? })
+    Ok(PastedAddress { chain, amount: requested_amount(family, &parameters)?, ..bare })
+}
+
+/// Splits a query into keys and values. The keys are in lower case, because QR codes use upper case.
+fn parameters(query: &str) -> Vec<(String, &str)> {
+    let mut found = Vec::new();
+    for part in query.split('&') {
+        let mut is_in_text = false;
+        // BIP 21's summary of its syntax separates parameters with `?`. Free text may also contain
+        // that character, but no `=`.
+        for piece in part.split('?') {
+            if piece.is_empty() || (is_in_text && !piece.contains('=')) {
+                continue;
+            }
+            let (key, value) = piece.split_once('=').unwrap_or((piece, ""));
+            let key = key.to_ascii_lowercase();
+            is_in_text = matches!(key.as_str(), "label" | "message");
+            found.push((key, value));
+        }
+    }
+    found
+}
+
+/// Returns the first supported address in the parameters of BIP 321, which are alternatives.
+fn offered_address(parameters: &[(String, &str)]) -> Result<PastedAddress, PasteError> {
+    let mut cause = PasteError::Missing;
+    for (key, value) in parameters {
+        let is_segwit = matches!(key.as_str(), "bc" | "bcrt" | "tb");
+        match read_address(value) {
+            Err(unsupported @ PasteError::Unsupported(_)) => cause = unsupported,
+            _ if !is_segwit => {}
+            // The key is the prefix of its address, and so names the network.
+            Ok(_) if !value.to_ascii_lowercase().starts_with(&format!("{key}1")) => {
+                return Err(PasteError::PrefixMismatch);
+            }
+            read => return read,
+        }
+    }
+    Err(cause)
 }
 
 /// Returns whether the text after `solana:` is the URL of a server that builds the transaction.
@@ -55,15 +98,15 @@ fn ethereum_chain(id: &str) -> Result<Chain, PasteError> {
 }
 
 /// Returns the amount that a query asks for, if its other parameters leave the payment unchanged.
-fn requested_amount(family: Family, query: &str) -> Result<Option<Amount>, PasteError> {
+fn requested_amount(
+    family: Family,
+    parameters: &[(String, &str)],
+) -> Result<Option<Amount>, PasteError> {
     let amount_key = if family == Family::Ethereum { "value" } else { "amount" };
     let mut amount = None;
-    // BIP 21's summary of its syntax separates parameters with `?`, and QR codes use upper case.
-    for parameter in query.split(['&', '?']).filter(|parameter| !parameter.is_empty()) {
-        let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        let key = key.to_ascii_lowercase();
+    for (key, value) in parameters {
         if key != amount_key {
-            check_ignorable(family, &key)?;
+            check_ignorable(family, key)?;
             continue;
         }
         let parsed = parse_amount(family, value).ok_or(PasteError::InvalidAmount)?;

@@ -11,6 +11,11 @@ impl BitcoinAddress {
     }
 }
 
+#[cfg(not(quorate_node_only))]
+pub(super) const fn is_witness_program(_: &str) -> bool {
+    false
+}
+
 impl fmt::Display for BitcoinAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "script {:02x?}", self.script)

@@ -25,6 +25,13 @@ impl BitcoinAddress {
     }
 }
 
+/// Returns whether a text is a valid SegWit address of any version.
+#[cfg(not(quorate_node_only))]
+pub(super) fn is_witness_program(text: &str) -> bool {
+    let address = bitcoin::Address::<NetworkUnchecked>::from_str(text);
+    address.is_ok_and(|address| address.assume_checked().witness_program().is_some())
+}
+
 impl BitcoinScript {
     /// Classifies an output script. Returns `None` if it has no address.
     #[must_use]
