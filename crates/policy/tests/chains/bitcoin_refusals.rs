@@ -387,3 +387,14 @@ fn change_goes_back_where_wallets_look_for_it() {
         }
     }
 }
+
+#[test]
+fn an_internal_key_without_its_path_is_named() {
+    let case = Case::new(Scheme::Bip340);
+    let mut maps = case.maps(0);
+    // BIP 371: 0x16 is the derivation of the key that follows, and 0x17 the internal key.
+    let (key, _) = maps.inputs[1].iter().find(|(key, _)| key[0] == 0x16).unwrap().clone();
+    maps.inputs[1].retain(|(key, _)| !matches!(key[0], 0x16 | 0x17));
+    maps.inputs[1].push((vec![0x17], key[1..].to_vec()));
+    assert_eq!(refusal(&case, &maps.write()), BitcoinRefusal::NoPath { input: 1 });
+}

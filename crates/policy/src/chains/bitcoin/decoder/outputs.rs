@@ -108,8 +108,9 @@ impl Outputs {
                 Role::Payment,
                 format!("transfer {satoshi} satoshi ({} BTC) to {to}", coins(satoshi)),
             );
-            // An output of the wallet's script type without a hint may be unmarked change.
-            if claims.keys.is_empty() && discriminant(&script) == discriminant(&wallet.own.script) {
+            // An output of the wallet's script type without a path may be unmarked change.
+            let has_path = claims.keys.iter().any(|hint| hint.path.is_some());
+            if !has_path && discriminant(&script) == discriminant(&wallet.own.script) {
                 unhinted.insert(found.transfers.len());
             }
             found.transfers.push(transfer(from, to, satoshi, index));

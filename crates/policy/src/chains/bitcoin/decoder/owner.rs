@@ -53,11 +53,12 @@ impl<'k> Wallet<'k> {
     /// Derives the wallet key that a hint refers to, if there is one.
     pub(super) fn find(&self, hint: &KeyHint) -> Option<OwnedKey> {
         // Try each non-hardened ending of the hinted path below the wallet's path, longest first.
-        let plain = hint.path.iter().rev().take_while(|step| **step < HARDENED);
+        let steps = hint.path.as_deref().unwrap_or_default();
+        let plain = steps.iter().rev().take_while(|step| **step < HARDENED);
         let most = plain.count().min(MAX_BELOW);
         (0..=most).rev().find_map(|below| {
-            let from = hint.path.len().checked_sub(below)?;
-            let path = [self.own.path.as_slice(), hint.path.get(from..)?].concat();
+            let from = steps.len().checked_sub(below)?;
+            let path = [self.own.path.as_slice(), steps.get(from..)?].concat();
             let own = derive(self.keys, self.scheme, path)?;
             self.is_same(&hint.key, &own.key).then_some(own)
         })

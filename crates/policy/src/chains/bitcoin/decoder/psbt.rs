@@ -94,7 +94,8 @@ pub(super) struct Output {
 pub(super) struct KeyHint {
     /// 33 bytes, or 32 for an x-only key.
     pub(super) key: Vec<u8>,
-    pub(super) path: Vec<u32>,
+    /// `None` if the PSBT gives none that can be read, as for a bare internal key.
+    pub(super) path: Option<Vec<u32>>,
 }
 
 impl Psbt {
@@ -252,10 +253,7 @@ fn output(fields: &Fields<'_>) -> Output {
 /// the taproot derivation and the internal key. Unreadable hints are skipped, which is safe because
 /// each is compared with a derived key before use.
 fn keys(fields: &Fields<'_>, [plain, taproot, internal]: [u8; 3]) -> Vec<KeyHint> {
-    let named = |(key, value): (&[u8], &[u8])| KeyHint {
-        key: key.to_vec(),
-        path: steps(value).unwrap_or_default(),
-    };
+    let named = |(key, value): (&[u8], &[u8])| KeyHint { key: key.to_vec(), path: steps(value) };
     let plain = fields.all(plain).filter(|(key, _)| key.len() == 33);
     let taproot = fields.all(taproot).filter(|(key, _)| key.len() == 32);
     let taproot = taproot.map(|(key, value)| (key, after_leaf_hashes(value).unwrap_or_default()));

@@ -164,6 +164,14 @@ pub enum BitcoinRefusal {
         /// The number that fit.
         fit: u64,
     },
+    /// An input names a key other than the wallet's main one, without its derivation path.
+    #[error(
+        "input {input} names its key without a derivation path, so the key cannot be found in the wallet; export the psbt with the BIP 32 derivation of every input"
+    )]
+    NoPath {
+        /// The index of the input.
+        input: usize,
+    },
 }
 
 /// Describes a refused field: types 7 (final script) and 8 (final witness) in an input, other types

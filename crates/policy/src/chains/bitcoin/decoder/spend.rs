@@ -137,19 +137,16 @@ fn source(
     Ok(Source::Wallet(Spend { previous, path, key, is_sighash_all }))
 }
 
-/// Distinguishes a hinted key that is not in the wallet from a wallet key that does not match the
-/// spent output.
+/// Distinguishes a hinted key that is not in the wallet, one that cannot be derived without its
+/// path, and a wallet key that does not match the spent output.
 fn not_ours(input: usize, claims: &psbt::Input, wallet: &Wallet<'_>) -> BitcoinRefusal {
-    let own = match claims.keys.first() {
-        None => Some(wallet.own.clone()),
-        Some(hint) => wallet.find(hint),
+    let Some(hint) = claims.keys.first() else {
+        return BitcoinRefusal::NotOurs { input, path: path_text(&wallet.own.path) };
     };
-    match (own, claims.keys.first()) {
-        (None, Some(hint)) => BitcoinRefusal::Path { path: path_text(&hint.path) },
-        (own, _) => BitcoinRefusal::NotOurs {
-            input,
-            path: path_text(&own.map_or_else(Vec::new, |own| own.path)),
-        },
+    match (wallet.find(hint), &hint.path) {
+        (Some(own), _) => BitcoinRefusal::NotOurs { input, path: path_text(&own.path) },
+        (None, Some(path)) => BitcoinRefusal::Path { path: path_text(path) },
+        (None, None) => BitcoinRefusal::NoPath { input },
     }
 }
 
