@@ -12,6 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use quorate_policy::document::syntax_message;
 use quorate_policy::time::Period;
 use toml::de::{DeTable, DeValue};
 
@@ -133,7 +134,7 @@ impl<'t> Reader<'t> {
 
         for error in errors {
             let line = error.span().map_or(0, |span| reader.lines.of(&span));
-            reader.problems.push(Problem { line, message: error.message().to_owned() });
+            reader.problems.push(Problem { line, message: syntax_message(text, &error) });
         }
 
         for (key, value) in document.into_inner() {

@@ -42,8 +42,10 @@ pub(crate) fn read_text(path: &Path) -> Result<String, Fail> {
 
 /// Returns whether a text is one kind of file. Later `format` lines belong to embedded files.
 fn has_format(text: &str, format: &str) -> bool {
-    let first = text.lines().find_map(|line| line.trim().strip_prefix("format = "));
-    first == Some(format!("\"{format}\"").as_str())
+    // An edited file must still be recognised, so that its refusal can name the change.
+    let mut pairs = text.lines().filter_map(|line| line.split('#').next()?.split_once('='));
+    let first = pairs.find(|(key, _)| key.trim() == "format");
+    first.is_some_and(|(_, value)| value.trim() == format!("\"{format}\""))
 }
 
 /// Parses a file with `fields`, and fails on any missing, invalid or unknown key.

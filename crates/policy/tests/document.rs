@@ -198,3 +198,27 @@ fn the_hash_is_of_the_exact_bytes() {
     assert_eq!(hash, PolicyHash::from_bytes(*hash.as_bytes()));
     assert_eq!(hash.to_string().len(), 64);
 }
+
+#[test]
+fn a_special_space_that_breaks_the_syntax_is_named() {
+    let error = |text: &str| Document::parse(text.as_bytes()).unwrap_err().to_string();
+    for text in [
+        "schema\u{a0}= 4",
+        "\u{a0}schema = 4",
+        "schema =\u{a0}4",
+        "schema = 4\u{a0}# four",
+        "policy_id =\u{a0}'p'",
+        "policy_id = 'p'\u{a0}",
+        "a = { b = 'c',\u{a0}d = 1 }",
+    ] {
+        assert!(error(text).contains("U+00A0"), "{text}: {}", error(text));
+    }
+    assert!(!error("a = 'b\u{a0}c' d # e\u{a0}f").contains("U+00A0"));
+}
+
+#[test]
+fn the_name_of_a_case_is_normalised() {
+    let file = "[[case]]\nname = 'Rene\u{301} pays 1\u{a0}ETH'\ninitiator = 'a'\nwallet = 'w'\namount = '1 ETH'\nexpect = 'signed'";
+    let cases = quorate_policy::trial::cases::Cases::parse(file.as_bytes()).unwrap();
+    assert_eq!(cases.cases[0].name, "Ren\u{e9} pays 1 ETH");
+}

@@ -156,8 +156,7 @@ impl ClusterFile {
         let (root, errors) = DeTable::parse_recoverable(text);
         let broken = !errors.is_empty();
         for error in errors {
-            let offset = error.span().map_or(0, |span| span.start);
-            problems.add(offset, "", format!("not valid TOML: {}", error.message()));
+            problems.add_syntax(&error);
         }
 
         // A partial parse of invalid TOML would only produce spurious problems.

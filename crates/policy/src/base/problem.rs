@@ -70,6 +70,26 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<&str, String> {
     })
 }
 
+/// Describes a TOML syntax error. The parser takes an unusual space for a part of a key or value,
+/// and the author cannot see it, so it is named instead.
+#[doc(hidden)]
+#[must_use]
+pub fn syntax_message(source: &str, error: &toml::de::Error) -> String {
+    let offset = error.span().map_or(source.len(), |span| span.start);
+    let (before, after) = source.split_at_checked(offset).unwrap_or_default();
+    // Such spaces are valid in strings and comments, so the search ends at those.
+    let ends = ['\n', '"', '\'', '#'];
+    let near = [before.rsplit(ends).next(), after.split(ends).next()];
+    let mut characters = near.into_iter().flatten().flat_map(str::chars);
+    match characters.find(|c| c.is_whitespace() && !c.is_ascii()) {
+        Some(space) => format!(
+            "U+{:04X} is a no-break or other special space; replace it with an ordinary space",
+            u32::from(space)
+        ),
+        None => error.message().to_owned(),
+    }
+}
+
 impl<'s> Problems<'s> {
     pub(crate) const fn new(source: &'s str) -> Self {
         Self { source, list: Vec::new(), has_schema_2_syntax: false, schema_3_key: None }
@@ -104,6 +124,12 @@ impl<'s> Problems<'s> {
         let line = before.matches('\n').count().saturating_add(1);
         let column = before.rsplit('\n').next().unwrap_or("").chars().count().saturating_add(1);
         self.list.push(Problem { line, column, path: path.to_owned(), message: message.into() });
+    }
+
+    /// Records a TOML syntax error.
+    pub(crate) fn add_syntax(&mut self, error: &toml::de::Error) {
+        let offset = error.span().map_or(0, |span| span.start);
+        self.add(offset, "", format!("not valid TOML: {}", syntax_message(self.source, error)));
     }
 
     /// Reports each character that could make the source look like a different text to a reviewer.

@@ -85,7 +85,7 @@ use crate::base::id::{
     ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, WalletId,
 };
 use crate::base::passkey::Passkey;
-pub use crate::base::problem::{DocumentError, MAX_PROBLEMS, Problem};
+pub use crate::base::problem::{DocumentError, MAX_PROBLEMS, Problem, syntax_message};
 pub use crate::base::record_id::PolicyHash;
 use crate::base::record_id::RecordId;
 use crate::base::time::Period;

@@ -95,7 +95,7 @@ pub(super) async fn accept(
     else {
         let message = "a certificate or cluster file needs --fingerprint, and takes no --hosts or --recovery-key";
         return Err(Fail::new(Exit::Usage, message)
-            .hint("only a .founding file lists the hosts and the recovery key"));
+            .hint("only a .founding file lists the hosts and the recovery key; if this is one, it was changed, so ask its sender for it again"));
     };
     let (root, offers) = read_offers(files, dirs, allowed)?;
     if root.fingerprint() != agreed {

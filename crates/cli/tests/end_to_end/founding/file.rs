@@ -418,6 +418,12 @@ fn a_swapped_recovery_key_and_two_different_files_are_noticed() {
     let line = format!("setup accept {forged} {answers} --fingerprint {}", it.sha256(FILE));
     assert_output(&it.run("south", &line), SECURITY, "does not have the fingerprint");
 
+    // An edited file is still a founding file, whatever its name.
+    let text = it.read("ca/cluster.founding");
+    it.write("ca/edited.txt", text.replacen("-1\"\n", "-1\" # checked\n", 1));
+    let line = format!("setup accept ../ca/edited.txt {answers} --fingerprint {}", it.sha256(FILE));
+    assert_output(&it.run("south", &line), SECURITY, "the file was changed");
+
     // The fingerprint of a certificate file covers no recovery key and no other host.
     ok(&it.run("ca", "cert sign ../south/bob.request --approver bob --dir authority"));
     let output = it.accept("south", "../south/bob.certificate");

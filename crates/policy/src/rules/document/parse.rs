@@ -44,8 +44,7 @@ pub(crate) fn parse_toml<T>(
     problems.add_deceptive();
     let (root, errors) = DeTable::parse_recoverable(text);
     for error in errors {
-        let offset = error.span().map_or(0, |span| span.start);
-        problems.add(offset, "", format!("not valid TOML: {}", error.message()));
+        problems.add_syntax(&error);
     }
     if !problems.is_empty() {
         // A partial parse of invalid TOML would only produce spurious problems.

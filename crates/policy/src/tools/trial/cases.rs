@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 use super::{Outcome, Payment, Trial, TrialError, TrialVerdict};
 use crate::base::id::{GroupId, PrincipalId, RuleId};
 use crate::base::problem::{DocumentError, Problems};
+use crate::base::text::composed;
+use crate::base::text::label::{LabelError, check_label};
 use crate::base::time::Period;
 use crate::base::toml_reader::{Table, Value};
 use crate::rules::document::incomplete::without_byte_order_mark;
@@ -177,6 +179,13 @@ struct Defaults {
     wallet: Option<String>,
 }
 
+/// Nobody signs a case's name, so its spaces and accents are normalised instead of refused.
+fn parse_name(text: &str) -> Result<String, LabelError> {
+    let name = composed(&Vec::from_iter(text.split_whitespace()).join(" "));
+    check_label(&name, MAX_NAME)?;
+    Ok(name)
+}
+
 fn read_case(
     value: &Value<'_, '_>,
     defaults: &Defaults,
@@ -184,7 +193,7 @@ fn read_case(
     problems: &mut Problems<'_>,
 ) -> Option<Case> {
     let mut table = value.table(problems)?;
-    let name = table.required("name", problems, |v, p| v.label(MAX_NAME, p));
+    let name = table.required("name", problems, |v, p| v.parsed(p, parse_name));
     let after = table.optional("after", problems, read_period);
     let repeat = table.optional("repeat", problems, |v, p| match v.number(p)? {
         0 => v.fault("a case must run at least once", p),

@@ -246,7 +246,7 @@ impl Review {
                 .await?;
         if agreed != self.file.fingerprint() {
             let why = format!(
-                "does not have the fingerprint {agreed}: either that was mistyped, or the file is damaged or is not the one that the others have"
+                "does not have the fingerprint {agreed}: either that was mistyped, or the file was changed, if only by a comment, or is not the one that the others have"
             );
             return Err(refuse(&why).hint(RETYPE_HINT));
         }
