@@ -80,22 +80,36 @@ impl Period {
     pub const fn as_ms(self) -> u64 {
         self.0
     }
+
+    /// Spells out the unit, because people take `1m` for a month. Signed text uses `Display`.
+    #[must_use]
+    pub fn in_words(self) -> String {
+        let (count, _, name) = self.in_largest_unit();
+        format!("{count} {name}{}", if count == 1 { "" } else { "s" })
+    }
+
+    /// Returns the number of the largest unit that divides the duration, with its symbol and name.
+    fn in_largest_unit(self) -> (u64, &'static str, &'static str) {
+        let units = [
+            (86_400_000, "d", "day"),
+            (3_600_000, "h", "hour"),
+            (60_000, "m", "minute"),
+            (1_000, "s", "second"),
+        ];
+        match units.into_iter().find(|(factor, ..)| self.0.is_multiple_of(*factor)) {
+            _ if self.0 == 0 => (0, "s", "second"),
+            Some((factor, symbol, name)) => (self.0.checked_div(factor).unwrap_or(0), symbol, name),
+            None => (self.0, "ms", "millisecond"),
+        }
+    }
 }
 
 impl fmt::Display for Period {
     /// The largest unit that divides the duration, so that `"24h"` reads `1d` and `"90m"` reads
     /// `90m`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (unit, factor) in [("d", 86_400_000_u64), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)]
-        {
-            if self.0 != 0 && self.0.is_multiple_of(factor) {
-                return write!(f, "{}{unit}", self.0.checked_div(factor).unwrap_or(0));
-            }
-        }
-        match self.0 {
-            0 => f.write_str("0s"),
-            ms => write!(f, "{ms}ms"),
-        }
+        let (count, symbol, _) = self.in_largest_unit();
+        write!(f, "{count}{symbol}")
     }
 }
 

@@ -374,7 +374,7 @@ fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint
             Lint::DelayWithoutApprovals,
             format!(
                 "its delay of {} has no approval requirement, so nobody is asked to review",
-                rule.delay
+                rule.delay.in_words()
             ),
         );
     }
@@ -502,7 +502,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
             })
         });
     if let Some(person) = alone {
-        let delay = authority.loosen.delay;
+        let delay = authority.loosen.delay.in_words();
         report(
             Lint::OnePersonLoosens,
             format!("{} alone can loosen this document, after a delay of {delay}", person.id),

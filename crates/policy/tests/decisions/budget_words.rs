@@ -6,6 +6,7 @@ use quorate_policy::compare::explanation::explain_policy;
 use quorate_policy::compare::{Difference, cautions, compare};
 use quorate_policy::lifetime::lifetime_with_delay;
 use quorate_policy::lint::budgets::lint_budgets;
+use quorate_policy::lint::limits::lint_windows;
 use quorate_policy::lint::overlaps::lint_overlaps;
 use quorate_policy::lint::{Advice, Level, Lint, lint};
 use quorate_policy::rule_keys::escalation_rules;
@@ -80,7 +81,7 @@ fn signers_read_every_change_of_a_new_key() {
             "count = 8",
             "loosens: budget traders, most payments in the window: was 7; now 8",
         ),
-        ("'24h'", "'1h'", "loosens: budget traders, rolling window: was 1d; now 1h"),
+        ("'24h'", "'1h'", "loosens: budget traders, rolling window: was 1 day; now 1 hour"),
         ("['alice', 'bob']", "'alice'", "loosens: budget traders, initiators: no longer bob"),
         (
             "wallet = 'hot-sol'",
@@ -95,12 +96,12 @@ fn signers_read_every_change_of_a_new_key() {
         (
             ", delay = '2d'",
             "",
-            "loosens: budget traders, beyond the budget: no longer a wait of 2d after the approvals",
+            "loosens: budget traders, beyond the budget: no longer a wait of 2 days after the approvals",
         ),
         (
             ABOVE,
             "",
-            "tightens: budget traders, beyond the budget: was 1 of board, a wait of 2d after the approvals; now denied (hard cap)",
+            "tightens: budget traders, beyond the budget: was 1 of board, a wait of 2 days after the approvals; now denied (hard cap)",
         ),
         (
             "'300 USD'",
@@ -169,13 +170,13 @@ fn a_policy_is_explained_in_sentences() {
         Vec::from_iter(lines),
         [
             "rule pay: group treasury (alice, bob, carol) may pay SOL from any wallet to any address",
-            "at most 100 SOL per wallet in 1d",
+            "at most 100 SOL per wallet in 1 day",
             "needs approval by either 2 of security or 1 of risk",
-            "waits 4h after the approvals",
+            "waits 4 hours after the approvals",
             "budget traders: payments by alice, bob from wallet hot-sol fit up to 500 USD in one request \
-             and 1,000 USD in any 1d and 7 payments in any 1d, counted for each initiator",
+             and 1,000 USD in any 1 day and 7 payments in any 1 day, counted for each initiator",
             "assets count at their ceiling prices; others, and unknown calls, never fit",
-            "a payment that does not fit needs approval by 1 of board, and a wait of 2d after the \
+            "a payment that does not fit needs approval by 1 of board, and a wait of 2 days after the \
              approvals; it is then not counted",
             "price SOL: ceiling for budgets: 300 USD",
             "group board: grace",
@@ -313,7 +314,7 @@ fn budgets_that_protect_less_than_they_seem_to_are_reported() {
         (
             "delay = '4h'",
             "delay = '4h'\nexpires = '1d'",
-            "payments under rule pay expire after 1d, before the wait of 2d in `above` ends",
+            "payments under rule pay expire after 1 day, before the wait of 2 days in `above` ends",
         ),
         ("['alice', 'bob']", "'dave'", "no rule allows a payment that it covers"),
     ];
@@ -362,4 +363,23 @@ fn groups_that_only_new_keys_name_are_not_unused() {
         Vec::from_iter(unused.map(|warning| warning.message.as_str())),
         ["no rule or quorum uses group aml"]
     );
+}
+
+#[test]
+fn a_window_in_minutes_is_spelt_out_and_reported() {
+    assert_eq!(lint_windows(&parse(&text(POLICY))), []);
+
+    let policy = parse(&text(&POLICY.edit("'1d'", "'90m'").edit("'24h'", "'1m'")));
+    let findings = lint_windows(&policy);
+    assert_eq!(
+        headlines(&findings),
+        [
+            "rule pay: its limit allows the whole amount again every 90 minutes",
+            "budget traders: it allows the whole amount again every 1 minute",
+        ]
+    );
+    assert_eq!([findings[0].level, findings[1].level], [Level::Note, Level::Warning]);
+
+    let explained = format!("{:?}", explain_policy(&policy));
+    assert!(explained.contains("in 90 minutes") && explained.contains("in any 1 minute"));
 }

@@ -63,7 +63,7 @@ fn each_difference_is_reported_with_its_direction() {
         [
             "loosens: ledger, quota holders: now also 4",
             "tightens: wallet cold-sol, maximum fee: was 0.00005 SOL; now 0.00004 SOL",
-            "tightens: rule cold, signing delay: was 12h; now 13h",
+            "tightens: rule cold, signing delay: was 12 hours; now 13 hours",
             "loosens: rule hot-large, approvals: no longer 1 of risk",
             "loosens: rule hot-small, limits: was at most 5 SOL per transaction; \
              now at most 6 SOL per transaction",

@@ -80,7 +80,7 @@ fn each_warning_is_given_for_its_cause_alone() {
         (
             allow(&format!("to = \"{}\"", place(1)), &format!("{limits}delay = \"1h\"\n")),
             Lint::DelayWithoutApprovals,
-            "rule r: its delay of 1h has no approval requirement, so nobody is asked to review",
+            "rule r: its delay of 1 hour has no approval requirement, so nobody is asked to review",
         ),
         (
             allow(by_service, &format!("{limits}require = [{{ group = \"risk\", min = 2 }}]\n")),
@@ -146,7 +146,7 @@ fn each_warning_is_given_for_its_cause_alone() {
                 "loosen = { quorum = [{ group = \"board\", min = 1 }], delay = \"48h\" }",
             ),
             Lint::OnePersonLoosens,
-            "grace alone can loosen this document, after a delay of 2d",
+            "grace alone can loosen this document, after a delay of 2 days",
         ),
     ];
     for (text, lint, message) in cases {

@@ -26,7 +26,7 @@ pub(super) fn needs(comparison: &Comparison, document: &Document) -> Result<Stri
     let signers: Vec<String> = comparison.signers.iter().map(Signers::to_string).collect();
     let mut wait = match comparison.delay {
         Period::ZERO => "as soon as it is activated".to_owned(),
-        delay => format!("{delay} after it is activated"),
+        delay => format!("{} after it is activated", delay.in_words()),
     };
     if document.not_before_ms() > now_ms()? {
         wait.push_str(&format!(", and not before {}", format_utc(document.not_before_ms())));

@@ -8,9 +8,17 @@ use quorate_policy::{
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_quota_holders},
     lint::{
-        Advice, Level, Nodes, budgets::lint_budgets, credentials, defaults::lint_defaults,
-        limits::lint_limit_chains, lint, overlaps::lint_overlaps, semantics::lint_semantics,
-        transfers::lint_transfers, waits_on_solana, wallets::lint_change_branches,
+        Advice, Level, Nodes,
+        budgets::lint_budgets,
+        credentials,
+        defaults::lint_defaults,
+        limits::{lint_limit_chains, lint_windows},
+        lint,
+        overlaps::lint_overlaps,
+        semantics::lint_semantics,
+        transfers::lint_transfers,
+        waits_on_solana,
+        wallets::lint_change_branches,
     },
 };
 use serde_json::{Value, json};
@@ -37,6 +45,7 @@ pub(in crate::verbs) fn run(context: &Context, args: &PolicyLintArgs) -> Result<
     found.extend(lint_defaults(&document));
     found.extend(lint_change_branches(&document));
     found.extend(lint_limit_chains(&document));
+    found.extend(lint_windows(&document));
     found.extend(lint_overlaps(&document));
     found.extend(lint_budgets(&document));
     found.extend(ceilings::lint(&document, &args.prices)?);

@@ -3,7 +3,11 @@
 use quorate_policy::{
     compare::explanation::{ExplainedEntry, explain_policy},
     lint::{
-        Advice, budgets::lint_budgets, limits::lint_limit_chains, lint, overlaps::lint_overlaps,
+        Advice,
+        budgets::lint_budgets,
+        limits::{lint_limit_chains, lint_windows},
+        lint,
+        overlaps::lint_overlaps,
     },
 };
 use serde_json::{Value, json};
@@ -29,6 +33,7 @@ pub(in crate::verbs) fn run(context: &Context, args: &PolicyExplainArgs) -> Resu
     let of_rules = lint(&document, None).into_iter().filter(|warning| warning.rule.is_some());
     let mut findings = Vec::from_iter(of_rules.map(Advice::from));
     findings.extend(lint_limit_chains(&document));
+    findings.extend(lint_windows(&document));
     findings.extend(lint_overlaps(&document));
     findings.extend(lint_budgets(&document));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));

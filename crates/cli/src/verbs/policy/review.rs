@@ -225,7 +225,7 @@ impl Review {
                 let list = policy.address_lists().get(&addition.header.list)?;
                 let wait = match list.delay {
                     Period::ZERO => "with the last signature".to_owned(),
-                    delay => format!("{delay} after the last signature"),
+                    delay => format!("{} after the last signature", delay.in_words()),
                 };
                 Some(format!("must sign  {}\nin force   {wait}", policy.adders(list)))
             });

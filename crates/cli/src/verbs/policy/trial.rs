@@ -97,7 +97,7 @@ fn describe(policy: &Document, outcome: &Outcome) -> Vec<String> {
     let verdict = outcome.verdict.as_str();
     let mut lines = vec![match outcome.delay {
         Period::ZERO => verdict.to_owned(),
-        delay => format!("{verdict} after a wait of {delay}"),
+        delay => format!("{verdict} after a wait of {}", delay.in_words()),
     }];
     lines.extend(outcome.reasons.iter().map(|reason| relabel(Some(policy), format!("  {reason}"))));
     if outcome.verdict == TrialVerdict::Signed && !outcome.unasked.is_empty() {

@@ -8,9 +8,11 @@ mod lookup;
 
 use std::collections::BTreeMap;
 
+use super::Limit;
 use super::units::format::in_unit;
 use super::words::{Value, limit_text};
 use crate::base::amount::Amount;
+use crate::base::time::Period;
 use crate::chains::types::Asset;
 
 /// The units of the amounts in one entry of one document.
@@ -35,13 +37,16 @@ impl AmountFormat {
     pub(crate) fn text(&self, value: &Value) -> String {
         let named = match value {
             Value::Amount(amount) => self.amount(self.asset, *amount),
-            Value::Limit(limit) => {
-                let max = limit.max.and_then(|max| self.amount(limit.asset, max));
-                Some(limit_text(limit, max))
-            }
+            Value::Limit(limit) => Some(self.limit(limit, Period::in_words)),
             _ => None,
         };
         named.unwrap_or_else(|| value.to_string())
+    }
+
+    /// Formats a limit, with its window as `period_text` writes it.
+    pub(super) fn limit(&self, limit: &Limit, period_text: fn(Period) -> String) -> String {
+        let max = limit.max.and_then(|max| self.amount(limit.asset, max));
+        limit_text(limit, max, period_text)
     }
 
     fn amount(&self, asset: Option<Asset>, amount: Amount) -> Option<String> {

@@ -267,12 +267,18 @@ fn write_key<T: fmt::Display>(
 
 impl fmt::Display for Measure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write(&AmountFormat::default(), f)
+        // Nodes write this text into their audit logs, so its periods keep the policy's syntax.
+        self.write(&AmountFormat::default(), |period| period.to_string(), f)
     }
 }
 
 impl Measure {
-    fn write(&self, format: &AmountFormat, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write(
+        &self,
+        format: &AmountFormat,
+        period_text: fn(Period) -> String,
+        f: &mut fmt::Formatter<'_>,
+    ) -> fmt::Result {
         let matches = match self {
             Self::BlockList(list) => {
                 return write!(f, "{} addresses on {list}", list.addresses.len());
@@ -286,8 +292,8 @@ impl Measure {
             }
             Self::Bound(rule) => {
                 match rule.limits.first() {
-                    Some(limit) => f.write_str(&format.text(&Words::Limit(limit.clone())))?,
-                    None => write!(f, "a delay of {}", rule.delay)?,
+                    Some(limit) => f.write_str(&format.limit(limit, period_text))?,
+                    None => write!(f, "a delay of {}", period_text(rule.delay))?,
                 }
                 &rule.matches
             }

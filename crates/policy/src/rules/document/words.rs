@@ -46,7 +46,9 @@ impl fmt::Display for Value {
             Self::Amount(amount) => write!(f, "{} base units", grouped(*amount, 0)),
             // This cannot be mistaken for a name, because names contain no spaces.
             Self::Any => f.write_str("any (unrestricted)"),
-            Self::AfterApprovals(period) => write!(f, "a wait of {period} after the approvals"),
+            Self::AfterApprovals(period) => {
+                write!(f, "a wait of {} after the approvals", period.in_words())
+            }
             Self::Either(first, other) => {
                 write!(
                     f,
@@ -57,8 +59,8 @@ impl fmt::Display for Value {
             Self::HardCap => f.write_str("denied (hard cap)"),
             Self::Flag(true) => f.write_str("yes"),
             Self::Flag(false) => f.write_str("no"),
-            Self::Limit(limit) => f.write_str(&limit_text(limit, None)),
-            Self::Period(period) => write!(f, "{period}"),
+            Self::Limit(limit) => f.write_str(&limit_text(limit, None, Period::in_words)),
+            Self::Period(period) => f.write_str(&period.in_words()),
             Self::Quorum(quorum) => write!(f, "{} of {}", quorum.min, quorum.group),
             Self::Text(text) => f.write_str(text),
         }
@@ -66,7 +68,11 @@ impl fmt::Display for Value {
 }
 
 /// Describes a limit. `with_unit` is its maximum with a unit, which also names the asset.
-pub(in crate::rules::document) fn limit_text(limit: &Limit, with_unit: Option<String>) -> String {
+pub(in crate::rules::document) fn limit_text(
+    limit: &Limit,
+    with_unit: Option<String>,
+    period_text: fn(Period) -> String,
+) -> String {
     let Limit { scope, window, asset, max, count } = limit;
     let count =
         count.map(|count| format!("{count} transaction{}", if count == 1 { "" } else { "s" }));
@@ -85,6 +91,6 @@ pub(in crate::rules::document) fn limit_text(limit: &Limit, with_unit: Option<St
         Scope::Tx => " per transaction",
         Scope::Wallet => " per wallet",
     };
-    let window = window.map(|window| format!(" in {window}")).unwrap_or_default();
+    let window = window.map(|window| format!(" in {}", period_text(window))).unwrap_or_default();
     format!("at most {most}{asset}{scope}{window}")
 }

@@ -150,7 +150,7 @@ fn explain_budget(budget: &Budget, entry: &Difference) -> ExplainedEntry {
         let payments = |count| format!("{count} payment{}", if count == 1 { "" } else { "s" });
         let totals = budget.max.map(|max| budget.format(max)).into_iter();
         let totals = totals.chain(budget.count.map(payments));
-        bounds.extend(totals.map(|total| format!("{total} in any {window}")));
+        bounds.extend(totals.map(|total| format!("{total} in any {}", window.in_words())));
     }
 
     let split = match budget.per {

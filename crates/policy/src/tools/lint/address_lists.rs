@@ -19,7 +19,7 @@ pub(super) fn check(document: &Document, report: &mut impl FnMut(Lint, String)) 
         }
         if list.add.min == 1 {
             let group = &list.add.group;
-            let delay = list.delay;
+            let delay = list.delay.in_words();
             let message = format!(
                 "one person of group {group} can add recipients to address list {id}, after a delay of {delay}"
             );

@@ -154,8 +154,10 @@ fn check_rules(document: &Document, budget: &Budget, above: &Rule) -> Vec<Advice
         }
         if let Some(expires) = rule.expires.filter(|expires| *expires <= above.delay) {
             let message = format!(
-                "payments under rule {} expire after {expires}, before the wait of {} in `above` ends",
-                rule.id, above.delay
+                "payments under rule {} expire after {}, before the wait of {} in `above` ends",
+                rule.id,
+                expires.in_words(),
+                above.delay.in_words()
             );
             found.push(Advice::new(Level::Warning, message, &["raise the rule's `expires`"]));
         }

@@ -1,10 +1,12 @@
-//! Findings about missing limits, limits on several chains, and limits that several nodes share.
+//! Findings about missing limits, short windows, limits on several chains, and limits that several
+//! nodes share.
 
 use std::collections::BTreeSet;
 
 use super::units::Units;
 use super::{Advice, Level, Lint, Nodes, Warning, entries_for, undecoded_wallets, wallets_of};
 use crate::base::amount::Amount;
+use crate::base::time::Period;
 use crate::chains::types::{Asset, Chain, Kind};
 use crate::governance::classify::rule_contains;
 use crate::rules::division::Divisor;
@@ -146,6 +148,32 @@ pub fn lint_limit_chains(document: &Document) -> Vec<Advice> {
         }
     }
     found
+}
+
+/// Returns a finding for each amount whose window is in minutes. An author who means months lets
+/// the amount refill about 43,000 times as often.
+#[must_use]
+pub fn lint_windows(document: &Document) -> Vec<Advice> {
+    let mut found = Vec::new();
+    for rule in document.rules() {
+        for limit in rule.limits.iter().filter(|limit| limit.max.is_some()) {
+            let advice = check_window("its limit", limit.window);
+            found.extend(advice.map(|advice| Advice { rule: Some(rule.id.clone()), ..advice }));
+        }
+    }
+    for budget in document.budgets().iter().filter(|budget| budget.max.is_some()) {
+        found.extend(check_window(&format!("budget {}: it", budget.id), budget.window));
+    }
+    found
+}
+
+fn check_window(subject: &str, window: Option<Period>) -> Option<Advice> {
+    let window = window?;
+    let minutes: u64 = window.to_string().strip_suffix('m')?.parse().ok()?;
+    // No window is longer than a year, so a larger number is hardly meant as months.
+    let level = if minutes <= 12 { Level::Warning } else { Level::Note };
+    let message = format!("{subject} allows the whole amount again every {}", window.in_words());
+    Some(Advice::new(level, message, &["m means minutes", "for a month, write window = \"30d\""]))
 }
 
 /// Names the chains that each have a counter for what a limit describes as one thing.

@@ -3,6 +3,7 @@
 use core::fmt;
 
 use super::{Measure, Restriction, VERSION};
+use crate::base::time::Period;
 use crate::rules::document::Document;
 use crate::rules::document::amount_format::AmountFormat;
 use crate::rules::document::words::Value as Words;
@@ -22,7 +23,8 @@ impl Restriction {
 }
 
 impl Measure {
-    /// Describes the measure like `Display`, with amounts in the units of a policy.
+    /// Describes the measure like `Display`, with amounts in the units of a policy and periods in
+    /// words.
     #[must_use]
     pub fn describe(&self, policy: &Document) -> String {
         let (Self::Bound(rule) | Self::Deny(rule)) = self else {
@@ -30,6 +32,6 @@ impl Measure {
         };
         let limits: Vec<Words> = rule.limits.iter().cloned().map(Words::Limit).collect();
         let format = AmountFormat::of_rule([policy, policy], &rule.matches, &limits);
-        fmt::from_fn(|f| self.write(&format, f)).to_string()
+        fmt::from_fn(|f| self.write(&format, Period::in_words, f)).to_string()
     }
 }
