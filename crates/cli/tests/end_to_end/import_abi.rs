@@ -302,3 +302,48 @@ fn references_cannot_expand_a_descriptor_beyond_the_file_limit() {
     let flags = format!("--contract {CONTRACT} --chain ethereum:1");
     Folder::with(&descriptor).refuses(&flags, "references expand to over");
 }
+
+/// Evaluates `execTransactionFromModule` with a transfer of the token.
+fn pay_as_module(policy: &str, amount: u64, operation: &str) -> Option<String> {
+    let data = format!("a9059cbb{:0>64}{amount:064x}{:056}", &PAYEE[2..], 0);
+    let words = [0, 64, 128].map(|start| format!("0x{}", &data[start..start + 64]));
+    let [first, second, third] = words.each_ref().map(String::as_str);
+    denial(policy, "468721a7", &[TOKEN, "0", "128", operation, "68", first, second, third])
+}
+
+#[test]
+fn an_embedded_call_is_decoded_or_cannot_pass() {
+    let flags = format!("--contract {CONTRACT} --token {TOKEN}");
+    let folder = |text: &str| Folder::with(&json!([format!("function {text}")]));
+
+    let module = "execTransactionFromModule(address to,uint256 value,bytes data,uint8 operation)";
+    let policy = policy(r#""erc20_transfer", "contract_call""#) + &folder(module).rules(&flags);
+    assert_eq!(pay_as_module(&policy, 1000, "0"), None);
+    assert!(pay_as_module(&policy, 1001, "0").is_some());
+    assert!(pay_as_module(&policy, 1, "1").is_some());
+
+    for (function, expected) in [
+        ("run(address,uint256,bytes,uint8)", r#"data = "arg2", operation = "arg3""#),
+        ("multicall(uint256 deadline,bytes[] data)", r#"{ to = "@contract", asset = "native""#),
+        ("executeBatch((address to,uint256 value,bytes data)[] all)", r#"data = "all.data""#),
+        ("transferAndCall(address to,uint256 value,bytes data)", r#"{ "data" = ["0x"] }"#),
+        ("send(uint256 amount,bytes message,bytes signature)", r#"{ "message" = ["0x"] }"#),
+    ] {
+        let rules = folder(function).rules(&flags);
+        assert!(rules.contains(expected), "{rules}");
+    }
+
+    // DSProxy, Multicall3, MultiSend, ERC-7579, ERC-725X and Sequence.
+    for function in [
+        "execute(address _target,bytes _data)",
+        "run(address,bytes)",
+        "aggregate3((address target,bool allowFailure,bytes callData)[] calls)",
+        "multiSend(bytes transactions)",
+        "execute(bytes32 mode,bytes executionCalldata)",
+        "execute(uint256 operationType,address target,uint256 value,bytes data)",
+        "selfExecute((bool delegateCall,address target,uint256 value,bytes data)[] txs)",
+    ] {
+        folder(function).refuses(&flags, "may hold a call or a delegate call");
+    }
+    folder(module).refuses("--contract TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t", "on this chain");
+}

@@ -6,6 +6,7 @@
 //! A *transfer* here is one effect that rules match and limits count.
 
 pub(crate) mod definition;
+pub mod embedded;
 pub mod signature;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +63,8 @@ pub(crate) struct CallTrace {
     exempt: BTreeSet<usize>,
     /// Undecoded bytes, each with a description of their place.
     opaque: Vec<(String, Vec<u8>)>,
+    /// The first argument that may hold an embedded call and that no definition decodes, in words.
+    pub(crate) undecoded_argument: Option<String>,
 }
 
 #[cfg_attr(not(feature = "ethereum"), expect(dead_code, reason = "no decoder reads calls"))]

@@ -98,6 +98,11 @@ pub trait ContractCalls {
         None
     }
 
+    /// Returns whether the decoder follows the embedded calls of a defined function.
+    fn decodes_embedded_calls(&self) -> bool {
+        false
+    }
+
     /// Returns whether a contract takes calldata without a selector, so that a rule names it alone.
     fn has_no_selectors(&self, _contract: &Address) -> bool {
         false

@@ -1,7 +1,8 @@
-//! Rules for contract calls. The calldata comes from alloy's encoder, and the three main rules from
+//! Rules for contract calls. The calldata comes from alloy's encoder, and the main rules from
 //! docs/guides/contract-calls.md.
 
 mod block_lists;
+mod embedded;
 mod functions;
 mod nesting;
 mod policies;

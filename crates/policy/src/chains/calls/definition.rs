@@ -28,6 +28,11 @@ pub(crate) struct TransferTemplate {
     pub(crate) network: Option<String>,
     /// Whether limits ignore a transfer to the caller itself.
     pub(crate) exempt_self: bool,
+    /// The path of calldata. With it, the entry is a call of the recipient, which is decoded in
+    /// turn.
+    pub(crate) data: Option<String>,
+    /// The path of the argument that is not zero if that call is a delegate call.
+    pub(crate) operation: Option<String>,
 }
 
 /// The source of a recipient.
@@ -79,8 +84,12 @@ impl fmt::Display for TransferTemplate {
             AmountSource::Constant(amount) => write!(f, ", amount = \"{amount}\""),
             AmountSource::Value => f.write_str(", amount = \"@value\""),
         }?;
-        if let Some(path) = &self.network {
-            write!(f, ", network = \"{path}\"")?;
+        let optional =
+            [("network", &self.network), ("data", &self.data), ("operation", &self.operation)];
+        for (key, path) in optional {
+            if let Some(path) = path {
+                write!(f, ", {key} = \"{path}\"")?;
+            }
         }
         f.write_str(if self.exempt_self { ", exempt_self = true }" } else { " }" })
     }

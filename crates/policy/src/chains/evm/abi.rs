@@ -12,7 +12,7 @@ mod layout;
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 pub use self::defined::DefinedCallError;
-pub(crate) use self::defined::{CallSite, decode_defined};
+pub(crate) use self::defined::{CallSite, EmbeddedCall, decode_defined};
 use crate::chains::calls::signature::{AbiType, Signature};
 
 /// Error of decoding ABI-encoded arguments. Positions count bytes from the end of the selector.

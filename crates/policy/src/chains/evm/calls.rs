@@ -29,7 +29,7 @@ pub(crate) use self::render::{allowance_text, permit2_expiry};
 use self::summary::{LineGroup, Role};
 use self::token::TokenCall;
 use super::EvmRefusal;
-use super::abi::{self, CallSite};
+use super::abi::{self, CallSite, EmbeddedCall};
 use crate::base::amount::Amount;
 use crate::chains::calls::{CallFrame, Decoding, FrameId};
 use crate::chains::context::{DecodeContext, SummaryVersion};
@@ -80,6 +80,8 @@ pub(crate) struct CallReader<'a> {
     /// The current call, until it enters the trace. Its decoding is `Decoding::Token` until
     /// `classify` sets another.
     pending: Option<CallFrame>,
+    /// Whether the current call is inside an embedded call of a defined function.
+    is_embedded: bool,
     depth: usize,
     calls: usize,
 }
@@ -105,6 +107,7 @@ impl<'a> CallReader<'a> {
             notes: BTreeSet::new(),
             frame: None,
             pending: None,
+            is_embedded: false,
             depth: 0,
             calls: 0,
         })
@@ -257,6 +260,7 @@ impl<'a> CallReader<'a> {
         let site = CallSite {
             wallet: Address::Ethereum(self.wallet),
             caller: Address::Ethereum(call.from),
+            is_embedded: self.is_embedded,
             contract: Address::Ethereum(call.to),
             value: call.value,
             data: call.data,
@@ -282,9 +286,34 @@ impl<'a> CallReader<'a> {
             let line = defined.transfer_lines.get(index).cloned();
             self.append(transfer.clone(), line.into_iter().collect())?;
         }
-        defined.record(&mut self.remarks.calls, self.frame, first);
+        self.frame = Some(defined.record(&mut self.remarks.calls, self.frame, first));
         defined.annotate(&mut self.caveats, first);
+
+        let was_embedded = core::mem::replace(&mut self.is_embedded, true);
+        for embedded in &defined.embedded {
+            self.read_embedded(call, embedded)?;
+        }
+        self.is_embedded = was_embedded;
         Ok(true)
+    }
+
+    /// Reads a call that the defined function `outer` makes.
+    fn read_embedded(
+        &mut self,
+        outer: &Call<'_>,
+        embedded: &EmbeddedCall,
+    ) -> Result<(), DecodeError> {
+        let contract = Address::Ethereum(outer.to);
+        let EmbeddedCall { to, value, ref data, operation } = *embedded;
+        let call = if let Some(to) = to {
+            self.caveats.accounts.entry(contract).or_insert("the contract");
+            self.line(format!("{contract}, or the account that it controls, makes this call:"));
+            Call { from: outer.to, to, value, data }
+        } else {
+            self.line(format!("{contract} runs this call of itself:"));
+            Call { value, data, ..*outer }
+        };
+        super::accounts::safe::read_operation(self, &call, operation)
     }
 
     /// Records the current call as one of unknown effect.

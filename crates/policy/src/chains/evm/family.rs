@@ -196,6 +196,10 @@ impl ContractCalls for Evm {
         crate::chains::token_at(Address::Ethereum(super::calls::coin_contract(id)?.address))
     }
 
+    fn decodes_embedded_calls(&self) -> bool {
+        true
+    }
+
     fn has_no_selectors(&self, contract: &Address) -> bool {
         super::is_withdrawal_request_contract(contract)
     }

@@ -82,10 +82,16 @@ pub(super) fn read(
             (Some(function), Transfer { from, ..transfer }, line)
         }
         TokenCall::Unknown { .. } => {
-            let wallet = own;
-            let caller = own;
-            let address = from_account;
-            let site = CallSite { wallet, caller, contract, value, data, address, token: &token };
+            let site = CallSite {
+                wallet: own,
+                caller: own,
+                is_embedded: false,
+                contract,
+                value,
+                data,
+                address: from_account,
+                token: &token,
+            };
             return read_other_call(effects, context, &site);
         }
     };

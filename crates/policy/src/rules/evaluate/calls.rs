@@ -21,6 +21,7 @@ use super::messages;
 use super::reason::{Code, Reason};
 use super::request::Request;
 use crate::base::amount::Amount;
+use crate::chains::calls::embedded::account_function;
 use crate::chains::calls::{CallFrame, Decoding};
 use crate::chains::transaction::Transfer;
 use crate::chains::types::{Address, Asset, Kind, Selector};
@@ -254,6 +255,22 @@ pub(super) fn describe(request: &Request<'_>, index: usize) -> String {
         })
     });
     calls.collect()
+}
+
+/// Denies a request with an embedded call that is not decoded, because no limit would count it.
+pub(super) fn check_embedded(request: &Request<'_>) -> Option<Reason> {
+    let trace = &request.remarks.calls;
+    let mut unknown = trace.frames().iter().filter(|frame| frame.decoding == Decoding::Unknown);
+    let known_function = unknown.find_map(|frame| {
+        Some(format!("{} of {}", account_function(frame.selector?)?, frame.contract))
+    });
+    let place = known_function.or_else(|| trace.undecoded_argument.clone())?;
+
+    let message = format!(
+        "{place} can make another call or a delegate call, which the policy does not decode and no limit would count"
+    );
+    let remedy = "define the function with data and operation in the rule's transfers, as `quorate policy import-abi` drafts it; if an argument never holds a call, end its name with Opaque";
+    Some(Reason::new(Code::Undecodable, message).remedy(remedy))
 }
 
 /// Explains that no rule allows a contract creation. `None` for any other transfer.

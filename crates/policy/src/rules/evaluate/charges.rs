@@ -77,7 +77,8 @@ fn counted_transfers<'r>(request: &'r Request<'_>) -> Vec<CountedTransfer<'r>> {
         let amount = remarks.counted_amounts.get(&index).copied().unwrap_or(transfer.amount);
         let class = transfer.kind.class();
         let has_unknown_effect = !wallet.chain.decodes_effects()
-            || matches!(class, Kind::ContractCall | Kind::TypedData);
+            || (matches!(class, Kind::ContractCall | Kind::TypedData)
+                && !remarks.calls.is_exempt(index));
 
         let is_revocation = class == Kind::Erc20Approve && amount.is_zero();
         let stays = transaction.caveats.deposit.is_exempt(index) || remarks.calls.is_exempt(index);

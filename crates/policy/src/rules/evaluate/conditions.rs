@@ -16,7 +16,7 @@ use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use super::votes::{Subject, Votes};
-use super::{Facts, Needs, blocked, change, limits, validity};
+use super::{Facts, Needs, blocked, calls, change, limits, validity};
 use crate::base::id::PrincipalId;
 use crate::base::moment::Moment;
 use crate::base::record_id::PolicyHash;
@@ -119,7 +119,9 @@ impl<'a> Evaluation<'a> {
         request.check_wallet_bounds(denials);
         let mut matched = self.find_rules(request);
         matched.check(request, denials);
+        // Earlier releases signed without these checks, and their receipts must still verify.
         if self.counting == Counting::Current {
+            denials.extend(calls::check_embedded(request));
             denials.extend(change::check_sweep(&matched, request));
         }
         blocked::check(self.document, request, denials);

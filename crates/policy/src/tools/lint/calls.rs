@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Lint;
 use crate::chains::calls::definition::AssetSource;
+use crate::chains::calls::embedded::{CallArguments, account_function};
 use crate::chains::types::{Address, Asset, Chain, Kind};
 use crate::chains::{family_of_address, token_at};
 use crate::rules::document::{Allowed, Document, Rule};
@@ -20,6 +21,12 @@ pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Li
             );
         }
         return;
+    }
+
+    if let Some(place) = undecoded_call(rule) {
+        return uncounted(&format!(
+            "nodes deny a request if {place} carries another call, because the rule does not decode it; define the function with data in transfers"
+        ));
     }
 
     let functions = built_in_functions(document, rule);
@@ -49,6 +56,15 @@ pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Li
             "calls of {function} are decoded, but naming their selector allows whatever they transfer; use a rule without contract to restrict recipients and assets"
         ));
     }
+}
+
+/// Names the function or argument of a rule that may hold an embedded call and is not decoded.
+fn undecoded_call(rule: &Rule) -> Option<String> {
+    let Some(definition) = rule.target.definition() else {
+        let mut selectors = rule.matches.selectors.iter();
+        return selectors.find_map(|selector| account_function(*selector)).map(str::to_owned);
+    };
+    CallArguments::undecoded(definition).calldata.first().map(|path| format!("argument {path}"))
 }
 
 /// Returns the names of the built-in functions that a rule names by contract and selector, and

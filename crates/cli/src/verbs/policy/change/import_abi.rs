@@ -5,6 +5,7 @@
 
 mod abi;
 mod descriptor;
+mod embedded;
 mod function;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(in crate::verbs) mod fuzzing;
@@ -134,9 +135,13 @@ fn import(
     for function in &functions {
         let is_repeated = !selectors.insert(function.signature.selector());
         let repeated = is_repeated.then(|| "an earlier function has the same selector".to_owned());
-        match repeated.or_else(|| needs_no_rule(function, &target, policy)) {
-            Some(reason) => skipped.push(Skipped::new(function.signature.name(), reason)),
-            None => rules.push(DraftRule::new(function, &target, args, &mut ids)),
+        let rule = match repeated.or_else(|| needs_no_rule(function, &target, policy)) {
+            Some(reason) => Err(reason),
+            None => DraftRule::new(function, &target, args, &mut ids),
+        };
+        match rule {
+            Ok(rule) => rules.push(rule),
+            Err(reason) => skipped.push(Skipped::new(function.signature.name(), reason)),
         }
     }
 

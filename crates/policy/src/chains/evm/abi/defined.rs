@@ -3,7 +3,8 @@
 //! A *transfer* here is one effect that rules match and limits count. A definition is a function
 //! signature with *templates*. Each template says where a transfer's recipient, asset and amount
 //! come from, often by the *path* of an argument. If those arguments are arrays, each *row* of
-//! their elements is one transfer.
+//! their elements is one transfer. A row of a template with `data` is an embedded call instead,
+//! which the caller decodes in turn.
 //!
 //! A *headline* (`Wording`) describes one transfer to approvers in a line.
 
@@ -15,6 +16,7 @@ use crate::base::amount::Amount;
 use crate::chains::calls::definition::{
     AmountSource, AssetSource, FunctionDefinition, RecipientSource, TransferTemplate,
 };
+use crate::chains::calls::embedded::CallArguments;
 use crate::chains::calls::signature::Signature;
 use crate::chains::calls::{CallFrame, CallTrace, Decoding, FrameId};
 use crate::chains::context::DecodeContext;
@@ -36,6 +38,9 @@ pub(crate) struct CallSite<'a> {
     pub(crate) wallet: Address,
     /// The account that makes the call: the wallet, or a smart account.
     pub(crate) caller: Address,
+    /// Whether the call is inside an embedded call. Its real caller may then be an account behind
+    /// `caller`, such as the Safe of a module.
+    pub(crate) is_embedded: bool,
     pub(crate) contract: Address,
     pub(crate) value: Amount,
     /// The calldata, with the selector.
@@ -90,6 +95,16 @@ pub enum DefinedCallError {
     },
 }
 
+/// A call that a defined function makes.
+pub(crate) struct EmbeddedCall {
+    /// `None` if the contract runs one of its own functions for its caller, as in a multicall.
+    pub(crate) to: Option<[u8; 20]>,
+    pub(crate) value: Amount,
+    pub(crate) data: Vec<u8>,
+    /// Zero for a plain call.
+    pub(crate) operation: Amount,
+}
+
 /// The effect of a call according to the policy's definition.
 pub(crate) struct DefinedCall {
     /// At least one transfer. Together they count all coins that are attached to the call.
@@ -98,6 +113,10 @@ pub(crate) struct DefinedCall {
     pub(crate) lines: Vec<String>,
     /// One line for each transfer.
     pub(crate) transfer_lines: Vec<String>,
+    /// The calls that it makes, in addition to `transfers`.
+    pub(crate) embedded: Vec<EmbeddedCall>,
+    /// As in [`CallTrace`].
+    undecoded_argument: Option<String>,
     /// The indices of the transfers that limits do not count.
     exempt: Vec<usize>,
     /// The headline of each transfer.
@@ -116,6 +135,9 @@ impl DefinedCall {
         let frame = trace.push(CallFrame { parent, ..self.frame.clone() });
         (first..).take(self.transfers.len()).for_each(|index| trace.attribute(index, frame));
         self.exempt.iter().for_each(|index| trace.exempt(first.saturating_add(*index)));
+        if let Some(argument) = &self.undecoded_argument {
+            trace.undecoded_argument.get_or_insert_with(|| argument.clone());
+        }
         frame
     }
 
@@ -147,10 +169,11 @@ pub(crate) fn decode_defined(
 }
 
 fn decode(
-    FunctionDefinition { signature, transfers: templates }: FunctionDefinition<'_>,
+    definition: FunctionDefinition<'_>,
     site: &CallSite<'_>,
     data: &[u8],
 ) -> Result<DefinedCall, DefinedCallError> {
+    let FunctionDefinition { signature, transfers: templates } = definition;
     let function = signature.name();
     let selector = Some(signature.selector());
     let values = super::decode(&signature.types(), data)
@@ -164,6 +187,9 @@ fn decode(
             "call {function} of {contract} from {caller} with {value} base units of the native coin, as the policy defines it"
         )],
         transfer_lines: Vec::new(),
+        embedded: Vec::new(),
+        undecoded_argument: undecoded_argument(definition, &arguments)
+            .map(|path| format!("argument {path} of {function} of {contract}")),
         exempt: Vec::new(),
         wordings: Vec::new(),
         frame: CallFrame {
@@ -179,11 +205,29 @@ fn decode(
     let mut unassigned = value;
     // The paths whose values all appear in the lines of transfers.
     let mut shown = Vec::new();
+    // The paths of the calldata that is shown as decoded calls.
+    let mut decoded = Vec::new();
+    // One byte string can go with many targets. It must not multiply the size of a request.
+    let mut unused_bytes = data.len();
+    let too_many = || DefinedCallError::TooManyTransfers { function: function.to_owned() };
     for template in templates {
         let rows = rows(template, signature, &values)?;
         if call.transfers.len().saturating_add(rows.len()) > MAX_TRANSFERS {
-            return Err(DefinedCallError::TooManyTransfers { function: function.to_owned() });
+            return Err(too_many());
         }
+        if let Some(path) = &template.data {
+            for row in &rows {
+                let embedded = embedded_call(function, template, row, site)?;
+                unused_bytes =
+                    unused_bytes.checked_sub(embedded.data.len()).ok_or_else(too_many)?;
+                call.embedded.push(embedded);
+            }
+            if !rows.is_empty() {
+                decoded.push(path);
+            }
+            continue;
+        }
+
         // With arrays of arrays, an outer value has no transfer if its inner array is empty.
         let is_flat = rows.first().is_some_and(|row| row.indices.matches('[').count() == 1);
         if is_flat {
@@ -201,6 +245,10 @@ fn decode(
         let kind = Kind::ContractCall;
         let asset = Asset::Native;
         let amount = unassigned;
+        // The embedded calls are its whole effect, so budgets must not take it for an unknown call.
+        if amount.is_zero() && !call.embedded.is_empty() {
+            call.exempt.push(call.transfers.len());
+        }
         call.push(
             Transfer { kind, asset, from: caller, to: contract, amount, instruction: 0, selector },
             format!("{function} leaves {amount} base units of the native coin with {contract}"),
@@ -209,7 +257,8 @@ fn decode(
     }
 
     let is_shown = |argument: &&Argument| {
-        argument.is_in_array() && shown.contains(&argument.field.path.as_str())
+        let path = &argument.field.path;
+        (argument.is_in_array() && shown.contains(&path.as_str())) || decoded.contains(&path)
     };
     call.lines
         .extend(arguments.iter().filter(|argument| !is_shown(argument)).flat_map(Argument::lines));
@@ -218,14 +267,34 @@ fn decode(
     Ok(call)
 }
 
-/// Returns the paths of a template's recipient, token, amount and network.
-fn paths(template: &TransferTemplate) -> [Option<&str>; 4] {
-    let TransferTemplate { to, asset, amount, network, .. } = template;
+/// Returns the path of the first argument that may hold a call, or select a delegate call, and that
+/// the definition does not decode.
+fn undecoded_argument<'a>(
+    definition: FunctionDefinition<'_>,
+    arguments: &'a [Argument],
+) -> Option<&'a str> {
+    let CallArguments { calldata, operations, is_executor } = CallArguments::undecoded(definition);
+    let is_call = |Field { path, text, .. }: &&Field| {
+        // Calldata starts with a selector. Encoded values, as hooks take them, mostly start with
+        // zeros.
+        let selector = text.strip_prefix("0x").and_then(|digits| digits.get(..8));
+        let has_selector = selector.is_some_and(|digits| digits != "00000000");
+        (calldata.contains(path) && (is_executor || has_selector))
+            || (operations.contains(path) && !matches!(text.as_str(), "0" | "false"))
+    };
+    arguments.iter().map(|argument| &argument.field).find(is_call).map(|field| field.path.as_str())
+}
+
+/// Returns the paths of a template's recipient, token, amount, network, calldata and operation.
+fn paths(template: &TransferTemplate) -> [Option<&str>; 6] {
+    let TransferTemplate { to, asset, amount, network, data, operation, .. } = template;
     [
         if let RecipientSource::Argument(path) = to { Some(path.as_str()) } else { None },
         if let AssetSource::Argument(path) = asset { Some(path.as_str()) } else { None },
         if let AmountSource::Argument(path) = amount { Some(path.as_str()) } else { None },
         network.as_deref(),
+        data.as_deref(),
+        operation.as_deref(),
     ]
 }
 
@@ -234,7 +303,7 @@ fn rows<'v>(
     template: &TransferTemplate,
     signature: &Signature,
     values: &'v [DynSolValue],
-) -> Result<Vec<Row<'v, 4>>, DefinedCallError> {
+) -> Result<Vec<Row<'v, 6>>, DefinedCallError> {
     let select = |path| Column::select(signature.parameters(), values, path);
     let columns = paths(template).map(|path| path.map_or(Column::Absent, select));
     let mut rows = Vec::new();
@@ -244,41 +313,50 @@ fn rows<'v>(
     Ok(rows)
 }
 
+/// Returns the call in one row of a template with `data`.
+fn embedded_call(
+    function: &str,
+    template: &TransferTemplate,
+    row: &Row<'_, 6>,
+    site: &CallSite<'_>,
+) -> Result<EmbeddedCall, DefinedCallError> {
+    let [to, _, amount, _, data, operation] = row.values;
+    let to = match &template.to {
+        RecipientSource::Argument(path) => Some(account_at(function, path, row, to)?),
+        // The policy was checked to name the contract.
+        _ => None,
+    };
+    Ok(EmbeddedCall {
+        to,
+        value: amount_in(template, amount, site),
+        data: data.and_then(DynSolValue::as_bytes).unwrap_or_default().to_vec(),
+        operation: operation.and_then(amount_of).unwrap_or(Amount::ZERO),
+    })
+}
+
 /// Adds the transfer of one row. Returns the part of the attached value that it accounts for.
 fn add_transfer(
     call: &mut DefinedCall,
     function: &str,
     template: &TransferTemplate,
-    row: &Row<'_, 4>,
+    row: &Row<'_, 6>,
     site: &CallSite<'_>,
 ) -> Result<Amount, DefinedCallError> {
-    let [to, token, amount, network] = row.values;
-    let account = |value: Option<&DynSolValue>, path: &str| {
-        value.and_then(account_of).ok_or_else(|| DefinedCallError::NotAnAddress {
-            function: function.to_owned(),
-            argument: format!("{path}{}", row.indices),
-        })
-    };
-
+    let [to, token, amount, network, ..] = row.values;
     let to = match &template.to {
-        RecipientSource::Argument(path) => (site.address)(account(to, path)?),
+        RecipientSource::Argument(path) => (site.address)(account_at(function, path, row, to)?),
         RecipientSource::Caller => site.caller,
         RecipientSource::Constant(address) => *address,
         RecipientSource::Contract => site.contract,
     };
     let token = match &template.asset {
-        AssetSource::Argument(path) => Some(account(token, path)?)
+        AssetSource::Argument(path) => Some(account_at(function, path, row, token)?)
             .filter(|token| !NATIVE_PLACEHOLDERS.contains(token))
             .map(site.address),
         AssetSource::Constant(asset) => token_address(*asset),
         AssetSource::Contract => Some(site.contract),
     };
-    let amount = match &template.amount {
-        // The policy was checked to name an unsigned integer.
-        AmountSource::Argument(_) => amount.and_then(amount_of).unwrap_or(Amount::MAX),
-        AmountSource::Constant(amount) => *amount,
-        AmountSource::Value => site.value,
-    };
+    let amount = amount_in(template, amount, site);
 
     // Only a transfer without a token uses up the attached value. A token contract that is the
     // chain's coin pays from the balance, in addition to the attached value.
@@ -287,7 +365,7 @@ fn add_transfer(
     // the wallet's key controls the same address on another network; a smart account may not exist
     // there.
     let is_own = to == site.caller && (network.is_none() || site.caller == site.wallet);
-    let is_exempt = template.exempt_self && is_own && from_value.is_zero();
+    let is_exempt = template.exempt_self && is_own && !site.is_embedded && from_value.is_zero();
     if is_exempt {
         call.exempt.push(call.transfers.len());
     }
@@ -317,7 +395,30 @@ fn add_transfer(
     Ok(from_value)
 }
 
-/// Returns the address in an `address` or `bytes32` value.
-fn account_of(value: &DynSolValue) -> Option<[u8; 20]> {
-    value.as_word()?.0.strip_prefix(&[0; 12])?.try_into().ok()
+/// Returns the amount of a row. `value` is the argument that the template names, if any.
+fn amount_in(
+    template: &TransferTemplate,
+    value: Option<&DynSolValue>,
+    site: &CallSite<'_>,
+) -> Amount {
+    match &template.amount {
+        // The policy was checked to name an unsigned integer.
+        AmountSource::Argument(_) => value.and_then(amount_of).unwrap_or(Amount::MAX),
+        AmountSource::Constant(amount) => *amount,
+        AmountSource::Value => site.value,
+    }
+}
+
+/// Returns the address in a row's `address` or `bytes32` value.
+fn account_at(
+    function: &str,
+    path: &str,
+    row: &Row<'_, 6>,
+    value: Option<&DynSolValue>,
+) -> Result<[u8; 20], DefinedCallError> {
+    let account = || value?.as_word()?.0.strip_prefix(&[0; 12])?.try_into().ok();
+    account().ok_or_else(|| DefinedCallError::NotAnAddress {
+        function: function.to_owned(),
+        argument: format!("{path}{}", row.indices),
+    })
 }

@@ -119,25 +119,30 @@ impl<'d> SafeTransaction<'d> {
             reader.caveats.accounts.insert(Address::Ethereum(call.from), "the Safe");
         }
 
-        // Operation 0 is a call. Operation 1 is a delegate call, which may do anything unless its
-        // target is the known batch contract.
-        let is_batch = multi_send::is_deployed_at(call.to, reader.chain_id) && call.value.is_zero();
-        match self.operation.to_u64() {
-            Some(0) => reader.read(call)?,
-            Some(1) if is_batch => multi_send::read(reader, call.from, call.data)?,
-            _ => {
-                let to = Address::Ethereum(call.to).to_string();
-                return Err(
-                    MessageRefusal::Delegate { to, operation: self.operation.to_string() }.into()
-                );
-            }
-        }
-
+        read_operation(reader, call, self.operation)?;
         reader.line(format!(
             "gas: {} for the calls, {} for the rest (0: as much as there is)",
             self.safe_tx_gas, self.base_gas
         ));
         Ok(())
+    }
+}
+
+/// Reads a call of an account. Operation 0 is a call. Operation 1 is a delegate call, which may do
+/// anything unless its target is the known batch contract.
+pub(in crate::chains::evm) fn read_operation(
+    reader: &mut CallReader<'_>,
+    call: &Call<'_>,
+    operation: Amount,
+) -> Result<(), DecodeError> {
+    let is_batch = multi_send::is_deployed_at(call.to, reader.chain_id) && call.value.is_zero();
+    match operation.to_u64() {
+        Some(0) => reader.read(call),
+        Some(1) if is_batch => multi_send::read(reader, call.from, call.data),
+        _ => {
+            let to = Address::Ethereum(call.to).to_string();
+            Err(MessageRefusal::Delegate { to, operation: operation.to_string() }.into())
+        }
     }
 }
 

@@ -3,7 +3,8 @@
 //! A rule can describe a contract function that the decoder does not know. Each entry of its
 //! `transfers` is a *template*, from which the decoder derives the payments of a call. A value
 //! names an argument, a constant, or one of `@caller`, `@contract` and `@value`. With
-//! `exempt_self`, limits do not count a payment to the wallet itself.
+//! `exempt_self`, limits do not count a payment to the wallet itself. With `data`, the entry is an
+//! embedded call.
 //!
 //! The readers take a TOML value (`v`) and the list of problems (`p`). They return `None` after
 //! recording a problem, and read every key first, so that one pass reports all problems.
@@ -16,8 +17,9 @@ use crate::chains::calls::definition::{
     AmountSource, AssetSource, RecipientSource, TransferTemplate,
 };
 use crate::chains::calls::signature::{AbiType, Signature};
-use crate::chains::token_address;
+use crate::chains::hooks::ContractCalls;
 use crate::chains::types::{Address, Asset, SpellingError};
+use crate::chains::{family_of_address, token_address};
 use crate::rules::document::{Allowed, Match};
 
 /// The maximum number of entries in `transfers`.
@@ -58,6 +60,13 @@ fn read_template(
         v.parsed(p, |path| argument(path, signature, fits, "a uintN or bytesN"))
     });
     let exempt_self = table.optional("exempt_self", problems, Value::boolean);
+    let data = table.optional("data", problems, |v, p| {
+        v.parsed(p, |path| argument(path, signature, |kind| *kind == AbiType::Bytes, "a bytes"))
+    });
+    let operation = table.optional("operation", problems, |v, p| {
+        let fits = |kind: &_| matches!(kind, AbiType::Uint(_));
+        v.parsed(p, |path| argument(path, signature, fits, "a uintN"))
+    });
     table.finish(problems);
 
     let asset = match (token?, asset?) {
@@ -71,6 +80,8 @@ fn read_template(
         amount: amount?,
         network: network?,
         exempt_self: exempt_self?.unwrap_or(false),
+        data: data?,
+        operation: operation?,
     })
 }
 
@@ -154,6 +165,13 @@ fn check_template(
         return Err("amount = \"@value\" needs asset = \"native\" and a single recipient");
     }
 
+    if template.data.is_some() {
+        return check_embedded_call(template, matches);
+    }
+    if template.operation.is_some() {
+        return Err("operation describes an embedded call: also set data");
+    }
+
     if !template.exempt_self {
         return Ok(());
     }
@@ -167,4 +185,23 @@ fn check_template(
         ),
         _ => Ok(()),
     }
+}
+
+/// Checks an entry with `data`.
+fn check_embedded_call(template: &TransferTemplate, matches: &Match) -> Result<(), &'static str> {
+    let mut hooks = matches.contracts.iter().map(|address| family_of_address(address).contracts());
+    if !hooks.all(|hook| hook.is_some_and(ContractCalls::decodes_embedded_calls)) {
+        return Err("embedded calls are not decoded on this contract's chain; remove data");
+    }
+
+    let is_call = matches!(template.to, RecipientSource::Argument(_) | RecipientSource::Contract)
+        && template.asset == AssetSource::Constant(Asset::Native)
+        && template.network.is_none()
+        && !template.exempt_self;
+    if !is_call {
+        return Err(
+            "data needs asset = \"native\" and an argument or \"@contract\" in to, and excludes network and exempt_self",
+        );
+    }
+    Ok(())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::{
-    calls::signature::Signature,
+    calls::{embedded::may_be_calldata, signature::Signature},
     chain::{Asset, Kind, all_kinds, kind_class, token_at},
 };
 
@@ -12,7 +12,7 @@ use super::super::{
     listed,
 };
 use super::{
-    Target,
+    Target, embedded,
     function::{Function, Unit},
     roles::{self, Roles},
 };
@@ -20,6 +20,8 @@ use crate::args::import_abi::ImportAbiArgs;
 
 /// The length of a rule's id before a suffix makes it unique.
 const MAX_STEM: usize = 52;
+
+const EMBEDDED_CALL_REVIEW: &str = "transfers describes an embedded call, which nodes decode and the wallet's other rules and kinds must allow; check the layout against the contract's source";
 
 /// A rule as TOML, with the points that a person must check.
 #[derive(Debug)]
@@ -35,15 +37,18 @@ pub(super) struct DraftRule {
 }
 
 impl DraftRule {
-    /// Drafts a rule whose id is not in `ids`, and adds the id.
+    /// Drafts a rule whose id is not in `ids`, and adds the id. The error says why no rule would be
+    /// safe.
     pub(super) fn new(
         function: &Function,
         target: &Target,
         args: &ImportAbiArgs,
         ids: &mut BTreeSet<String>,
-    ) -> Self {
+    ) -> Result<Self, String> {
         let signature = function.signature.clone();
+        let call = embedded::entry(&signature, target)?;
         let (roles, first) = match roles::guess(function, args.token) {
+            _ if call.is_some() => (None, EMBEDDED_CALL_REVIEW.to_owned()),
             Ok((roles, grounds)) => (Some(roles), grounds),
             Err(why) => (
                 None,
@@ -52,16 +57,30 @@ impl DraftRule {
                 ),
             ),
         };
-        let review = [first].into_iter().chain(unchecked_arguments(function, roles.as_ref()));
-        let kinds = kinds(roles.as_ref(), target);
-        let has_extra_coins =
-            function.is_payable && roles.as_ref().is_some_and(|it| it.unit != Unit::Native);
-        let coins = has_extra_coins.then(|| {
-            "coins sent with the call count as a contract_call to the contract, which must then be an allowed recipient".to_owned()
-        });
-        let review = review.chain(coins).chain(function.omissions.iter().cloned()).collect();
+        let mut review = vec![first];
 
-        let fields = function.constraints.iter().fold(NewTable::default(), |table, (path, all)| {
+        // Bytes that nodes do not decode could hold a call, whatever their name.
+        let decoded = call.as_ref().map_or(&[][..], |call| call.paths.as_slice());
+        let mut constraints = function.constraints.clone();
+        for leaf in signature.leaves().into_iter().filter(may_be_calldata) {
+            let path = leaf.path;
+            if !decoded.contains(&path) && !constraints.contains_key(&path) {
+                review.push(format!(
+                    "{path} must be empty, because it could hold a call that no limit counts; change that in match.fields only if it cannot"
+                ));
+                constraints.insert(path, vec!["0x".to_owned()]);
+            }
+        }
+
+        let is_checked = |path: &String| decoded.contains(path) || constraints.contains_key(path);
+        review.extend(unchecked_arguments(&signature, roles.as_ref(), is_checked));
+        let kinds = kinds(roles.as_ref(), target);
+        if function.is_payable && roles.as_ref().is_some_and(|it| it.unit != Unit::Native) {
+            review.push("coins sent with the call count as a contract_call to the contract, which must then be an allowed recipient".to_owned());
+        }
+        review.extend(function.omissions.iter().cloned());
+
+        let fields = constraints.iter().fold(NewTable::default(), |table, (path, all)| {
             table.with(&string(path), strings(all))
         });
         let recipients = match &args.list {
@@ -78,7 +97,7 @@ impl DraftRule {
             .with("contract", contracts)
             .with("function", string(&signature))
             .with_optional("to", has_recipient.then_some(recipients))
-            .with_optional("fields", (!function.constraints.is_empty()).then(|| fields.inline()))
+            .with_optional("fields", (!constraints.is_empty()).then(|| fields.inline()))
             .with_optional(
                 "initiator",
                 (!args.initiators.is_empty()).then(|| strings(&args.initiators)),
@@ -89,10 +108,10 @@ impl DraftRule {
             format!("effect = {}", string("allow")),
             format!("match = {}", matches.inline()),
         ];
-        pairs.extend(
-            roles.as_ref().map(|roles| format!("transfers = {}", array([transfer(roles)]))),
-        );
-        Self { id, signature, pairs, review, kinds }
+        if let Some(entry) = call.map(|call| call.text).or_else(|| roles.as_ref().map(transfer)) {
+            pairs.push(format!("transfers = {}", array([entry])));
+        }
+        Ok(Self { id, signature, pairs, review, kinds })
     }
 
     /// Returns the lines below `[[rule]]`: the reviews as comments, then the keys.
@@ -133,18 +152,22 @@ fn transfer(Roles { recipient, amount, unit, network }: &Roles) -> String {
 }
 
 /// Names the arguments that can redirect funds and that the rule leaves open.
-fn unchecked_arguments(function: &Function, roles: Option<&Roles>) -> Option<String> {
+fn unchecked_arguments(
+    signature: &Signature,
+    roles: Option<&Roles>,
+    is_checked: impl Fn(&String) -> bool,
+) -> Option<String> {
     let token =
         roles.and_then(|it| if let Unit::Argument(path) = &it.unit { Some(path) } else { None });
     let assigned = [roles.and_then(|it| it.recipient.as_ref()), token];
     let network = roles.and_then(|it| it.network.as_ref());
-    let open = function.signature.leaves().into_iter().filter(|leaf| {
+    let open = signature.leaves().into_iter().filter(|leaf| {
         let name = leaf.path.to_ascii_lowercase();
         (matches!(leaf.kind.as_str(), "address" | "bytes" | "bytes20" | "bytes32" | "string")
             || ["chain", "receiver", "recipient"].iter().any(|word| name.contains(word))
             || network == Some(&leaf.path))
             && !assigned.contains(&Some(&leaf.path))
-            && !function.constraints.contains_key(&leaf.path)
+            && !is_checked(&leaf.path)
     });
     let open = Vec::from_iter(open.map(|leaf| leaf.path));
     (!open.is_empty()).then(|| {

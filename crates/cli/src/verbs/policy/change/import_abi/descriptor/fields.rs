@@ -77,7 +77,10 @@ impl<'d> FieldReader<'d> {
             self.function.is_payable = true;
         }
         if format == "calldata" {
-            self.omit(path, "holds another call, which nodes do not decode");
+            self.omit(
+                path,
+                "holds another call, which nodes decode only if transfers names it as data",
+            );
         }
 
         let Some(kind) = self.types.get(path).cloned() else {

@@ -1,0 +1,76 @@
+//! Drafts the entry of `transfers` with which nodes decode a function's embedded calls.
+
+use quorate_policy::{
+    calls::{
+        embedded::CallArguments,
+        signature::{Leaf, Signature},
+    },
+    chain::family_of_address,
+};
+
+use super::super::editor::{NewTable, string};
+use super::Target;
+
+/// An entry of `transfers` with `data`.
+#[derive(Debug)]
+pub(super) struct CallEntry {
+    /// The entry as TOML.
+    pub(super) text: String,
+    /// The paths of the target and the calldata.
+    pub(super) paths: [String; 2],
+}
+
+/// Returns the entry for a function that exists to make calls, and `None` for any other function.
+///
+/// # Errors
+/// The arguments have no known layout. A guess could take a delegate call for a plain one.
+pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<CallEntry>, String> {
+    let CallArguments { calldata, operations, is_executor, .. } = CallArguments::of(signature);
+    let leaves = signature.leaves();
+    // Proxies take only a target and calldata, and may run even empty calldata as a delegate call.
+    let is_proxy = leaves.iter().map(|leaf| &leaf.kind).eq(["address", "bytes"]);
+    let Some(data) = calldata.first().filter(|_| is_executor || is_proxy) else {
+        return Ok(None);
+    };
+    let mut hooks = target.contracts.iter().filter_map(|it| family_of_address(it).contracts());
+    if hooks.any(|hook| !hook.decodes_embedded_calls()) {
+        return Err(format!("{data} may hold a call, which nodes do not decode on this chain"));
+    }
+    let unknown = format!(
+        "{data} may hold a call or a delegate call in an unknown layout; write its rule by hand, with data in transfers"
+    );
+
+    let position = leaves.iter().position(|leaf| leaf.path == *data).unwrap_or_default();
+    let (before, rest) = leaves.split_at_checked(position).unwrap_or_default();
+    let operation = rest.get(1).filter(|leaf| leaf.kind == "uint8").map(|leaf| &leaf.path);
+    let function = signature.name().to_ascii_lowercase();
+    // An enum elsewhere may select a delegate call, whatever its name.
+    let has_other_mode = !operations.iter().eq(operation)
+        || (operation.is_none() && leaves.iter().any(|leaf| leaf.kind == "uint8"));
+    if calldata.len() > 1 || has_other_mode || function.contains("delegate") {
+        return Err(unknown);
+    }
+
+    let is_value = |leaf: &Leaf| {
+        let name = leaf.path.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
+        leaf.kind == "uint256"
+            && (operation.is_some() || ["amount", "value"].iter().any(|word| name.contains(word)))
+    };
+    // A delegate call has no value, so a target without one is not taken for a plain call.
+    let (to, amount) = match before {
+        [.., to, value] if to.kind == "address" && is_value(value) => {
+            (to.path.as_str(), value.path.as_str())
+        }
+        _ if function == "multicall" && leaves.iter().all(|leaf| leaf.kind != "address") => {
+            ("@contract", "0")
+        }
+        _ => return Err(unknown),
+    };
+    let entry = NewTable::default()
+        .with("to", string(to))
+        .with("asset", string("native"))
+        .with("amount", string(amount))
+        .with("data", string(data))
+        .with_optional("operation", operation.map(string));
+    Ok(Some(CallEntry { text: entry.inline(), paths: [to.to_owned(), data.clone()] }))
+}
