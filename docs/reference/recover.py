@@ -382,16 +382,18 @@ def child(group: Group, secret: int, public: bytes, chain_code: bytes, index: in
 
 
 def derive(package: Package, secret: int, path: str) -> dict[str, int]:
-    """Returns the secrets at a path, whose last step may be a range."""
-    require(re.fullmatch(r"m((/\d{1,10}){1,16}(-\d{1,10})?)?", path), f"{path} is not like m/0 or m/1/0-99")
+    """Returns the secrets at a path, of which one step may be a range."""
+    is_valid = re.fullmatch(r"m(/\d{1,10}(-\d{1,10})?){0,16}", path) and path.count("-") <= 1
+    require(is_valid, f"{path} is not like m/0, m/1/0-99 or m/44/60/0-99/0/0")
     require(all(int(it) < 2**31 for it in re.findall(r"\d+", path)), f"{path} has an index above 2^31 - 1")
     keys = {"m": (secret, package.chain_code)}
     for step in path.split("/")[1:]:
-        ((parent, (secret, chain_code)),) = keys.items()
         indices = range(int(step.split("-")[0]), int(step.split("-")[-1]) + 1)
         require(0 < len(indices) <= MAX_CHILDREN, f"{path} must have 1 to {MAX_CHILDREN} children")
-        public = package.group.public(secret)
-        keys = {f"{parent}/{it}": child(package.group, secret, public, chain_code, it) for it in indices}
+        parents, keys = keys, {}
+        for parent, (value, chain_code) in parents.items():
+            public = package.group.public(value)
+            keys |= {f"{parent}/{it}": child(package.group, value, public, chain_code, it) for it in indices}
     return {name: value for name, (value, _) in keys.items()}
 
 
@@ -407,7 +409,7 @@ def main() -> None:
     parser.add_argument("--passphrase-file", type=Path, help="the file with its passphrase")
     parser.add_argument("--part", action="append", default=[], type=Path, help="a printed part; repeatable")
     parser.add_argument("--word-list", type=Path, help="for --part: english.txt of BIP 39")
-    parser.add_argument("--path", action="append", required=True, help="such as m, m/0 or m/1/0-99; repeatable")
+    parser.add_argument("--path", action="append", required=True, help="such as m, m/1/0-99 or m/0-9/0/0; repeatable")
     parser.add_argument("--message-file", type=Path, help="a Solana message in base64, which each key signs unread")
     parser.add_argument("--out", required=True, type=Path, help="the JSON file for the secrets; must not exist")
     args = parser.parse_args()

@@ -16,12 +16,15 @@ from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp
 LAST = 2**31 - 1
 ED25519_ORDER = 2**252 + 27742317777372353535851937790883648493
 MASTER = bip32.HDKey.from_seed(bytes(range(32)))
-WALLETS: list[tuple[str, str, list[int], list[int], int, int]] = [
-    ("ethereum:1", "ecdsa", [0], [1], 0, LAST),
-    ("ethereum:8453", "ecdsa", [60, 45], [60, 45], 5, 99_999),
-    ("bitcoin:mainnet", "ecdsa", [], [0], 0, LAST),
-    ("bitcoin:mainnet", "bip340", [3], [3, 0], 0, 99_999),
-    ("solana:mainnet", "ed25519", [0], [1], 0, LAST),
+WALLETS: list[tuple[str, str, list[int], list[int], int, int, list[int]]] = [
+    ("ethereum:1", "ecdsa", [0], [1], 0, LAST, []),
+    ("ethereum:8453", "ecdsa", [60, 45], [60, 45], 5, 99_999, []),
+    ("bitcoin:mainnet", "ecdsa", [], [0], 0, LAST, []),
+    ("bitcoin:mainnet", "bip340", [3], [3, 0], 0, 99_999, []),
+    ("solana:mainnet", "ed25519", [0], [1], 0, LAST, []),
+    ("ethereum:1", "ecdsa", [0], [44, 60], 0, LAST, [0, 0]),
+    ("ethereum:10", "ecdsa", [0, 2, 3], [], 1, 99_999, [2, 3]),
+    ("solana:mainnet", "ed25519", [0], [44, 501], 0, LAST, [1]),
 ]
 
 
@@ -64,11 +67,16 @@ def sweep(chain_id: int, sender: list[int], to: str) -> dict[str, str]:
     return {"raw_tx": raw.hex(), "signature": signature.hex(), "signed_tx": bytes(signed.raw_transaction).hex()}
 
 
-def case(chain: str, scheme: str, path: list[int], parent: list[int], first: int, last: int) -> dict[str, Any]:
+def case(
+    chain: str, scheme: str, path: list[int], parent: list[int], first: int, last: int, suffix: list[int]
+) -> dict[str, Any]:
     (root, root_code, _), (public, code, address) = key_at(chain, scheme, []), key_at(chain, scheme, path)
     key = {"scheme": scheme, "public_key": public, "chain_code": code, "public_package": ""}
+    varying = "*" if (first, last) == (0, LAST) else f"{first}-{last}"
+    children = {"parent_path": parent, "first": first, "last": last}
+    indices = (first, 7, 65_536, last)
     result: dict[str, Any] = {
-        "range": "/".join(["m", *map(str, parent), "*" if (first, last) == (0, LAST) else f"{first}-{last}"]),
+        "range": "/".join(["m", *map(str, parent), varying, *map(str, suffix)]),
         "wallet": {
             "id": "deposits",
             "chain": chain,
@@ -77,13 +85,13 @@ def case(chain: str, scheme: str, path: list[int], parent: list[int], first: int
             "path": path,
             "address": address,
             "key": {**key, "root_public_key": root, "root_chain_code": root_code},
-            "children": {"parent_path": parent, "first": first, "last": last},
+            **({"suffixed_children": {**children, "suffix": suffix}} if suffix else {"children": children}),
         },
-        "addresses": {str(index): key_at(chain, scheme, [*parent, index])[2] for index in (first, 7, 65_536, last)},
+        "addresses": {str(index): key_at(chain, scheme, [*parent, index, *suffix])[2] for index in indices},
         "outside": [index for index in (first - 1, last + 1) if index >= 0],
     }
     if chain.startswith("ethereum:"):
-        result["sweep_from_7"] = sweep(int(chain.partition(":")[2]), [*parent, 7], address)
+        result["sweep_from_7"] = sweep(int(chain.partition(":")[2]), [*parent, 7, *suffix], address)
     return result
 
 

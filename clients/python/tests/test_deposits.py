@@ -64,7 +64,9 @@ def test_an_address_beyond_the_watched_range_is_not_handed_out_but_can_sign(serv
 
 @pytest.mark.parametrize("case", VECTORS["cases"])
 def test_a_pin_covers_the_key_the_chain_the_path_and_the_range(case: dict[str, Any]) -> None:
-    given, key, children = case["wallet"], case["wallet"]["key"], case["wallet"]["children"]
+    given, key = case["wallet"], case["wallet"]["key"]
+    field = "children" if "children" in given else "suffixed_children"
+    children = given[field]
 
     def read(**changes: object) -> Wallet:
         return read_wallet("deposits", schema.Wallet(**{**given, **changes}), pin_of(given))
@@ -77,15 +79,31 @@ def test_a_pin_covers_the_key_the_chain_the_path_and_the_range(case: dict[str, A
         # The pinned values are repeated where they are not used.
         {"path": [*given["path"], 0], "key": {**given, **key}},
         {"key": {**key, "chain_code": "00" * 32}},
-        {"children": {**children, "parent_path": [*children["parent_path"], 9]}},
+        {field: {**children, "parent_path": [*children["parent_path"], 9]}},
+        {field: {**children, "suffix": [*children.get("suffix", []), 0]}},
+        {"children": children, "suffixed_children": {**children, "suffix": [9]}},
     ]:
         with pytest.raises(StopError, match=r"differs from its pin.*quorate wallet pins"):
             read(**changes)
     with pytest.raises(StopError, match="root key"):
         read(key={**key, "root_chain_code": "00" * 32})
 
-    assert read(children={**children, "first": 0, "last": 2**31 - 1}).deposit_key == read().deposit_key
+    assert read(**{field: {**children, "first": 0, "last": 2**31 - 1}}).deposit_key == read().deposit_key
     with pytest.raises(FixError, match=r"^child "):
-        select_wallet(read(children={**children, "last": 6}), "deposits/7")
-    without_range = pin_of({**given, "children": None})
+        select_wallet(read(**{field: {**children, "last": 6}}), "deposits/7")
+    without_range = pin_of({**given, field: None})
     assert read_wallet("deposits", schema.Wallet(**given), without_range).deposit_key is None
+
+
+@pytest.mark.parametrize("case", [case for case in VECTORS["cases"] if "suffixed_children" in case["wallet"]])
+def test_the_coordinator_cannot_drop_a_pinned_suffix(case: dict[str, Any]) -> None:
+    given, children = case["wallet"], case["wallet"]["suffixed_children"]
+    pin = pin_of(given)
+    assert pin.covers(7)
+    dropped: list[dict[str, Any]] = [
+        {"suffixed_children": {**children, "suffix": []}},
+        {"suffixed_children": None, "children": {**children, "suffix": None}},
+    ]
+    for changes in dropped:
+        with pytest.raises(StopError, match="differs from its pin in children"):
+            read_wallet("deposits", schema.Wallet(**{**given, **changes}), pin)

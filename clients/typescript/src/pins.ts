@@ -8,6 +8,8 @@ export const COMMAND = "quorate wallet pins --out pins.json";
 export const MAX_NODES = 32;
 const HEX_32 = /^[0-9a-f]{64}$/;
 
+type WalletChildren = components["schemas"]["WalletChildren"];
+
 /** The values on which a wallet's addresses depend. `public_key` and `chain_code` are those at `path`. */
 export interface WalletPin {
   readonly chain: string;
@@ -17,7 +19,13 @@ export interface WalletPin {
   readonly address: string;
   readonly public_key: string;
   readonly chain_code: string;
-  readonly children?: components["schemas"]["WalletChildren"] | null;
+  readonly children?: WalletChildren | null;
+  readonly suffixed_children?: WalletChildren | null;
+}
+
+/** Returns the range of a wallet's deposit addresses, from whichever field has it. */
+export function childrenOf(wallet: Pick<WalletPin, "children" | "suffixed_children">): WalletChildren | undefined {
+  return wallet.suffixed_children ?? wallet.children ?? undefined;
 }
 
 /** The file that `quorate wallet pins` writes, parsed as JSON. */
@@ -53,8 +61,11 @@ export function checkPins(given: Pins): Pins {
   );
 }
 
-function isWalletPin({ chain, key_id, scheme, path, address, public_key, chain_code, children }: WalletPin): boolean {
-  const numbers = children ? [...path, ...children.parent_path, children.first, children.last] : [...path];
+function isWalletPin(pin: WalletPin): boolean {
+  const { chain, key_id, scheme, path, address, public_key, chain_code } = pin;
+  const children = childrenOf(pin);
+  const numbers = [...path];
+  if (children) numbers.push(...children.parent_path, children.first, children.last, ...(children.suffix ?? []));
   const texts = [chain, key_id, scheme, address, public_key, chain_code];
   return texts.every((text) => typeof text === "string") && numbers.every(Number.isInteger);
 }

@@ -1821,8 +1821,12 @@ export interface components {
             path: number[];
             /** @description Whether enough nodes are connected to sign. */
             ready: boolean;
+            suffixed_children?: components["schemas"]["WalletChildren"];
         };
-        /** @description The range of a wallet's deposit addresses. */
+        /**
+         * @description The range of a wallet's deposit addresses: `suffixed_children` if it has a `suffix`, and otherwise
+         *     `children`. A client that ignores the suffix thus gets no range instead of wrong addresses.
+         */
         WalletChildren: {
             /**
              * Format: int32
@@ -1834,8 +1838,10 @@ export interface components {
              * @description The highest index.
              */
             last: number;
-            /** @description The derivation path from the root key to their parent. */
+            /** @description The derivation path from the root key to the step before the index. */
             parent_path: number[];
+            /** @description The steps after the index. Left out if there are none. */
+            suffix?: number[];
         };
         /** @description The delay of a rule, a budget or a restriction. A request's lifetime must include it. */
         WalletDelay: {

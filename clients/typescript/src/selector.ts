@@ -6,7 +6,7 @@ import { ensure, malformed } from "./errors.js";
 export const LAST_INDEX = 2 ** 31 - 1;
 const INDEX = "(0|[1-9][0-9]{0,9})";
 const SELECTOR = new RegExp(`^([^/]*)(?:/${INDEX})?(?:/to/${INDEX})?$`);
-const RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})$`);
+const RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})((?:/[0-9]+)*)$`);
 
 /** The `wallet` of a request: `ID`, `ID/7`, `ID/to/9` or `ID/7/to/9`. */
 export interface WalletSelector {
@@ -17,11 +17,13 @@ export interface WalletSelector {
   readonly toChild: number | undefined;
 }
 
-/** Consecutive children of one parent key, with both ends included. */
+/** The keys whose paths differ in one step, the index, with both ends included. */
 export interface ChildRange {
   readonly parentPath: readonly number[];
   readonly first: number;
   readonly last: number;
+  /** The steps after the index. */
+  readonly suffix: readonly number[];
 }
 
 export function parseSelector(text: string): WalletSelector {
@@ -33,11 +35,12 @@ export function parseSelector(text: string): WalletSelector {
   return { id: identifier("wallet", id), child, toChild };
 }
 
-/** Parses the `children` key of a wallet in a policy: `m/1/*` or `m/1/0-99999`. */
+/** Parses the `children` key of a wallet in a policy: `m/1/*`, `m/1/0-99999` or `m/44/60/0-99999/0/0`. */
 export function parseChildRange(text: string | undefined): ChildRange {
-  const [, parent, first = 0, last = LAST_INDEX] = RANGE.exec(text ?? "") ?? [];
+  const [, parent, first = 0, last = LAST_INDEX, suffix = ""] = RANGE.exec(text ?? "") ?? [];
   ensure(parent !== undefined, "the wallet has no valid range of deposit addresses");
-  return { parentPath: parent.split("/").slice(1).map(Number), first: Number(first), last: Number(last) };
+  const steps = (path: string) => path.split("/").slice(1).map(Number);
+  return { parentPath: steps(parent), first: Number(first), last: Number(last), suffix: steps(suffix) };
 }
 
 /** Refuses an index that the wallet could not spend from. */
@@ -50,5 +53,5 @@ export function checkChild({ first, last }: Pick<ChildRange, "first" | "last">, 
 
 /** Returns the path of a child below the root key. */
 export function childPath(range: ChildRange, index: number): number[] {
-  return [...range.parentPath, checkChild(range, index)];
+  return [...range.parentPath, checkChild(range, index), ...range.suffix];
 }

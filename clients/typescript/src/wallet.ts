@@ -11,7 +11,7 @@ import { tron } from "./chains/tron.js";
 import { identifier } from "./codec.js";
 import { deriveChild } from "./derive.js";
 import { decoding, ensure, FixError, malformed, StopError, wrongAnswer } from "./errors.js";
-import { COMMAND, type WalletPin } from "./pins.js";
+import { COMMAND, childrenOf, type WalletPin } from "./pins.js";
 import type { components } from "./schema.js";
 import { checkChild, parseSelector } from "./selector.js";
 
@@ -23,6 +23,8 @@ export type WalletAnswer = components["schemas"]["Wallet"];
 export interface DepositKey extends WalletKey {
   readonly first: number;
   readonly last: number;
+  /** The steps after the index, such as `[0, 0]` for `m/44/60/0-99999/0/0`. */
+  readonly suffix?: readonly number[];
 }
 
 /** A wallet of the active policy, or one of its deposit addresses. */
@@ -69,7 +71,7 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: WalletPin): W
 
 function checkPin(answer: WalletAnswer, key: components["schemas"]["WalletKey"], pin: WalletPin): void {
   // Each value comes from the place where it is used, because the answer can repeat a name elsewhere.
-  const shown: Omit<WalletPin, "children"> = {
+  const shown: Omit<WalletPin, "children" | "suffixed_children"> = {
     chain: answer.chain,
     key_id: answer.key_id,
     scheme: key.scheme,
@@ -80,8 +82,10 @@ function checkPin(answer: WalletAnswer, key: components["schemas"]["WalletKey"],
   };
   const names = Object.keys(shown) as (keyof typeof shown)[];
   const changed: string[] = names.filter((name) => JSON.stringify(shown[name]) !== JSON.stringify(pin[name]));
-  const [shownPath, pinnedPath] = [answer, pin].map(({ children }) => JSON.stringify(children?.parent_path));
-  if (answer.children && pin.children && shownPath !== pinnedPath) changed.push("children");
+  const [shownSteps, pinnedSteps] = [answer, pin]
+    .map(childrenOf)
+    .map((children) => children && JSON.stringify([children.parent_path, children.suffix ?? []]));
+  if (shownSteps && pinnedSteps && shownSteps !== pinnedSteps) changed.push("children");
   if (changed.length > 0) {
     const advice = `if the policy has changed it, run \`${COMMAND}\`; otherwise investigate the coordinator`;
     throw new StopError("wrong_key", `wallet ${answer.id} differs from its pin in ${changed.join(", ")}; ${advice}`);
@@ -89,26 +93,28 @@ function checkPin(answer: WalletAnswer, key: components["schemas"]["WalletKey"],
 }
 
 function readDepositKey(own: WalletKey, answer: WalletAnswer, pin?: WalletPin): { depositKey?: DepositKey } {
-  const { key, path, children } = answer;
-  if (!key || !children || (pin && !pin.children)) return {};
+  const { key, path } = answer;
+  const children = childrenOf(answer);
+  const bounds = childrenOf(pin ?? answer);
+  if (!key || !children || !bounds) return {};
   const { chain, scheme } = own;
   const root = { publicKey: hexToBytes(key.root_public_key), chainCode: abytes(hexToBytes(key.root_chain_code), 32) };
   // This extends a pin on the wallet's key to the root key, and so to a range beside the wallet's path.
   const { publicKey, chainCode } = deriveChild(scheme, root, path);
   ensure(equalBytes(publicKey, own.publicKey) && equalBytes(chainCode, own.chainCode), "its root key is another key");
   // The coordinator can narrow the pinned range, as a later policy may have done, but not widen it.
-  const bounds = pin?.children ?? children;
   const first = Math.max(children.first, bounds.first);
   const last = Math.min(children.last, bounds.last);
-  return { depositKey: { chain, scheme, ...deriveChild(scheme, root, children.parent_path), first, last } };
+  const parent = deriveChild(scheme, root, children.parent_path);
+  return { depositKey: { chain, scheme, ...parent, first, last, suffix: [...(children.suffix ?? [])] } };
 }
 
 function depositChild(key: DepositKey, index: number): WalletKey & { address: string } {
   const { chain, scheme } = key;
-  const path = [checkChild(key, index)];
+  checkChild(key, index);
   return decoding(
     () => {
-      const child = { chain, scheme, ...deriveChild(scheme, key, path) };
+      const child = { chain, scheme, ...deriveChild(scheme, key, [index, ...(key.suffix ?? [])]) };
       return { ...child, address: chainOf(chain).address(child) };
     },
     (why) => malformed("deposit_key", `is invalid: ${why}`),

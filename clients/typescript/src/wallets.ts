@@ -3,7 +3,7 @@
 import { decoding, malformed, RetryError, wrongAnswer } from "./errors.js";
 import { get, type Http } from "./http.js";
 import { MAX_LIFETIME_MS } from "./intent.js";
-import { notPinned, type Pins, type WalletPin } from "./pins.js";
+import { childrenOf, notPinned, type Pins, type WalletPin } from "./pins.js";
 import { parseSelector } from "./selector.js";
 import { readWallet, selectWallet, type Wallet, type WalletAnswer } from "./wallet.js";
 
@@ -97,6 +97,7 @@ export class Wallets {
   }
 }
 
-function covers({ children }: WalletPin, index: number): boolean {
+function covers(pin: WalletPin, index: number): boolean {
+  const children = childrenOf(pin);
   return children ? index >= children.first && index <= children.last : false;
 }

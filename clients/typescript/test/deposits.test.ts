@@ -5,7 +5,8 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { Client, depositAddress, localKey } from "../src/index.js";
-import { parseChildRange, parseSelector } from "../src/selector.js";
+import { childrenOf } from "../src/pins.js";
+import { childPath, parseChildRange, parseSelector } from "../src/selector.js";
 import { plan, readWallet, selectWallet, type WalletAnswer } from "../src/wallet.js";
 import { WALLETS } from "../src/wallets.js";
 
@@ -33,8 +34,9 @@ test("deposit addresses are derived within the range only", () => {
     const wallet = readWallet("deposits", answer);
     const { depositKey } = wallet;
     assert.ok(depositKey);
-    const { parent_path: parentPath, first, last } = answer.children;
-    assert.deepEqual(parseChildRange(range), { parentPath, first, last });
+    const { parent_path: parentPath, first, last, suffix = [] } = childrenOf(answer) ?? assert.fail(range);
+    assert.deepEqual(parseChildRange(range), { parentPath, first, last, suffix });
+    assert.equal(["m", ...childPath(parseChildRange(range), 7)].join("/"), range.replace(/\*|\d+-\d+/, "7"));
     for (const [index, address] of Object.entries(addresses)) {
       assert.equal(depositAddress(depositKey, Number(index)), address);
       assert.equal(selectWallet(wallet, `deposits/${index}`).address, address);
@@ -88,7 +90,9 @@ test("an address beyond the watched range is not handed out, but can sign", asyn
 
 test("a pin covers the key, the chain, the path and the range", () => {
   for (const { wallet, addresses } of cases) {
-    const { key, children } = wallet;
+    const { key } = wallet;
+    const field = wallet.children ? "children" : "suffixed_children";
+    const children = wallet[field] ?? assert.fail(field);
     const pin = { ...wallet, ...key };
     const read = (changes: Partial<WalletAnswer> = {}) => readWallet("deposits", { ...wallet, ...changes }, pin);
     assert.equal(selectWallet(read(), "deposits/7").address, addresses[7]);
@@ -100,14 +104,28 @@ test("a pin covers the key, the chain, the path and the range", () => {
       { path: [...wallet.path, 0], key: { ...wallet, ...key } },
       { chain: `${wallet.chain}0`, key: { ...wallet, ...key } },
       { key: { ...key, chain_code: "00".repeat(32) } },
-      { children: { ...children, parent_path: [...children.parent_path, 9] } },
+      { [field]: { ...children, parent_path: [...children.parent_path, 9] } },
+      { [field]: { ...children, suffix: [...(children.suffix ?? []), 0] } },
+      { children, suffixed_children: { ...children, suffix: [9] } },
     ]) {
       assert.throws(() => read(changes), { code: "wrong_key", message: /quorate wallet pins/ });
     }
     assert.throws(() => read({ key: { ...key, root_chain_code: "00".repeat(32) } }), { name: "StopError" });
 
-    assert.deepEqual(read({ children: { ...children, first: 0, last: 2 ** 31 - 1 } }).depositKey, read().depositKey);
-    assert.throws(() => selectWallet(read({ children: { ...children, last: 6 } }), "deposits/7"), { field: "child" });
-    assert.equal(readWallet("deposits", wallet, { ...pin, children: null }).depositKey, undefined);
+    assert.deepEqual(read({ [field]: { ...children, first: 0, last: 2 ** 31 - 1 } }).depositKey, read().depositKey);
+    assert.throws(() => selectWallet(read({ [field]: { ...children, last: 6 } }), "deposits/7"), { field: "child" });
+    assert.equal(readWallet("deposits", wallet, { ...pin, [field]: null }).depositKey, undefined);
+  }
+});
+
+test("the coordinator cannot drop a pinned suffix", () => {
+  for (const { wallet } of cases) {
+    const { suffixed_children: pinned, ...rest } = wallet;
+    if (!pinned) continue;
+    const children = { parent_path: pinned.parent_path, first: pinned.first, last: pinned.last };
+    for (const changes of [{ children }, { suffixed_children: children }]) {
+      const read = () => readWallet("deposits", { ...rest, ...changes }, { ...wallet, ...wallet.key });
+      assert.throws(read, { code: "wrong_key", message: /its pin in children/ });
+    }
   }
 });

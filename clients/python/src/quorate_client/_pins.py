@@ -28,10 +28,17 @@ class WalletPin(BaseModel):
     public_key: str
     chain_code: _Hex32
     children: schema.WalletChildren | None = None
+    suffixed_children: schema.WalletChildren | None = None
 
     def covers(self, index: int) -> bool:
         """Returns whether the pinned range has this deposit address."""
-        return self.children is not None and self.children.first <= index <= self.children.last
+        children = children_of(self)
+        return children is not None and children.first <= index <= children.last
+
+
+def children_of(wallet: schema.Wallet | WalletPin) -> schema.WalletChildren | None:
+    """Returns the range of a wallet's deposit addresses, from whichever field has it."""
+    return wallet.suffixed_children or wallet.children
 
 
 class Pins(BaseModel):

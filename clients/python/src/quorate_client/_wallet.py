@@ -1,5 +1,6 @@
 """Wallet keys as reported by the service, and their locally derived addresses."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from . import schema
@@ -7,7 +8,7 @@ from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, opaque, sola
 from ._codec import identifier
 from ._derive import derive_child
 from ._errors import FixError, StopError, decoding, ensure, malformed, wrong_answer
-from ._pins import COMMAND, WalletPin
+from ._pins import COMMAND, WalletPin, children_of
 from ._selector import parse_selector
 
 CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "opaque": opaque, "solana": solana, "tron": tron}
@@ -15,10 +16,15 @@ CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "opaque": 
 
 @dataclass(frozen=True)
 class DepositKey(WalletKey):
-    """The parent key of a wallet's deposit addresses, and the indices that the wallet can spend from."""
+    """The parent key of a wallet's deposit addresses, and the indices that the wallet can spend from.
+
+    Attributes:
+        suffix: The steps after the index, such as `(0, 0)` for `m/44/60/*/0/0`.
+    """
 
     first: int
     last: int
+    suffix: Sequence[int] = ()
 
     def address(self, index: int) -> str:
         """Derives a deposit address locally. Raises for an index outside the wallet's range."""
@@ -28,7 +34,7 @@ class DepositKey(WalletKey):
         if type(index) is not int or not self.first <= index <= self.last:
             raise malformed("child", f"{index} is outside the wallet's range {self.first}-{self.last}")
         with decoding(lambda why: malformed("deposit_key", f"is invalid: {why}")):
-            child = derive_child(self, [index])
+            child = derive_child(self, [index, *self.suffix])
             return child, _chain_of(child).address(child)
 
 
@@ -99,17 +105,23 @@ def _check_pin(answer: schema.Wallet, key: schema.WalletKey, pin: WalletPin) -> 
         "public_key": key.public_key,
         "chain_code": key.chain_code,
     }
-    changed = [name for name, value in pin if name != "children" and shown[name] != value]
-    if answer.children and pin.children and answer.children.parent_path != pin.children.parent_path:
+    changed = [name for name, value in shown.items() if getattr(pin, name) != value]
+    children, pinned = children_of(answer), children_of(pin)
+    if children and pinned and _fixed_steps(children) != _fixed_steps(pinned):
         changed.append("children")
     if changed:
         advice = f"if the policy has changed it, run `{COMMAND}`; otherwise investigate the coordinator"
         raise StopError("wrong_key", f"wallet {answer.id} differs from its pin in {', '.join(changed)}; {advice}")
 
 
+def _fixed_steps(children: schema.WalletChildren) -> tuple[list[int], list[int]]:
+    return children.parent_path, children.suffix or []
+
+
 def _read_deposit_key(own: WalletKey, answer: schema.Wallet, pin: WalletPin | None) -> DepositKey | None:
-    key, children = answer.key, answer.children
-    if not key or not children or (pin and not pin.children):
+    key, children = answer.key, children_of(answer)
+    bounds = children_of(pin or answer)
+    if not key or not children or not bounds:
         return None
     root = WalletKey(own.chain, own.scheme, bytes.fromhex(key.root_public_key), bytes.fromhex(key.root_chain_code))
     # This extends a pin on the wallet's key to the root key, and so to a range beside the wallet's path.
@@ -117,9 +129,9 @@ def _read_deposit_key(own: WalletKey, answer: schema.Wallet, pin: WalletPin | No
     ensure((derived.public_key, derived.chain_code) == (own.public_key, own.chain_code), "its root key is another key")
     parent = derive_child(root, children.parent_path)
     # The coordinator can narrow the pinned range, as a later policy may have done, but not widen it.
-    bounds = pin.children if pin and pin.children else children
     first, last = max(children.first, bounds.first), min(children.last, bounds.last)
-    return DepositKey(own.chain, own.scheme, parent.public_key, parent.chain_code, first, last)
+    suffix = tuple(children.suffix or ())
+    return DepositKey(own.chain, own.scheme, parent.public_key, parent.chain_code, first, last, suffix)
 
 
 def select_wallet(wallet: Wallet, selector: str) -> Wallet:

@@ -881,9 +881,13 @@ PathItem = TypeAliasType("PathItem", Annotated[int, Field(ge=0)])
 ParentPathItem = TypeAliasType("ParentPathItem", Annotated[int, Field(ge=0)])
 
 
+SuffixItem = TypeAliasType("SuffixItem", Annotated[int, Field(ge=0)])
+
+
 class WalletChildren(BaseModel):
     """
-    The range of a wallet's deposit addresses.
+    The range of a wallet's deposit addresses: `suffixed_children` if it has a `suffix`, and otherwise
+    `children`. A client that ignores the suffix thus gets no range instead of wrong addresses.
     """
 
     model_config = ConfigDict(
@@ -892,8 +896,11 @@ class WalletChildren(BaseModel):
     first: Annotated[int, Field(description="The lowest index.", ge=0)]
     last: Annotated[int, Field(description="The highest index.", ge=0)]
     parent_path: Annotated[
-        List[ParentPathItem], Field(description="The derivation path from the root key to their parent.")
+        List[ParentPathItem], Field(description="The derivation path from the root key to the step before the index.")
     ]
+    suffix: Annotated[
+        List[SuffixItem] | None, Field(description="The steps after the index. Left out if there are none.")
+    ] = None
 
 
 class WalletDelay(BaseModel):
@@ -1370,6 +1377,7 @@ class Wallet(BaseModel):
     ] = None
     path: Annotated[List[PathItem], Field(description="The derivation path from the root key to the wallet's key.")]
     ready: Annotated[bool, Field(description="Whether enough nodes are connected to sign.")]
+    suffixed_children: WalletChildren | None = None
 
 
 class WalletPage(BaseModel):

@@ -180,6 +180,17 @@ async fn read_range_and_delay(served: &Served) {
     assert_eq!(wallet["delays"], json!([{ "delay_ms": 7_200_000, "initiators": [MACHINE] }]));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_ignores_the_suffix_gets_no_range() {
+    let served = serve("tls = \"none\"");
+    let policy = served.cluster.policy().edit("max_fee =", "children = \"m/1/5-7/0/2\"\nmax_fee =");
+    served.cluster.install(&served.running, policy, 1).await;
+
+    let wallet = served.get(MACHINE, "/v1/wallets/hot").await.ok();
+    let range = json!({ "parent_path": [1], "first": 5, "last": 7, "suffix": [0, 2] });
+    assert_eq!((wallet.get("children"), &wallet["suffixed_children"]), (None, &range));
+}
+
 async fn retire(served: &Served) {
     let mut grpc =
         OperatorClient::new(served.cluster.channel(Role::Operator, &served.running).await);

@@ -258,7 +258,7 @@ pub(crate) struct WalletAddArgs {
     /// Use this child of the key, such as m/0/5
     #[arg(long, value_name = "PATH")]
     pub(crate) path: Option<String>,
-    /// The children of the key that are the wallet's deposit addresses: "m/1/*" or m/1/0-99999
+    /// The children of the key that are the wallet's deposit addresses: "m/1/*", m/1/0-99999 or "m/44/60/*/0/0"
     #[arg(long, value_name = "RANGE", value_parser = ChildRange::parse)]
     pub(crate) children: Option<ChildRange>,
     /// Give the wallet deposit addresses: the children PATH/0/*

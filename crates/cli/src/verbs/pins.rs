@@ -1,6 +1,9 @@
 //! `quorate wallet pins`: writes what a threshold of nodes confirm into a file for backends.
 
-use quorate_policy::document::{Document, Wallet, children::children_of};
+use quorate_policy::{
+    child_range::ChildRange,
+    document::{Document, Wallet, children::children_of},
+};
 use quorate_proto::{keys::DerivationPath, v1::KeyInfo};
 use serde_json::{Map, Value, json};
 
@@ -61,16 +64,30 @@ fn wallet_pin(
 ) -> Result<Value, Fail> {
     let found = WalletKey::find(funding, listed, wallet)?;
     let own = found.key.child(&DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?)?;
-    let children = children_of(policy, &wallet.id).map(|range| {
-        let (first, last) = range.indices().into_inner();
-        json!({"parent_path": range.parent(), "first": first, "last": last})
-    });
+    let (range_field, range) = match children_of(policy, &wallet.id) {
+        Some(range) => range_pin(range),
+        None => ("children", Value::Null),
+    };
     Ok(json!({
         "chain": wallet.chain.to_string(), "key_id": hex::encode(wallet.key_id),
         "scheme": found.key.scheme(), "path": wallet.path, "address": found.main_address,
         "public_key": hex::encode(own.public_key()), "chain_code": hex::encode(own.chain_code()),
-        "children": children,
+        range_field: range,
     }))
+}
+
+/// Returns the name and value of a range's field. A client that ignores the suffix must get no
+/// `children`, or it would derive wrong addresses.
+fn range_pin(range: &ChildRange) -> (&'static str, Value) {
+    let parent = range.parent();
+    let (first, last) = range.indices().into_inner();
+    match range.suffix() {
+        [] => ("children", json!({"parent_path": parent, "first": first, "last": last})),
+        suffix => (
+            "suffixed_children",
+            json!({"parent_path": parent, "first": first, "last": last, "suffix": suffix}),
+        ),
+    }
 }
 
 /// Returns the name and key of each named guardian, or of the only one. The policy does not say

@@ -49,6 +49,8 @@ struct Wallet {
     address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     children: Option<WalletChildren>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suffixed_children: Option<WalletChildren>,
     /// The highest deposit index that the watcher follows. Left out in a list, and without books.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_watched_index: Option<u32>,
@@ -83,15 +85,27 @@ fn delays_of(document: &Document, wallet: &str) -> Option<Vec<WalletDelay>> {
     (!delays.is_empty()).then_some(delays)
 }
 
-/// The range of a wallet's deposit addresses.
+/// The range of a wallet's deposit addresses: `suffixed_children` if it has a `suffix`, and otherwise
+/// `children`. A client that ignores the suffix thus gets no range instead of wrong addresses.
 #[derive(Serialize, ToSchema)]
 struct WalletChildren {
-    /// The derivation path from the root key to their parent.
+    /// The derivation path from the root key to the step before the index.
     parent_path: Vec<u32>,
     /// The lowest index.
     first: u32,
     /// The highest index.
     last: u32,
+    /// The steps after the index. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suffix: Option<Vec<u32>>,
+}
+
+impl From<&ChildRange> for WalletChildren {
+    fn from(range: &ChildRange) -> Self {
+        let (first, last) = range.indices().into_inner();
+        let suffix = (!range.suffix().is_empty()).then(|| range.suffix().to_vec());
+        Self { parent_path: range.parent().to_vec(), first, last, suffix }
+    }
 }
 
 fn child_range<'d>(document: &'d Document, wallet: &str) -> Option<&'d ChildRange> {
@@ -119,10 +133,10 @@ fn child(package: &PublicKeyPackage, path: &[u32]) -> Option<ChildKey> {
 
 impl Wallet {
     fn new(wire: wire::WalletInfo, document: &Document) -> Self {
-        let children = child_range(document, &wire.id).map(|range| {
-            let (first, last) = range.indices().into_inner();
-            WalletChildren { parent_path: range.parent().to_vec(), first, last }
-        });
+        let (children, suffixed_children) = match child_range(document, &wire.id) {
+            Some(range) if range.suffix().is_empty() => (Some(range.into()), None),
+            range => (None, range.map(WalletChildren::from)),
+        };
 
         let key = PublicKeyPackage::decode(&wire.public_package).ok().and_then(|package| {
             let own = child(&package, &wire.path)?;
@@ -146,6 +160,7 @@ impl Wallet {
             key,
             address: present(wire.address),
             children,
+            suffixed_children,
             last_watched_index: None,
         }
     }
@@ -214,7 +229,7 @@ fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
 
 async fn one(call: Call) -> Result<Wallet, Problem> {
     let mut wallet = Wallet::new(find(&call)?, call.calls.active_policy()?.document());
-    if wallet.children.is_some() {
+    if wallet.children.is_some() || wallet.suffixed_children.is_some() {
         wallet.last_watched_index = call.calls.last_watched_index(&wallet.id).await?;
     }
     Ok(wallet)

@@ -8273,7 +8273,7 @@ function planMessage(key, text) {
 var LAST_INDEX = 2 ** 31 - 1;
 var INDEX = "(0|[1-9][0-9]{0,9})";
 var SELECTOR = new RegExp(`^([^/]*)(?:/${INDEX})?(?:/to/${INDEX})?$`);
-var RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})$`);
+var RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})((?:/[0-9]+)*)$`);
 function parseSelector(text) {
   const [, id, ...parts] = typeof text === "string" && SELECTOR.exec(text) || [];
   const [child, toChild] = parts.map((part) => part === void 0 ? void 0 : Number(part));
@@ -8283,9 +8283,10 @@ function parseSelector(text) {
   return { id: identifier("wallet", id), child, toChild };
 }
 function parseChildRange(text) {
-  const [, parent, first = 0, last = LAST_INDEX] = RANGE.exec(text ?? "") ?? [];
+  const [, parent, first = 0, last = LAST_INDEX, suffix = ""] = RANGE.exec(text ?? "") ?? [];
   ensure(parent !== void 0, "the wallet has no valid range of deposit addresses");
-  return { parentPath: parent.split("/").slice(1).map(Number), first: Number(first), last: Number(last) };
+  const steps = (path) => path.split("/").slice(1).map(Number);
+  return { parentPath: steps(parent), first: Number(first), last: Number(last), suffix: steps(suffix) };
 }
 function checkChild({ first, last }, index) {
   if (!Number.isInteger(index) || !(index >= first && index <= last) || index < 0 || index > LAST_INDEX) {
@@ -8294,7 +8295,7 @@ function checkChild({ first, last }, index) {
   return index;
 }
 function childPath(range, index) {
-  return [...range.parentPath, checkChild(range, index)];
+  return [...range.parentPath, checkChild(range, index), ...range.suffix];
 }
 
 // node_modules/@noble/hashes/sha3.js

@@ -44,7 +44,7 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
         return Err(Fail::new(Exit::Usage, "--balances and --message-file are for Solana only")
             .hint("leave them out; on other chains, your wallet software signs"));
     }
-    location.check_size()?;
+    location.check_children()?;
     let out = args.out.as_deref().filter(|_| !args.dry_run);
     out.map(directory::check_absent).transpose()?;
 

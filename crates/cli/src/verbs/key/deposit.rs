@@ -79,19 +79,29 @@ pub(in crate::verbs) async fn list(
     }
 
     let rows = indices.iter().zip(derive_all(&deposits, &indices)?);
-    let rows = rows.map(|(index, address)| (index, address, format!("{parent_path}/{index}")));
+    let rows = rows.filter_map(|(index, address)| {
+        Some((index, address, DerivationPath::new(range.path_of(*index)?).ok()?))
+    });
 
     if context.output.is_json() {
         let rows = rows.map(
-            |(index, address, path)| json!({"index": index, "address": address, "path": path}),
+            |(index, address, path)| json!({"index": index, "address": address, "path": path.to_string()}),
         );
-        let deposit_key = json!({
+        let mut deposit_key = json!({
             "chain": chain, "scheme": scheme, "public_key": hex::encode(parent.public_key()),
             "chain_code": hex::encode(parent.chain_code()), "first": start, "last": end,
         });
+        let mut key_field = "deposit_key";
+        if let Some(fields) = deposit_key.as_object_mut()
+            && !range.suffix().is_empty()
+        {
+            fields.insert("suffix".to_owned(), range.suffix().into());
+            // A program that ignores the suffix must get no key, or it would derive wrong addresses.
+            key_field = "suffixed_deposit_key";
+        }
         return Ok(Reply::new("", json)
             .field("children", range.to_string().into())
-            .field("deposit_key", deposit_key)
+            .field(key_field, deposit_key)
             .field("last_watched_index", last_watched.into())
             .field("addresses", rows.collect())
             .exit(exit));

@@ -34,10 +34,8 @@ pub(crate) enum AddressRole {
 impl AddressRole {
     /// Returns the role of `path` in the wallet with this main path and these deposit addresses.
     pub(crate) fn of(path: &[u32], main: &[u32], children: Option<&ChildRange>) -> Self {
-        if let Some(index) = path.last()
-            && children.is_some_and(|range| range.contains(path))
-        {
-            return Self::Deposit(*index);
+        if let Some(index) = children.and_then(|range| range.index_of(path)) {
+            return Self::Deposit(index);
         }
 
         // Below the main path, branch 0 is for receiving and branch 1 for change (BIP 44).

@@ -48,7 +48,7 @@ pub(super) fn check_children(parts: &Parts, problems: &mut Problems<'_>) {
             "the range includes the wallet's own path; choose a path outside the range".to_owned()
         } else if !can_spend(wallet, range) {
             format!(
-                "on {} the children must be one or two steps below the wallet's path; use {}/0/*",
+                "on {} the children must be one or two steps below the wallet's path, and vary in the last step; use {}/0/*",
                 wallet.chain,
                 path_text(&wallet.path)
             )
@@ -64,9 +64,10 @@ pub(super) fn check_children(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
-/// Returns whether the decoder accepts the keys of a range as the wallet's.
+/// Returns whether the decoder accepts the keys of a range as the wallet's. A wallet that owns its
+/// child keys is watched and recovered by branch, and a descriptor (BIP 380) has no suffix.
 fn can_spend(wallet: &Wallet, range: &ChildRange) -> bool {
     let below = range.parent().strip_prefix(wallet.path.as_slice());
     !wallet.chain.implementation().info().owns_child_keys
-        || below.is_some_and(|steps| steps.len() < MAX_OWNED_DEPTH)
+        || (range.suffix().is_empty() && below.is_some_and(|steps| steps.len() < MAX_OWNED_DEPTH))
 }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use super::Installed;
 use crate::base::bounds::MAX_SKEW_MS;
+use crate::base::child_range::ChildRange;
 use crate::base::id::WalletId;
 use crate::base::path::path_text;
 use crate::base::problem::{DocumentError, Problem};
@@ -35,8 +36,8 @@ pub(crate) struct SenderHistory {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PinnedPaths {
     path: Vec<u32>,
-    /// The parent of the deposit addresses, once the wallet has had any.
-    parent: Option<Vec<u32>>,
+    /// The path of every possible deposit address, once the wallet has had any.
+    children: Option<ChildRange>,
     /// The earliest creation time of a transfer from these paths; zero unless they have changed.
     since_ms: u64,
 }
@@ -47,9 +48,8 @@ impl PinnedPaths {
         if wallet.path != self.path {
             return Some(("path", format!("path = \"{}\"", path_text(&self.path))));
         }
-        let (parent, range) = self.parent.as_ref().zip(document.children_of(&wallet.id))?;
-        (range.parent() != parent)
-            .then(|| ("children", format!("its children directly below {}", path_text(parent))))
+        let (pinned, range) = self.children.as_ref().zip(document.children_of(&wallet.id))?;
+        (!pinned.includes(range)).then(|| ("children", format!("its children within {pinned}")))
     }
 }
 
@@ -69,9 +69,9 @@ impl SenderHistory {
                 None => paths.since_ms,
             });
 
-            let parent = next.children_of(&wallet.id).map(|range| range.parent().to_vec());
-            let parent = parent.or_else(|| before?.parent.clone());
-            let paths = PinnedPaths { path: wallet.path.clone(), parent, since_ms };
+            let children = next.children_of(&wallet.id).map(ChildRange::with_all_indices);
+            let children = children.or_else(|| before?.children.clone());
+            let paths = PinnedPaths { path: wallet.path.clone(), children, since_ms };
             if before != Some(&paths) {
                 Arc::make_mut(&mut pinned).insert(wallet.id.clone(), paths);
             }

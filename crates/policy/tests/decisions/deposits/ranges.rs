@@ -45,7 +45,7 @@ fn selectors_have_one_spelling() {
 #[test]
 fn malformed_ranges_are_refused() {
     let deepest = format!("m{}/*", "/1".repeat(15));
-    for text in ["m/*", "m/1/*", "m/1/5-5", &deepest] {
+    for text in ["m/*", "m/1/*", "m/1/5-5", "m/*/1", "m/44/60/1-9/0/0", &deepest] {
         assert_eq!(ChildRange::parse(text).unwrap().to_string(), text);
     }
     let too_deep = deepest.replace('*', "1/*");
@@ -55,12 +55,19 @@ fn malformed_ranges_are_refused() {
         "*",
         "m/1",
         "m/1'/*",
-        "m/*/1",
+        "m/*/1'",
+        "m/*/01",
+        "m/*/",
+        "m//*",
+        "m/*/2147483648",
+        "m/0-1/2/3-4",
+        "m/9-1/0",
         "m/*/*",
         "m/9-1",
         "m/0-2147483648",
         "m/01-2",
         &too_deep,
+        &format!("{deepest}/1"),
     ] {
         assert!(ChildRange::parse(text).is_err(), "{text}");
     }
@@ -71,7 +78,8 @@ fn no_address_belongs_to_two_wallets() {
     const ETH: &str = "ethereum:1";
     const BTC: &str = "bitcoin:mainnet";
     let first = (ETH, "m/0", "m/1/10-19");
-    let cases: [(&[WalletKeyPaths<'_>], Option<&str>); 11] = [
+    let suffixed = (ETH, "m/0", "m/1/10-19/5");
+    let cases: [(&[WalletKeyPaths<'_>], Option<&str>); 22] = [
         (&[first, (ETH, "m/2", "m/1/20-29")], None),
         (&[first, (ETH, "m/1/9", "")], None),
         (&[first, ("ethereum:8453", "m/0", "m/1/10-19")], None),
@@ -83,6 +91,17 @@ fn no_address_belongs_to_two_wallets() {
         (&[(BTC, "m/3", "m/3/0/*"), (BTC, "m/4", "m/4/*")], None),
         (&[(BTC, "m/3", "m/1/*")], Some("one or two steps below")),
         (&[(BTC, "m/3", "m/3/0/0/*")], Some("one or two steps below")),
+        (&[(BTC, "m/3", "m/3/*/0")], Some("vary in the last step")),
+        (&[(ETH, "m/1/7/0", "m/1/*/0")], Some("includes the wallet's own path")),
+        (&[suffixed, (ETH, "m/2", "m/1/19-29/5")], Some("overlaps with wallet w1")),
+        (&[suffixed, (ETH, "m/2", "m/1/12/*")], Some("overlaps with wallet w1")),
+        (&[suffixed, (ETH, "m/2", "m/*/12/5")], Some("overlaps with wallet w1")),
+        (&[suffixed, (ETH, "m/1/12/5", "")], Some("overlaps with wallet w1")),
+        (&[suffixed, (ETH, "m/2", "m/1/10-19/6")], None),
+        (&[suffixed, (ETH, "m/2", "m/1/12/6-9")], None),
+        (&[suffixed, (ETH, "m/2", "m/1/20/*")], None),
+        (&[suffixed, (ETH, "m/1/12", "m/1/13-19")], None),
+        (&[suffixed, (ETH, "m/1/12/6", "m/1/*/5/0")], None),
     ];
     for (wallets, expected) in cases {
         match (Document::parse(with_wallets(wallets).as_bytes()), expected) {
@@ -103,6 +122,12 @@ fn new_children_loosen_the_policy_and_are_shown_to_signers() {
         ("m/1/*", "m/2/0-9", Change::Loosen),
         ("m/1/*", "m/1/0-9", Change::Tighten),
         ("m/1/*", "", Change::Tighten),
+        ("m/1/*", "m/1/0-9/0", Change::Loosen),
+        ("m/1/*/0", "m/1/0-9", Change::Loosen),
+        ("m/1/*/0", "m/1/0-9/1", Change::Loosen),
+        // The same address under another index.
+        ("m/1/*/0", "m/1/7/0-0", Change::Loosen),
+        ("m/1/*/0", "m/1/0-9/0", Change::Tighten),
     ] {
         assert_eq!(classify(&with(old), &with(new)).change, expected, "{old} to {new}");
         let differences = compare(&with(old), &with(new)).differences;

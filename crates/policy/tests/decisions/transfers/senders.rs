@@ -58,7 +58,9 @@ fn stored(history: &[(SignedDocument, u64)]) -> RecordSet {
 #[test]
 fn a_wallet_that_has_had_a_relayer_keeps_its_paths() {
     let (moved, first, second) = ("path = 'm/7'", "children = 'm/1/0-9'", "children = 'm/2/0-9'");
-    let (path, children) = (Some("keep path = \"m\""), Some("directly below m/1"));
+    let (path, children) = (Some("keep path = \"m\""), Some("children within m/1/*,"));
+    let suffixed = |range: &str| relayed(&format!("children = 'm/1/{range}'"));
+    let suffix = Some("children within m/1/*/0,");
     for (texts, refusal) in [
         (vec![relayed(""), relayed(moved)], path),
         (vec![relayed(""), unrelayed(moved)], path),
@@ -66,6 +68,10 @@ fn a_wallet_that_has_had_a_relayer_keeps_its_paths() {
         (vec![relayed(""), document(""), document(""), relayed(moved)], path),
         (vec![relayed(first), relayed(second)], children),
         (vec![relayed(""), relayed(first), relayed(""), relayed(second)], children),
+        (vec![relayed(first), suffixed("0-9/0")], children),
+        (vec![suffixed("0-9/0"), relayed(first)], suffix),
+        (vec![suffixed("0-9/0"), relayed(""), suffixed("0-9/1")], suffix),
+        (vec![suffixed("0-9/0"), suffixed("*/0")], None),
         (vec![unrelayed(""), relayed(moved)], None),
         (vec![relayed(""), relayed(moved).edit("'hot'", "'new'")], None),
         (vec![relayed(""), relayed("").edit(&"22".repeat(32), &"33".repeat(32))], None),

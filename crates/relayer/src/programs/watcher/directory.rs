@@ -11,6 +11,7 @@ use std::{
 use quorate_client::{PublicKey, admin::Wallet};
 use quorate_policy::{
     chain::{Address, Chain},
+    child_range::ChildRange,
     document::{Document, children::children_of},
     id::WalletId,
 };
@@ -62,10 +63,10 @@ impl Directories {
 }
 
 /// The purpose of a range of addresses.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 enum RangeKind {
     Main,
-    Deposit,
+    Deposit(ChildRange),
     /// Keys below a Bitcoin wallet, which its transactions may use for change.
     Change,
 }
@@ -104,7 +105,10 @@ impl AddressRange {
         };
 
         let mut ranges = vec![range(RangeKind::Main, path, 0..=0)];
-        ranges.extend(children.map(|it| range(RangeKind::Deposit, it.parent(), it.indices())));
+        if let Some(children) = children {
+            let kind = RangeKind::Deposit(children.clone());
+            ranges.push(range(kind, children.parent(), children.indices()));
+        }
         if matches!(chain, Chain::Bitcoin(_)) {
             let change = |branch| range(RangeKind::Change, &[path, branch].concat(), 0..=MAX_RANGE);
             ranges.extend(CHANGE_BRANCHES.map(change));
@@ -112,11 +116,15 @@ impl AddressRange {
         ranges
     }
 
+    /// Returns the range's name in the journal. Ranges with one name share their stored addresses.
     fn name(&self) -> String {
         let (key, first) = (hex::encode(self.key.id()), self.indices.start());
-        match self.kind {
+        match &self.kind {
             RangeKind::Main => format!("main {key} {:?}", self.parent),
-            RangeKind::Deposit => format!("deposit {key} {:?} {first}", self.parent),
+            RangeKind::Deposit(children) => match children.suffix() {
+                [] => format!("deposit {key} {:?} {first}", self.parent),
+                suffix => format!("deposit {key} {:?} {first} {suffix:?}", self.parent),
+            },
             RangeKind::Change => format!("change {key} {:?}", self.parent),
         }
     }
@@ -133,10 +141,12 @@ impl AddressRange {
 
     fn derive(&self, position: u32) -> Option<DerivedAddress> {
         let (id, index) = (&self.wallet.id, self.indices.start().checked_add(position)?);
-        let child = (self.kind != RangeKind::Main).then_some(index);
-        let path = DerivationPath::new([&self.parent, child.as_slice()].concat()).ok()?;
-        let account =
-            if self.kind == RangeKind::Deposit { format!("{id}/{index}") } else { id.clone() };
+        let (path, account) = match &self.kind {
+            RangeKind::Main => (self.parent.clone(), id.clone()),
+            RangeKind::Deposit(children) => (children.path_of(index)?, format!("{id}/{index}")),
+            RangeKind::Change => ([self.parent.as_slice(), &[index]].concat(), id.clone()),
+        };
+        let path = DerivationPath::new(path).ok()?;
         let address = self.key.address(&self.wallet.chain, &path).ok()?;
         Some(DerivedAddress { position, address, account })
     }
@@ -180,7 +190,7 @@ impl AddressRange {
             watcher.database.transact(move |tx| addresses::complete(tx, id, used)).await?;
         }
 
-        if range.kind == RangeKind::Deposit {
+        if matches!(range.kind, RangeKind::Deposit(_)) {
             let last = derived.max(wanted).saturating_sub(1);
             let highest = range.indices.start().saturating_add(last);
             let record = move |tx: &super::store::Tx<'_>| {

@@ -190,12 +190,7 @@ impl WalletLocation {
     }
 
     fn has_children(&self, range: &ChildRange) -> bool {
-        let (first, last) = range.indices().into_inner();
-        self.children.as_ref().is_some_and(|own| {
-            own.parent() == range.parent()
-                && own.indices().contains(&first)
-                && own.indices().contains(&last)
-        })
+        self.children.as_ref().is_some_and(|own| own.includes(range))
     }
 
     /// Narrows the wallet's deposit addresses to those of this run.
@@ -209,7 +204,7 @@ impl WalletLocation {
                 )));
             }
             (None, Some(all)) if is_too_large(all) => {
-                let start = first_children(all, DEFAULT_DEPOSITS)?;
+                let start = all.take(DEFAULT_DEPOSITS);
                 output.must_see(&format!(
                     "WARNING: of the deposit addresses {all}, this run has only {start}; if you handed out others, pass them as --children"
                 ));
@@ -220,12 +215,19 @@ impl WalletLocation {
         Ok(Self { children, ..self })
     }
 
-    /// Refuses more deposit addresses than one run derives.
-    pub(super) fn check_size(&self) -> Result<(), Fail> {
-        let Some(range) = self.children.as_ref().filter(|it| is_too_large(it)) else {
+    /// Refuses deposit addresses that a descriptor cannot express, and more than one run derives.
+    pub(super) fn check_children(&self) -> Result<(), Fail> {
+        let Some(range) = &self.children else { return Ok(()) };
+        if matches!(self.chain, Chain::Bitcoin(_)) && !range.suffix().is_empty() {
+            let message =
+                format!("{range} does not vary in its last step, as a Bitcoin range must");
+            return Err(Fail::new(Exit::Usage, message).hint("pass the wallet's own `children`"));
+        }
+        if !is_too_large(range) {
             return Ok(());
-        };
-        let start = first_children(range, MAX_DEPOSITS)?;
+        }
+
+        let start = range.take(MAX_DEPOSITS);
         Err(Fail::new(Exit::Usage, format_args!("{range} has more than {MAX_DEPOSITS} addresses"))
             .hint(format_args!("pass the addresses in use, such as {start}; run again for more")))
     }
@@ -234,13 +236,6 @@ impl WalletLocation {
 fn is_too_large(range: &ChildRange) -> bool {
     let (first, last) = range.indices().into_inner();
     last.saturating_sub(first) >= MAX_DEPOSITS
-}
-
-fn first_children(range: &ChildRange, count: u32) -> Result<ChildRange, Fail> {
-    let parent = DerivationPath::new(range.parent()).map_err(Fail::invalid)?;
-    let first = *range.indices().start();
-    let last = first.saturating_add(count).saturating_sub(1);
-    ChildRange::parse(&format!("{parent}/{first}-{last}")).map_err(Fail::invalid)
 }
 
 fn unknown_wallet(versions: &[Document], name: &str) -> Fail {

@@ -54,9 +54,9 @@ impl RecoveredWallet {
         if let Some(range) = &location.children {
             let progress =
                 Progress::bar(output, range.indices().map(|_| 1).sum(), "deriving addresses");
-            for index in range.indices() {
-                let path = DerivationPath::new([range.parent(), &[index]].concat());
-                deposits.push(account(index.to_string(), path.map_err(Fail::invalid)?)?);
+            for (index, path) in range.indices().filter_map(|at| Some((at, range.path_of(at)?))) {
+                let path = DerivationPath::new(path).map_err(Fail::invalid)?;
+                deposits.push(account(index.to_string(), path)?);
                 progress.step();
             }
         }
