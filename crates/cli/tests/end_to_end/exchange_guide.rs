@@ -3,6 +3,8 @@
 //!
 //! If `QUORATE_HARDHAT` names a Hardhat project, its node takes the place of anvil.
 
+mod another_custodian;
+
 use std::{
     io::{BufRead as _, BufReader},
     net::{SocketAddr, TcpStream},
@@ -40,9 +42,9 @@ fn page() -> String {
     std::fs::read_to_string(page).expect("the page")
 }
 
-/// Returns the commands of the page. An indented line continues a command.
-fn commands() -> Vec<String> {
-    let text = blocks(&page(), "sh").replace("\\\n", "").replace("\n ", " ");
+/// Returns the commands of a page. An indented line continues a command.
+fn commands_of(page: &str) -> Vec<String> {
+    let text = blocks(page, "sh").replace("\\\n", "").replace("\n ", " ");
     text.lines().map(str::to_owned).collect()
 }
 
@@ -93,9 +95,23 @@ impl Drop for Exchange {
 }
 
 impl Exchange {
+    fn new() -> Self {
+        let port = free_address().expect("a port").port();
+        let console = free_address().expect("a port");
+        let origin = format!("http://localhost:{}", console.port());
+        let alice = Browser::new(console, "localhost", &origin);
+        Self { user: GuideUser::new(), port, console, alice, terminals: Vec::new() }
+    }
+
     fn start(&mut self, program: &str, args: &[&str]) -> &mut Child {
         self.terminals.push(self.user.program(program).args(args).spawn().expect("it starts"));
         self.terminals.last_mut().expect("a child")
+    }
+
+    fn start_cluster(&mut self, args: &[&str]) {
+        let output = self.start("quorate", args).stdout.as_mut().expect("a pipe");
+        let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+        assert!(lines.any(|line| line.starts_with("ready")), "the cluster starts");
     }
 
     fn start_chain(&mut self, anvil: &Path, args: &[&str]) {
@@ -172,7 +188,7 @@ impl Exchange {
         let [mut address, mut rows, mut statement] = [const { String::new() }; 3];
         let mut outputs = Vec::new();
 
-        for command in commands() {
+        for command in commands_of(&page()) {
             let command = command.replace(PAGE_PORT, &self.port.to_string());
             let command = command.replace("ADDRESS", &address);
             let words = Vec::from_iter(command.split_whitespace());
@@ -188,12 +204,7 @@ impl Exchange {
                     let said = self.user.run(&command, 0);
                     assert!(said.contains(&self.alice.key().check_code()), "{said}");
                 }
-                ["quorate", "cluster", "run", ..] => {
-                    let output =
-                        self.start("quorate", &words[1..]).stdout.as_mut().expect("a pipe");
-                    let mut lines = BufReader::new(output).lines().map_while(Result::ok);
-                    assert!(lines.any(|line| line.starts_with("ready")), "the cluster starts");
-                }
+                ["quorate", "cluster", "run", ..] => self.start_cluster(&words[1..]),
                 ["quorate", "key", "address", ..] => {
                     let output = self.output(&command);
                     output.split(' ').next().expect("an address").clone_into(&mut address);
@@ -260,7 +271,7 @@ impl Exchange {
 
 #[test]
 fn an_exchange_takes_at_most_seventeen_commands_and_no_editor() {
-    let commands = commands();
+    let commands = commands_of(&page());
     assert!(commands.len() <= MAX_COMMANDS, "{commands:#?}");
     for command in &commands {
         let program = command.split(' ').next();
@@ -293,11 +304,7 @@ fn the_exchange_guide_works_as_written() {
     let Some(anvil) = find_anvil() else {
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
     };
-    let port = free_address().expect("a port").port();
-    let console = free_address().expect("a port");
-    let alice = Browser::new(console, "localhost", &format!("http://localhost:{}", console.port()));
-    let user = GuideUser::new();
-    let mut exchange = Exchange { user, port, console, alice, terminals: Vec::new() };
+    let mut exchange = Exchange::new();
     let [address, rows, statement] = exchange.follow(&anvil);
 
     let deposit: Value = serde_json::from_str(&rows).expect("exactly one row");

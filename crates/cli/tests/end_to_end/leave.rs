@@ -31,7 +31,7 @@ pub(super) fn assert_refused(dir: &Path, options: &str, code: i32, cause: &str) 
     assert!(!dir.join("refused").exists(), "{options}");
 }
 
-fn python() -> Option<OsString> {
+pub(super) fn python() -> Option<OsString> {
     let python = env::var_os("QUORATE_PYTHON");
     if python.is_none() {
         skip::report("python", "set QUORATE_PYTHON to a Python with the packages of .ci/run");
@@ -40,7 +40,7 @@ fn python() -> Option<OsString> {
 }
 
 /// Runs a Python file of the repository in `dir`.
-fn python_command(python: &OsString, dir: &Path, file: &str) -> Command {
+pub(super) fn python_command(python: &OsString, dir: &Path, file: &str) -> Command {
     fs::write(dir.join("english.txt"), Language::English.word_list().join("\n")).expect("written");
     let mut command = Command::new(python);
     command.arg("-B").arg(Path::new(REPOSITORY).join(file));
