@@ -75,7 +75,7 @@ fn check_transfer(bytes: &[u8]) -> Option<()> {
     assert_eq!((&*signed.intent().cluster_id, &signed.intent().wallet), ("c-01", &status.wallet));
     assert!(!status.is_closing_verified && !status.is_transaction_verified);
     match status.state {
-        TransferState::Failed => assert_eq!(wire.vouched_by, "observers"),
+        TransferState::Failed => assert!(["observers", "approvers"].contains(&&*wire.vouched_by)),
         TransferState::Void => {
             assert!(status.attempts.iter().all(|it| it.state != State::Released))
         }

@@ -6,11 +6,12 @@ mod coordinator;
 
 use prost::Message as _;
 use quorate_policy::optional_families::OptionalFamilies;
-use quorate_policy::payload::MAX_ROUNDS;
+use quorate_policy::payload::{MAX_ROUNDS, PayloadKind};
 use sha2::{Digest as _, Sha256};
 
 use crate::cause::Cause;
 use crate::limits::{self, FrameError};
+use crate::non_signing::max_evidence;
 use crate::v1::{
     self, ChainFamilies, Closing, CoordinatorFrame, NodeFrame, NodeReply, coordinator_frame,
     node_frame, node_query, node_reply, transfer_call,
@@ -66,6 +67,8 @@ impl CoordinatorFrame {
         match call.kind.as_ref().ok_or(FrameError::NoBody)? {
             transfer_call::Kind::Close(call) => {
                 limits::count("rounds", call.rounds.len(), MAX_ROUNDS.into())?;
+                let max = max_evidence(Some(PayloadKind::Attempt));
+                limits::count("approvals", call.approvals.len(), max)?;
                 limits::check("close", call.encoded_len(), limits::SIGN)
             }
             transfer_call::Kind::NonSigningRound(call) => {

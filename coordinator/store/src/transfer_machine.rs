@@ -15,6 +15,7 @@
 //! | observation | an independent observer's signed statement that a round can never pay |
 //! | non-signing commitment | a node's promise that it has not signed in a round, and never will |
 //! | retry | a request that approvers allow the next round without either proof |
+//! | ending | a request that approvers declare a round of a stopped transfer unpaid |
 //! | marker | a Solana account that only one payment can create |
 //! | quota holders | the nodes among which limits are divided |
 //! | recall | a comparison with the nodes' copies, since the store may have been restored |
@@ -27,7 +28,8 @@
 //!    it or pay again. No timeout, report or refusal closes a transfer.
 //! 2. **No transfer is closed while the store knows that it can be paid**: while it accepts
 //!    attempts, is reported in a block, or has an attempt that is signed or being signed in a round
-//!    that is not proven unpaid. Observations and non-signing commitments are proof; a retry is not.
+//!    that is not proven unpaid. Observations, non-signing commitments and approved endings are
+//!    proof; a retry is not.
 //! 3. **Only the request of a `void` transfer becomes denied, cancelled or expired**, because callers
 //!    refund such requests too.
 //! 4. **Stopping is permanent, and so are `final`, `void` and `failed`.** The one exception is a
@@ -89,6 +91,7 @@ pub mod announcement;
 mod closing;
 mod closing_answers;
 pub mod closing_run;
+mod endings;
 pub mod node_refusals;
 mod payment_events;
 mod recall;

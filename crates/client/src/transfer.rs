@@ -36,6 +36,7 @@ pub mod funded;
 mod pins;
 #[doc(hidden)]
 pub mod quotes;
+mod rounds;
 mod status;
 #[doc(hidden)]
 pub mod sweeps;
@@ -50,7 +51,7 @@ use quorate_policy::{
     initiator::InitiatorKey,
     intent::SignedIntent,
     pasted::parse_bare,
-    payload::{RetryIntent, RoundKey, TransferIntent},
+    payload::TransferIntent,
     statement::{Cancel, SignedStatement, Statement},
     wallet_selector::WalletSelector,
 };
@@ -379,40 +380,6 @@ impl Client {
         }
         Ok(status)
     }
-
-    /// Asks the approvers to allow another round for a transfer in state
-    /// [`Unknown`](TransferState::Unknown). They approve the request [`TransferStatus::retry_id`].
-    /// While it waits, repeating the call changes nothing.
-    ///
-    /// If an earlier transaction did pay, the new round pays again, so check the chain first.
-    ///
-    /// # Errors
-    /// [`Fix::Conflict`] for a transfer in another state, after its expiry or without a conflict
-    /// key, [`Fix::Denied`] if the policy allows no retry.
-    pub async fn retry_transfer(
-        &self,
-        id: RequestId,
-        initiator: &str,
-        note: &str,
-        key: &dyn InitiatorKey,
-    ) -> Result<TransferStatus, Error> {
-        let (status, now_ms) = (self.transfer(id).await?, now_ms());
-        if status.retry_id.is_some() {
-            return Ok(status);
-        }
-        let conflict_key = self.closing(id).await?.conflict_key;
-        let payload = retry_of(&status, &conflict_key, now_ms)?.encode();
-        RetryIntent::decode(&payload).map_err(malformed)?;
-        // The time allows a new retry after a rejected one.
-        let idempotency_key = format!("retry/{id}/{}/{now_ms}", status.round);
-        let mut order = Order::new(&status.wallet, payload, idempotency_key, initiator);
-        note.clone_into(&mut order.note);
-        order.lifetime = Duration::from_millis(status.expires_ms.saturating_sub(now_ms));
-        let wallet = self.reported_wallet(&status.wallet).await?;
-        let prepared = order.sign_with(self.cluster_id(), &wallet, key, now_ms).await?;
-        let status = self.checked_transfer(id, self.submit_payload(&prepared).await?).await?;
-        self.with_verified_transaction(status).await
-    }
 }
 
 fn key_conflict(earlier: &TransferStatus, refusal: &Error) -> Error {
@@ -421,34 +388,6 @@ fn key_conflict(earlier: &TransferStatus, refusal: &Error) -> Error {
         "idempotency key {idempotency_key} belongs to request {id}, a transfer in state {state}; follow that transfer. This call is invalid: {refusal}"
     );
     Fix::Conflict { message }.into()
-}
-
-/// Builds the retry that ends a transfer's current round.
-fn retry_of(
-    status: &TransferStatus,
-    conflict_key: &str,
-    now_ms: u64,
-) -> Result<RetryIntent, Error> {
-    let refuse = |why: &str| Fix::Conflict {
-        message: format!("transfer {} cannot be retried: {why}", status.id),
-    };
-    if status.state != TransferState::Unknown {
-        let why = format!("its state is {}, not unknown", status.state);
-        return Err(refuse(&why).into());
-    }
-    if now_ms >= status.expires_ms {
-        let why = "it has expired; check its transactions on the chain before you pay another way";
-        return Err(refuse(why).into());
-    }
-    if conflict_key.is_empty() {
-        let why = "the coordinator names no nonce or coin for approvers to check; it may be paid, so check the chain before you pay another way";
-        return Err(refuse(why).into());
-    }
-
-    let transfer = SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?;
-    let round = u8::try_from(status.round).unwrap_or(u8::MAX);
-    let key = RoundKey::parse(conflict_key).map_err(Error::wrong_answer)?;
-    Ok(RetryIntent::new(transfer, round, key))
 }
 
 #[cfg(test)]

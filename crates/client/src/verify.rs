@@ -120,7 +120,9 @@ pub(crate) fn check_signable(status: &Status) -> Result<(), Error> {
         }
         Ok(Ok(Some(Payload::Retry(retry)))) => {
             let transfer = hex::encode(retry.transfer.digest());
-            format!("request {id} is a retry and has no transaction; follow transfer {transfer}")
+            format!(
+                "request {id} is a retry or an ending, and has no transaction; follow transfer {transfer}"
+            )
         }
         _ => return Ok(()),
     };

@@ -17,3 +17,4 @@ pub mod reservations;
 mod scope_key;
 pub mod statement;
 pub mod transfers;
+mod vaults;

@@ -97,7 +97,7 @@ fn a_greeting_reports_the_chain_families() {
 fn a_frame_has_one_bounded_message() {
     let close = |rounds: usize, bytes: usize| {
         let rounds = vec![RoundEvidence::default(); rounds];
-        let close = Close { signed_transfer: vec![1; bytes].into(), rounds };
+        let close = Close { signed_transfer: vec![1; bytes].into(), rounds, ..Close::default() };
         CoordinatorFrame::new(15, 1, Call::Transfer(transfer_call::Kind::Close(close)))
     };
     assert_eq!(close(16, 1_000).check(), Ok(()));

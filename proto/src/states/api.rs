@@ -124,3 +124,33 @@ impl ReportOutcome {
         matches!(self, Self::Included | Self::Final)
     }
 }
+
+/// The problem in an `unpaid` report if the wallet's own cancellation has used the conflict key.
+const CANCELLED: &str = "cancelled";
+
+impl v1::ChainReport {
+    /// Returns the hash of the wallet's own cancellation, if the report says that one was mined.
+    #[must_use]
+    pub fn cancellation_hash(&self) -> Option<&str> {
+        let is_cancelled = self.is(ReportOutcome::Unpaid) && self.problem == CANCELLED;
+        Some(self.transaction_hash.as_str()).filter(|hash| is_cancelled && !hash.is_empty())
+    }
+}
+
+impl v1::TransferStatus {
+    /// Returns the relayer's report, if its block and fee are those of `transaction_hash`. They can
+    /// also be those of another transaction that used the nonce or coin.
+    #[must_use]
+    pub fn report_on_transaction(&self) -> Option<&v1::ChainReport> {
+        let is_other = |report: &v1::ChainReport| {
+            report.is(ReportOutcome::Unpaid) && report.transaction_hash != self.transaction_hash
+        };
+        self.report.as_ref().filter(|report| !is_other(report))
+    }
+
+    /// Returns the hash of the cancellation that the relayer reports in place of the payment.
+    #[must_use]
+    pub fn cancellation_hash(&self) -> Option<&str> {
+        self.report.as_ref()?.cancellation_hash()
+    }
+}

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_audit::Kind;
-use quorate_node_state::authorize::{AuditContext, SigningEvidence};
+use quorate_node_state::authorize::{AuditContext, ClosingEvidence, SigningEvidence};
 use quorate_node_state::effects::Capacity;
 use quorate_node_state::id::RequestDigest;
 use quorate_node_state::keyring::known_key::position_of;
@@ -23,6 +23,7 @@ use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::payload::{MAX_ROUNDS, RoundEnd};
+use quorate_policy::statement::SignedStatement;
 use quorate_proto::link::{NonSigningCommitment, ReservationProof};
 use quorate_proto::non_signing::NonSigningSubject;
 use quorate_proto::v1::{self, Announce, Kept, QuotaQuery, Receipt as AcknowledgementFrame};
@@ -170,7 +171,12 @@ impl Reservations {
     pub(crate) async fn close(&self, call: &Close) -> Result<Closing, NodeRefusal> {
         let transfer =
             SignedIntent::decode(&call.signed_transfer).map_err(NodeRefusal::malformed)?;
-        let ends = read_round_ends(&call.rounds)?;
+        let approvals = call.approvals.iter().map(|bytes| SignedStatement::decode(bytes));
+        let evidence = ClosingEvidence {
+            ends: read_round_ends(&call.rounds)?,
+            approvals: approvals.collect::<Result<_, _>>().map_err(NodeRefusal::malformed)?,
+            key: call.key.as_ref(),
+        };
 
         let (is_new, pending) = {
             let mut state = self.state.lock();
@@ -180,7 +186,7 @@ impl Reservations {
                 check_space: &|| self.state.check_space(),
             };
             let is_new = state.requests.closed(&transfer)?.is_none();
-            let effects = state.begin_closing(&transfer, &ends, now, &capacity)?;
+            let effects = state.begin_closing(&transfer, &evidence, now, &capacity)?;
             (is_new, self.state.commit(&state, effects))
         };
         if is_new {

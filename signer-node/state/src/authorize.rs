@@ -40,6 +40,7 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::non_signing::max_evidence;
 use quorate_proto::v1::{self, FailureCode};
 
+pub use self::closing::ClosingEvidence;
 use self::late_blockhash::check_late_blockhash;
 use self::networks::check_network;
 use self::opaque::check_opaque_key;

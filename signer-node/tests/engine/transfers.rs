@@ -331,6 +331,7 @@ impl Cluster {
         let call = Close {
             signed_transfer: transfer.encode().into(),
             rounds: evidence.into_iter().collect(),
+            ..Close::default()
         };
         let call = frames::Call::Transfer(transfer_call::Kind::Close(call));
         match answer_of(&self.engine(node), call).await.unwrap() {

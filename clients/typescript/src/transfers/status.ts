@@ -68,9 +68,9 @@ export function unverified(status: TransferStatus): TransferStatus {
   };
 }
 
-/** A state of a newer coordinator is `unknown`, and so is a failure that observers have not confirmed. */
+/** A state of a newer coordinator is `unknown`, and so is a failure that nobody has confirmed. */
 function stateOf({ state, vouched_by: source }: TransferAnswer): TransferState {
-  const isKnown = state === "failed" ? source === "observers" : STATES.includes(state);
+  const isKnown = state === "failed" ? ["observers", "approvers"].includes(source) : STATES.includes(state);
   return isKnown ? (state as TransferState) : "unknown";
 }
 

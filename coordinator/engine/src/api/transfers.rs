@@ -322,6 +322,7 @@ impl Calls {
             Ok(TransferClosing {
                 unknown_reason: unknown_reason.to_owned(),
                 conflict_key: conflict_key.map(|key| key.to_string()).unwrap_or_default(),
+                round: transfer.round_in_question().into(),
                 transfer_id: transfer.request.status.request_id,
                 commitments,
                 key_holder: transfer.closing.detail.key_holder,

@@ -3,11 +3,15 @@
 use std::sync::Arc;
 
 use quorate_coordinator_store::{failure::from_store, store::Store};
+use quorate_core::id::KeyId;
 use quorate_policy::{
     cluster::ClusterFile, governance::Installed, quota_holders::QuotaHolderHistory,
     records::Moment, statement::Retirement,
 };
-use quorate_proto::v1::{Failure, FailureCode};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{Failure, FailureCode},
+};
 use tokio_util::sync::CancellationToken;
 
 pub use self::statements::random_nonce;
@@ -97,11 +101,16 @@ impl Governance {
     /// # Errors
     /// `DENIED`, with the end of the wait if it has begun.
     pub(super) fn check_key_unused(&self, order: &Retirement, now_ms: u64) -> Result<(), Failure> {
-        let checked = self.policies.records().check_key_unused(order, &Moment::of_wall(now_ms));
-        checked.map_err(|error| {
-            Failure::new(FailureCode::Denied, error.to_string())
+        let in_use = |message: String| {
+            Failure::new(FailureCode::Denied, message)
                 .hint("to stop signing now, run `quorate freeze`")
-        })
+        };
+        let (records, now) = (self.policies.records(), Moment::of_wall(now_ms));
+        records.check_key_unused(order, &now).map_err(|error| in_use(error.to_string()))?;
+
+        let Some(key) = self.keys.get(&KeyId::from_bytes(order.key.key)) else { return Ok(()) };
+        let checked = records.check_key_is_no_vault(order, &PackageKeys(&key.package), &now);
+        checked.map_err(|error| in_use(error.to_string()))
     }
 
     /// Returns the current and past quota holders.

@@ -1,7 +1,8 @@
 //! Decides whether a new transfer, attempt or retry is stored.
 //!
 //! An attempt or retry is admitted only for the current round of a transfer that has not stopped,
-//! and only with the conflict key of that round's first attempt.
+//! and only with the conflict key of that round's first attempt. An *ending*, by which approvers
+//! declare a round unpaid, is admitted only for a round of a stopped transfer that may have paid.
 //!
 //! An attempt has one *claim* for each transfer that it pays. The claim names the round's conflict
 //! key (a nonce, coin or marker) and the evidence that ended each earlier round. A *retry* is a
@@ -71,6 +72,8 @@ pub(crate) enum AdmissionRefusal {
     NotReportedUnpaid(TransferState),
     RetryWaiting(RequestId),
     TooManyRetries,
+    NotStopped,
+    NothingToEnd { named: u8 },
 }
 
 impl AdmissionRefusal {
@@ -137,20 +140,30 @@ impl AdmissionRefusal {
             Self::NotReportedUnpaid(state) => (
                 WRONG_ROUND,
                 format!(
-                    "transfer {id} is {}; only one reported as unpaid can be retried",
+                    "transfer {id} is {}; only one reported as unpaid can be retried or ended",
                     state.as_str()
                 ),
                 "wait for this transfer; it can still be paid",
             ),
             Self::RetryWaiting(other) => (
                 WRONG_ROUND,
-                format!("retry {other} of transfer {id} is already waiting"),
-                "have that retry approved",
+                format!("retry or ending {other} of transfer {id} is already waiting"),
+                "have that request approved",
             ),
             Self::TooManyRetries => (
                 EXHAUSTED,
                 format!("transfer {id} has reached its bound of {MAX_LINKS} retries"),
                 "check its transactions on the chain",
+            ),
+            Self::NotStopped => (
+                WRONG_ROUND,
+                format!("transfer {id} still accepts attempts, so it cannot be ended"),
+                "run `quorate transfer cancel` first, or `quorate transfer retry` to send it again",
+            ),
+            Self::NothingToEnd { named } => (
+                WRONG_ROUND,
+                format!("round {named} of transfer {id} has no attempt that may have paid"),
+                READ_AGAIN,
             ),
         };
 
@@ -178,11 +191,9 @@ pub(crate) fn check(
     link: NewLink<'_>,
 ) -> Result<(), AdmissionRefusal> {
     let transfer = transfer.ok_or(AdmissionRefusal::NotFound)?;
-    if !transfer.accepts_attempts() {
-        return Err(AdmissionRefusal::Stopped(transfer.state));
-    }
-
     match link {
+        NewLink::Retry(ending) if ending.is_ending => check_ending(transfer, ending),
+        _ if !transfer.accepts_attempts() => Err(AdmissionRefusal::Stopped(transfer.state)),
         NewLink::Attempt { claim, bytes } => check_claim(transfer, claim, bytes),
         NewLink::Retry(retry) => check_retry(transfer, retry),
     }
@@ -230,11 +241,34 @@ fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Result<(), Adm
     if retry.round != round {
         return Err(AdmissionRefusal::RetryOfOtherRound { round, named: retry.round });
     }
+    check_unpaid_round(transfer, retry)
+}
+
+fn check_ending(transfer: &TransferRecord, ending: &RetryIntent) -> Result<(), AdmissionRefusal> {
+    if transfer.accepts_attempts() {
+        return Err(AdmissionRefusal::NotStopped);
+    }
+    if transfer.state != TransferState::Unknown {
+        return Err(AdmissionRefusal::NotReportedUnpaid(transfer.state));
+    }
+    if transfer.payable().all(|attempt| attempt.round != ending.round) {
+        return Err(AdmissionRefusal::NothingToEnd { named: ending.round });
+    }
+    check_unpaid_round(transfer, ending)
+}
+
+/// Checks that a retry or an ending names its round's conflict key, and that the round is reported
+/// as unpaid. An earlier round was, or no retry would have ended it.
+fn check_unpaid_round(
+    transfer: &TransferRecord,
+    retry: &RetryIntent,
+) -> Result<(), AdmissionRefusal> {
+    let round = retry.round;
     let named = retry.conflict_digest().ok_or(AdmissionRefusal::RetryWithoutConflictKey)?;
     if transfer.has_other_conflict_key(round, &named) {
         return Err(AdmissionRefusal::RetryOfOtherConflictKey { round });
     }
-    if transfer.chain_outcome() != Some(ReportOutcome::Unpaid) {
+    if round == transfer.round() && transfer.chain_outcome() != Some(ReportOutcome::Unpaid) {
         return Err(AdmissionRefusal::NotReportedUnpaid(transfer.state));
     }
 

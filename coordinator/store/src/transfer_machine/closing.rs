@@ -27,7 +27,7 @@ pub const CLOSING_GRACE_MS: u64 = 5_000;
 pub enum UnknownReason {
     /// The relayer reports the current round as unpaid, and the transfer can be retried.
     ReportedUnpaid,
-    /// It has stopped, and observers have not ended the round of a signed attempt.
+    /// It has stopped, and neither observers nor approvers have ended the round of a signed attempt.
     AttemptPayable,
     /// The nodes are being asked to close it.
     Closing,
@@ -148,6 +148,9 @@ pub struct ClosingDetail {
     /// Whether the nodes are never asked again.
     #[prost(bool, tag = "8")]
     pub(crate) is_abandoned: bool,
+    /// Whether it was closed on an ending.
+    #[prost(bool, tag = "9")]
+    pub(crate) is_ended_by_approvers: bool,
 }
 
 impl ClosingDetail {
@@ -205,7 +208,10 @@ impl TransferRecord {
     /// Returns the encoded evidence for each round that can never pay.
     pub(crate) fn round_evidence(&self) -> BTreeMap<u8, Bytes> {
         let rounds = (0..=u8::MAX).zip(&self.progress.rounds);
-        rounds.filter_map(|(number, round)| Some((number, round.evidence()?))).collect()
+        let proofs = rounds.filter_map(|(number, round)| Some((number, round.evidence()?)));
+        let endings = self.approved_endings();
+        let endings = endings.filter_map(|it| Some((it.round, it.as_round_end()?.encode().into())));
+        proofs.chain(endings).collect()
     }
 
     /// Returns the published reason why the nodes have not closed it.

@@ -81,6 +81,7 @@ impl Transition {
                 self.log("transfer-committed", json!({ "nodes": nodes }));
                 self.transfer.closing.detail.commitments = commitments.into_values().collect();
                 self.transfer.closing.detail.is_observed = is_observed;
+                self.keep_endings();
             }
             ClosingOutcome::Waived(commitments) => {
                 self.log("transfer-waived", non_signing_detail(&commitments));

@@ -48,6 +48,8 @@ pub struct ClosingRun {
     pub needed: usize,
     /// The encoded proof for each round that can never pay, by round number.
     pub evidence: BTreeMap<u8, Bytes>,
+    /// The approvals of the endings among that proof.
+    pub approvals: Vec<Bytes>,
     /// The answers to the latest call only. A node that committed earlier may have lost its store
     /// since, and let another request take the idempotency key.
     pub commitments: BTreeMap<u16, Bytes>,
@@ -72,6 +74,7 @@ impl ClosingRun {
             // honest.
             needed: majority_of(&holders).max(strict_threshold.map_or(0, usize::from)),
             evidence: transfer.round_evidence(),
+            approvals: Vec::new(),
             commitments: BTreeMap::new(),
             refusals: Refusals::new(holders),
             transfer,

@@ -131,6 +131,7 @@ fn detail_with(transfer: &TransferRecord, before: TransferState, extra: Value) -
         "why": transfer.detail(),
         "next_step": transfer.next_step(),
         "transaction_hash": transfer.transaction_hash(),
+        "cancellation_hash": transfer.cancellation_hash(),
         "block": inclusion.map(|report| report.block),
         "fee": inclusion.map(|report| &report.fee),
         "problem": transfer.progress.report.as_ref().map(|report| &report.problem),

@@ -75,7 +75,7 @@ pub struct Round {
     /// Encoded observations, one for each observer.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub(crate) observations: Vec<Bytes>,
-    /// Whether observations or non-signing commitments show that it can never pay.
+    /// Whether observations, non-signing commitments or an ending show that it can never pay.
     #[prost(bool, tag = "5")]
     pub(crate) is_unpaid: bool,
     /// Whether the nodes may have signed an attempt whose signature a restore has lost.
@@ -258,7 +258,10 @@ impl TransferRecord {
 
     /// Returns the attempts that may pay the transfer, or may have paid it.
     pub(crate) fn payable(&self) -> impl Iterator<Item = &LinkedRequest> {
-        let is_unpaid = |round| self.round_at(round).is_some_and(|round| round.is_unpaid);
+        let is_unpaid = |round| {
+            self.round_at(round).is_some_and(|round| round.is_unpaid)
+                || self.approved_endings().any(|ending| ending.round == round)
+        };
         self.possibly_signed().filter(move |attempt| !is_unpaid(attempt.round))
     }
 
@@ -276,13 +279,25 @@ impl TransferRecord {
         if is_paid { self.progress.chain_state.as_ref() } else { None }
     }
 
-    /// Returns the hash of the included attempt, or else of the latest signed one.
+    /// Returns the hash of the attempt in a block, paid or reverted, or else of the latest signed
+    /// one.
     #[must_use]
     pub fn transaction_hash(&self) -> Option<&str> {
         if let Some(report) = self.inclusion() {
             return Some(&report.transaction_hash);
         }
-        self.attempts.iter().rev().find_map(|attempt| attempt.transaction_hash.as_deref())
+
+        let is_unpaid = self.chain_outcome() == Some(ReportOutcome::Unpaid);
+        let reported = self.progress.chain_state.as_ref().filter(|_| is_unpaid);
+        let mut hashes = self.attempts.iter().filter_map(|it| it.transaction_hash.as_deref());
+        let reverted =
+            hashes.clone().find(|hash| reported.is_some_and(|it| it.transaction_hash == *hash));
+        reverted.or_else(|| hashes.next_back())
+    }
+
+    /// Returns the hash of the cancellation that the relayer reports in place of the payment.
+    pub(super) fn cancellation_hash(&self) -> Option<&str> {
+        self.progress.report.as_ref()?.cancellation_hash()
     }
 
     /// Returns the retries that ended earlier rounds. Every later attempt needs their approvals.
@@ -304,15 +319,16 @@ impl TransferRecord {
         retries.find(|retry| retry.state == State::Announced && !is_ready(&retry.status))
     }
 
-    /// Returns the status of the request that holds the transfer up: its own, or else a retry's.
+    /// Returns the status of the request that holds the transfer up: its own, or else that of a retry
+    /// or an ending.
     #[must_use]
     pub fn obstacle(&self) -> &v1::RequestStatus {
-        if !is_ready(&self.request.status) {
-            return &self.request.status;
-        }
-
-        if let Some(waiting) = self.waiting_retry() {
+        let is_own_ready = is_ready(&self.request.status);
+        if let Some(waiting) = self.waiting_retry().filter(|it| is_own_ready || it.is_ending()) {
             return &waiting.status;
+        }
+        if !is_own_ready {
+            return &self.request.status;
         }
 
         // Later attempts need the approvals of earlier retries, so one that has ended blocks them.

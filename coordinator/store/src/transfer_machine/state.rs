@@ -7,7 +7,7 @@
 //! the nodes have not closed a stopped transfer.
 //!
 //! A closed transfer is `failed` if it was signed and *observers*, which read the chain apart from
-//! the relayer, have proven it unpaid. Otherwise it is `void`.
+//! the relayer, or approvers have confirmed it unpaid. Otherwise it is `void`.
 
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
 
@@ -18,6 +18,7 @@ pub enum Source {
     Nodes,
     Relayer,
     Observers,
+    Approvers,
 }
 
 impl Source {
@@ -28,6 +29,7 @@ impl Source {
             Self::Nodes => "nodes",
             Self::Relayer => "relayer",
             Self::Observers => "observers",
+            Self::Approvers => "approvers",
         }
     }
 }
@@ -35,7 +37,7 @@ impl Source {
 impl TransferRecord {
     /// Computes the state. Time is no input, so no timeout leads to `failed` or `void`.
     pub(super) fn derive_state(&self) -> TransferState {
-        // A transfer with a signature is closed only after observers have confirmed it unpaid.
+        // A transfer with a signature is closed only after it was confirmed unpaid.
         let is_observed = self.closing.detail.is_observed || self.has_signature();
 
         // Clients stop waiting at `unknown`. So a stopped transfer shows it only once a signature
@@ -78,6 +80,7 @@ impl TransferRecord {
                 Source::Relayer
             }
             TransferState::Unknown if is_refused => Source::Nodes,
+            TransferState::Failed if self.closing.detail.is_ended_by_approvers => Source::Approvers,
             TransferState::Failed => Source::Observers,
             TransferState::Void if self.is_closed() => Source::Nodes,
             _ => Source::Coordinator,

@@ -154,12 +154,15 @@ impl Transition {
         self.log(cause, detail);
     }
 
-    /// Ends the open retries of a transfer that accepts no more attempts.
+    /// Ends the open retries of a transfer that accepts no more attempts, and the endings of one
+    /// that has ended.
     pub(super) fn settle_retries(&mut self) {
         if self.transfer.accepts_attempts() {
             return;
         }
         let open = self.transfer.retries.iter().filter(|retry| retry.state == State::Announced);
+        let has_ended = self.transfer.state.is_terminal();
+        let open = open.filter(|retry| has_ended || !retry.is_ending());
         for id in open.map(|retry| retry.id).collect::<Vec<_>>() {
             self.end_retry(id);
         }
@@ -167,10 +170,12 @@ impl Transition {
 
     /// Ends a retry that is no longer needed.
     pub(super) fn end_retry(&mut self, id: RequestId) {
-        let (end, reasons) = if is_used(&self.transfer, id) {
+        let has_closed = self.transfer.closing.detail.is_ended_by_approvers
+            && self.transfer.approved_endings().any(|ending| ending.id == id);
+        let (end, reasons) = if has_closed || is_used(&self.transfer, id) {
             (State::Released, Vec::new())
         } else {
-            (State::Denied, reason(TRANSFER_CLOSED, "the transfer no longer needs this retry"))
+            (State::Denied, reason(TRANSFER_CLOSED, "the transfer no longer needs this request"))
         };
 
         if let Some(retry) = self.transfer.retries.iter_mut().find(|retry| retry.id == id) {

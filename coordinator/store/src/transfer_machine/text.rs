@@ -9,7 +9,7 @@
 //! *retry* is a request to begin another round. `obstacle()` is the status of the request that
 //! holds the transfer up: its own, or else a retry's.
 
-use quorate_policy::{evaluate::Code, payload::round_id};
+use quorate_policy::evaluate::Code;
 use quorate_proto::{states::AWAITS_REPETITION, v1};
 
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
@@ -56,6 +56,7 @@ fn describe_problem(problem: &str) -> Explanation {
         "reverted" => ("the transaction reverted", CHECK_RELAYER),
         "no_token_transfer" => ("the token did not transfer the amount", CHECK_RELAYER),
         "conflict_key_used" => ("another transaction used its nonce or coin", CHECK_RELAYER),
+        "cancelled" => ("a cancellation used its nonce or coin", CHECK_RELAYER),
         "nonce_gap" => {
             ("an earlier nonce is unused", "Send or cancel the request that holds that nonce")
         }
@@ -136,14 +137,11 @@ impl TransferRecord {
         if is_blocked && is_current && !self.state.is_terminal() { Some(report) } else { None }
     }
 
-    /// Returns whether the relayer reports that the marker which all rounds share is used up. A
-    /// round with a marker has its own id as its conflict key.
+    /// Returns whether the relayer reports that the marker which all rounds share is used up.
     fn has_used_marker(&self) -> bool {
-        let round = self.round();
         let report = self.progress.chain_state.as_ref();
-        let id = round_id(self.id().as_bytes(), round);
         report.is_some_and(|report| report.problem == "conflict_key_used")
-            && self.round_at(round).is_some_and(|round| round.conflict_key == id[..])
+            && self.has_marker(self.round())
     }
 
     /// Returns whether the policy in force refuses the key that signed the transfer.
@@ -220,8 +218,9 @@ impl TransferRecord {
                 _ => "Ended; the nodes have confirmed that nothing was signed".to_owned(),
             },
             (TransferState::Failed, _) => {
-                "Observers have confirmed that it was not paid, and it accepts no more attempts"
-                    .to_owned()
+                let is_by_approvers = self.closing.detail.is_ended_by_approvers;
+                let source = if is_by_approvers { "Approvers" } else { "Observers" };
+                format!("{source} have confirmed that it was not paid, and it accepts no more attempts")
             }
             (TransferState::Unknown, Some(reason @ UnknownReason::ReportedUnpaid)) => {
                 let problem = describe_problem(chain_state.map_or("", |report| &report.problem)).description;
@@ -247,6 +246,11 @@ impl TransferRecord {
             && !self.accepts_attempts()
         {
             text.push_str("; it accepts no more attempts, but can still be paid");
+        }
+        if let Some(hash) = self.cancellation_hash() {
+            text.push_str(&format!(
+                "; the relayer reports that cancellation {hash} took its place"
+            ));
         }
         if let Some(report) = self.blocked() {
             text.push_str("; the relayer cannot proceed: ");
@@ -297,8 +301,9 @@ impl TransferRecord {
         let lacks_approvals = !missing.is_empty();
         let is_held_by_retry = self.obstacle() != &self.request.status;
         if lacks_approvals && is_held_by_retry {
-            let step = "Look up the nonce or coin that the retry shows";
-            return with_warning(&format!("{step}; the retry needs {missing}"));
+            let request = if self.accepts_attempts() { "retry" } else { "ending" };
+            let step = format!("Look up the nonce or coin that the {request} shows");
+            return with_warning(&format!("{step}; the {request} needs {missing}"));
         }
 
         match self.state {
@@ -332,7 +337,15 @@ impl TransferRecord {
 
         let reason = self.unknown_reason().unwrap_or(UnknownReason::Closing);
         let step = describe_unknown(reason).next_step;
-        if reason == UnknownReason::AttemptPayable {
+        let round = self.round_in_question();
+        let is_reported =
+            round < self.round() || self.chain_outcome() == Some(ReportOutcome::Unpaid);
+        if reason == UnknownReason::AttemptPayable && is_reported && !self.has_marker(round) {
+            let command = format!("`quorate transfer end {}`", self.id());
+            format!(
+                "{step}, and if none paid, ask approvers to confirm that with {command}; {DO_NOT_PAY_AGAIN} before it is failed."
+            )
+        } else if reason == UnknownReason::AttemptPayable {
             format!("{step}; {DO_NOT_PAY_AGAIN} while one can be paid.")
         } else {
             with_warning(step)

@@ -13,6 +13,7 @@ use quorate_proto::{
 
 use super::{
     display::{self, Fact, Mark, Tone},
+    retries::is_reported_unpaid,
     text::Text,
     visit::Visit,
 };
@@ -61,6 +62,7 @@ pub(super) fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
     match transfer.vouched_by.as_str() {
         "relayer" => Some(t.one("chain.by_relayer", &transfer.reported_by)),
         "observers" => Some(t.say("chain.by_observers").to_owned()),
+        "approvers" => Some(t.say("chain.by_approvers").to_owned()),
         _ => None,
     }
 }
@@ -77,7 +79,7 @@ pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String>
 
 /// Returns the fee that the relayer reports as paid.
 pub(super) fn paid_fee(transfer: &v1::TransferStatus) -> Option<Amount> {
-    Amount::parse(&transfer.report.as_ref()?.fee).ok()
+    Amount::parse(&transfer.report_on_transaction()?.fee).ok()
 }
 
 pub(super) fn fee_text(document: &Document, transfer: &v1::TransferStatus) -> Option<String> {
@@ -85,9 +87,9 @@ pub(super) fn fee_text(document: &Document, transfer: &v1::TransferStatus) -> Op
     Some(format_amount(document, chain, Asset::Native, paid_fee(transfer)?))
 }
 
-/// Returns the block that the relayer reports.
+/// Returns the block that the relayer reports for the transfer's own transaction.
 pub(super) fn block(transfer: &v1::TransferStatus) -> Option<u64> {
-    transfer.report.as_ref().map(|report| report.block).filter(|block| *block > 0)
+    transfer.report_on_transaction().map(|report| report.block).filter(|block| *block > 0)
 }
 
 /// A signed transaction.
@@ -140,6 +142,8 @@ pub(super) struct Progress {
     pub(super) facts: Vec<Fact>,
     /// The id of a retry that waits for approvals.
     pub(super) retry: Option<String>,
+    /// The label of the link to it, which may be an ending.
+    pub(super) retry_label: &'static str,
 }
 
 impl Progress {
@@ -169,6 +173,7 @@ impl Progress {
             Some(Fact::new(t.say("chain.source"), source)),
             fee_text(document, transfer).map(|fee| Fact::new(t.say("chain.fee"), fee)),
             block(transfer).map(|block| Fact::new(t.say("chain.block"), block)),
+            transfer.cancellation_hash().map(|hash| Fact::new(t.say("chain.cancellation"), hash)),
         ];
         Some(Self {
             steps: STEPS.into_iter().enumerate().filter_map(step).collect(),
@@ -182,6 +187,11 @@ impl Progress {
             next_step: transfer.next_step.clone(),
             facts: facts.into_iter().flatten().collect(),
             retry: (!transfer.retry_id.is_empty()).then(|| hex::encode(&transfer.retry_id)),
+            retry_label: t.say(if is_reported_unpaid(closing) {
+                "retry.show"
+            } else {
+                "ending.show"
+            }),
         })
     }
 }

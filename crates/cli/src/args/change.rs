@@ -209,6 +209,9 @@ pub(crate) enum WalletCommand {
         after_help = "Examples:\n  quorate wallet limit set \"80 SOL\" --wallet hot"
     )]
     Limit(LimitCommand),
+    /// Name a wallet's cold storage, so that moves to it do not use up limits
+    #[command(subcommand, after_help = "Examples:\n  quorate wallet vault add cold --wallet hot")]
+    Vault(VaultCommand),
     /// List and revoke the token allowances that EVM wallets have granted
     #[command(
         subcommand,
@@ -353,6 +356,33 @@ pub(crate) enum LimitCommand {
         after_help = "Examples:\n  quorate wallet limit set \"80 SOL\" --wallet hot\n  quorate wallet limit set \"200,000 USDC\" --wallet hot --window 7d\n  quorate wallet limit set \"10 SOL\" --wallet hot --per-payment"
     )]
     Set(LimitSetArgs),
+}
+
+/// `quorate wallet vault`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum VaultCommand {
+    /// Propose a vault: limits count only the fee of a payment to it, and approvals still apply
+    #[command(
+        after_help = "Examples:\n  quorate wallet vault add cold --wallet hot\n  quorate wallet vault add 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed --wallet hot"
+    )]
+    Add(VaultArgs),
+    /// Propose that an address is no longer a vault
+    #[command(after_help = "Examples:\n  quorate wallet vault remove cold --wallet hot")]
+    Remove(VaultArgs),
+}
+
+/// `quorate wallet vault add` and `quorate wallet vault remove`.
+#[derive(Debug, Args)]
+pub(crate) struct VaultArgs {
+    /// Another wallet of the policy, whose main address the nodes confirm, or an address of your
+    /// own cold storage
+    #[arg(value_name = "VAULT")]
+    pub(crate) vault: String,
+    /// The wallet that pays it
+    #[arg(long, value_name = "WALLET")]
+    pub(crate) wallet: WalletId,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
 }
 
 /// `quorate wallet limit set`.

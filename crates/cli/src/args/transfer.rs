@@ -52,6 +52,11 @@ pub(crate) enum TransferCommand {
         after_help = "Examples:\n  quorate transfer retry 5f0c… --note \"reverted in block 812; token was paused\"\nThe approvers are shown the nonce, coin or transaction to look up on the chain. If it paid, the retry pays again, except on Solana."
     )]
     Retry(TransferRetryArgs),
+    /// Ask the approvers to confirm that a cancelled or expired transfer was never paid, so that it becomes failed
+    #[command(
+        after_help = "Examples:\n  quorate transfer end 5f0c… --note \"cancellation mined in block 812\"\nThe approvers are shown the nonce, coin or transaction to look up on the chain. Refund the transfer only once it is failed. On Solana only observers can end a transfer."
+    )]
+    End(TransferRetryArgs),
     /// Pay the rows of a CSV file; running it again never pays a row twice
     #[command(
         after_help = "Examples:\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\n  quorate transfer import payroll.csv --wallet eth-hot --asset USDC --batch payroll-2026-12 --out results.csv\nThe columns are recipient and amount, and optionally asset, reference, memo, name, note, wallet and chain. The asset is a symbol or a token's address. Files of Safe's CSV Airdrop also work."
@@ -185,7 +190,7 @@ pub(crate) struct TransferCancelArgs {
     pub(crate) initiator: InitiatorArgs,
 }
 
-/// `quorate transfer retry`.
+/// `quorate transfer retry` and `quorate transfer end`.
 #[derive(Debug, Args)]
 pub(crate) struct TransferRetryArgs {
     /// The transfer's id in hex
@@ -250,8 +255,12 @@ pub(crate) struct TransferImportArgs {
 #[derive(Debug, Args)]
 pub(crate) struct TransferSweepArgs {
     /// Sweep an address that holds more than this, such as "100 USDC"; repeat it for each asset
-    #[arg(long, required = true, num_args = 1.., value_name = "AMOUNT", value_parser = super::amount::typed)]
+    #[arg(long, required_unless_present = "ceiling", num_args = 1.., value_name = "AMOUNT", value_parser = super::amount::typed)]
     pub(crate) over: Vec<String>,
+    /// If a wallet's main address holds more than this, move all but three quarters of it to the
+    /// wallet's vault; repeat it for each asset
+    #[arg(long, num_args = 1.., value_name = "AMOUNT", value_parser = super::amount::typed)]
+    pub(crate) ceiling: Vec<String>,
     /// Only this wallet; can be repeated [default: all with deposit addresses and a relayer]
     #[arg(long)]
     pub(crate) wallet: Vec<String>,

@@ -43,6 +43,7 @@ pub(super) mod review;
 pub(super) mod sign;
 pub(super) mod tighten;
 pub(super) mod trial;
+mod vaults;
 mod wallet_keys;
 mod warnings;
 

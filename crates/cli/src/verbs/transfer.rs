@@ -55,8 +55,8 @@ const REFUSED_HINT: &str = "this does not show that the transfer is unpaid; remo
 
 pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, Fail> {
     let command = args.command.unwrap_or(TransferCommand::Send(args.send));
-    // The denial of a retry is about that request, and not about its transfer.
-    let is_retry = matches!(command, TransferCommand::Retry(_));
+    // The denial of a retry or an ending is about that request, and not about its transfer.
+    let is_retry = matches!(command, TransferCommand::Retry(_) | TransferCommand::End(_));
     dispatch(context, command).await.map_err(|fail| if is_retry { fail } else { unproven(fail) })
 }
 
@@ -100,6 +100,13 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
                 (parse_id(&args.id)?, open_initiator(context, &args.initiator)?);
             let client = context.connect("client").await?;
             let status = client.retry_transfer(id, &initiator, &args.note, &*key).await?;
+            Ok(report::reply(&client, &status).await.exit(exit_of(&status, TargetState::Final)))
+        }
+        TransferCommand::End(args) => {
+            let (id, (initiator, key)) =
+                (parse_id(&args.id)?, open_initiator(context, &args.initiator)?);
+            let client = context.connect("client").await?;
+            let status = client.end_transfer(id, &initiator, &args.note, &*key).await?;
             Ok(report::reply(&client, &status).await.exit(exit_of(&status, TargetState::Final)))
         }
     }

@@ -19,6 +19,7 @@ pub(super) async fn run(context: &Context, command: WalletCommand) -> Result<Rep
         WalletCommand::List => Box::pin(listing::wallets(context)).await,
         WalletCommand::Pins(args) => Box::pin(pins::run(context, &args)).await,
         WalletCommand::Asset(command) => Box::pin(change::asset::run(context, &command)).await,
+        WalletCommand::Vault(command) => Box::pin(change::vault::run(context, &command)).await,
         WalletCommand::Limit(command) => Box::pin(change::limit::run(context, &command)).await,
         WalletCommand::Allowance(command) => Box::pin(allowance::run(context, command)).await,
         WalletCommand::NonceAccount(command) => {

@@ -58,7 +58,7 @@ impl TransferState {
         matches!(self, Self::Final | Self::Void | Self::Failed)
     }
 
-    /// A state that this build lacks is unknown, and so is a failure without observers.
+    /// A state that this build lacks is unknown, and so is a failure that nobody has confirmed.
     fn from_wire(state: &str, vouched_by: &str) -> Self {
         match (state, vouched_by) {
             ("waiting", _) => Self::Waiting,
@@ -68,7 +68,7 @@ impl TransferState {
             ("included", _) => Self::Included,
             ("final", _) => Self::Final,
             ("void", _) => Self::Void,
-            ("failed", "observers") => Self::Failed,
+            ("failed", "observers" | "approvers") => Self::Failed,
             _ => Self::Unknown,
         }
     }
@@ -135,7 +135,7 @@ pub struct TransferStatus {
     pub expires_ms: u64,
     /// The state.
     pub state: TransferState,
-    /// The source of the state: `coordinator`, `nodes`, `relayer` or `observers`.
+    /// The source of the state: `coordinator`, `nodes`, `relayer`, `observers` or `approvers`.
     pub vouched_by: String,
     /// Whether the commitments of the [pinned nodes](super::NodePins) prove that nothing pays under
     /// the idempotency key. It is true exactly for void and failed transfers.
@@ -174,6 +174,8 @@ pub struct TransferStatus {
     pub block: Option<u64>,
     /// The fee paid in base units of the chain's coin, according to the relayer.
     pub fee: Option<String>,
+    /// The hash of the cancellation that the relayer reports in place of the payment.
+    pub cancellation_hash: Option<String>,
     /// The relayer's code for why it is blocked or unpaid, such as `no_gas` or `reverted`.
     pub problem: Option<String>,
     /// The relayer's own description of the problem. It is unverified and can quote an RPC
@@ -181,7 +183,7 @@ pub struct TransferStatus {
     pub problem_detail: Option<String>,
     /// The id of the relayer that reported last; may be empty.
     pub reported_by: String,
-    /// The request id of a retry that waits for approvals.
+    /// The request id of a retry or an ending that waits for approvals.
     pub retry_id: Option<RequestId>,
 }
 
@@ -202,6 +204,8 @@ impl TransferStatus {
             return Err(Error::wrong_answer("the transfer's intent has another id or cluster"));
         }
 
+        let mined = wire.report_on_transaction().cloned().unwrap_or_default();
+        let cancellation_hash = wire.cancellation_hash().map(str::to_owned);
         let attempts: Vec<_> = wire.attempts.into_iter().map(attempt).collect::<Result<_, _>>()?;
         let state = TransferState::from_wire(&wire.state, &wire.vouched_by);
         if state == TransferState::Void && attempts.iter().any(|it| it.state == State::Released) {
@@ -242,8 +246,9 @@ impl TransferStatus {
             transaction_hash: wire.transaction_hash,
             is_transaction_verified: false,
             explorer_url: wire.explorer_url,
-            block: Some(report.block).filter(|block| *block > 0),
-            fee: given(report.fee),
+            block: Some(mined.block).filter(|block| *block > 0),
+            fee: given(mined.fee),
+            cancellation_hash,
             problem: given(report.problem),
             problem_detail: given(report.detail),
             reported_by: wire.reported_by,

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | [`TransferIntent`] | an initiator | asset, amount, recipient and fee cap; never signed itself |
 //! | [`Attempt`] | a relayer | one transaction that pays approved transfers, or cancels a nonce |
-//! | [`RetryIntent`] | an initiator | asks approvers for a new round; never signed itself |
+//! | [`RetryIntent`] | an initiator | asks approvers for a new round, or to end the last; never signed itself |
 //!
 //! All attempts of one *round* use the same *conflict key*, such as a nonce or a coin, so the chain
 //! confirms at most one. A new round uses a new key, and so needs evidence that the last has ended.
@@ -31,6 +31,9 @@ use crate::base::digest::{Hasher, Tag};
 /// zero byte.
 const PREFIX: &[u8] = b"\0quorate/";
 
+/// The label of an ending. It is a kind of retry, but no approval of a retry may count for it.
+const ENDING_LABEL: &[u8] = b"ending/v1\0";
+
 /// The longest encoding of a signed transfer or retry inside another payload, in bytes.
 const MAX_EMBEDDED: usize = 32 * 1024;
 
@@ -46,7 +49,7 @@ pub enum Payload {
     Transfer(TransferIntent),
     /// A relayer's transaction.
     Attempt(Attempt),
-    /// A request for a new round.
+    /// A request for a new round, or an ending.
     Retry(Box<RetryIntent>),
 }
 
@@ -57,7 +60,7 @@ pub enum PayloadKind {
     Transfer,
     /// A relayer's transaction.
     Attempt,
-    /// A request for a new round.
+    /// A request for a new round, or an ending.
     Retry,
 }
 
@@ -81,6 +84,9 @@ impl PayloadKind {
     #[must_use]
     pub fn of(raw: &[u8]) -> Option<Self> {
         let rest = raw.strip_prefix(PREFIX)?;
+        if rest.starts_with(ENDING_LABEL) {
+            return Some(Self::Retry);
+        }
         [Self::Transfer, Self::Attempt, Self::Retry]
             .into_iter()
             .find(|kind| rest.starts_with(kind.label()))

@@ -144,6 +144,8 @@ pub(crate) struct Remarks {
     pub(crate) rent_transfers: BTreeSet<usize>,
     /// Transfers, by [`Transfer::instruction`], that merge one stake account into another.
     pub(crate) stake_merges: BTreeSet<usize>,
+    /// The indices of the plain payments to the wallet's vaults, which limits and budgets skip.
+    pub(crate) vault_payments: BTreeSet<usize>,
     /// The amounts that limits and thresholds count instead of a transfer's own, by its index.
     pub(crate) counted_amounts: std::collections::BTreeMap<usize, Amount>,
     /// A reason to deny the request whatever the rules say. It is not a [`DecodeError`], so that

@@ -13,8 +13,9 @@
 //! * Machines may be removed, unless they could freeze or reject. Nobody joins a group whose
 //!   approval an old rule or budget can require.
 //! * A group may have stricter credential options, unless it is part of a governance quorum.
-//! * Wallets may be removed, lose kinds or get lower fee caps. They may get a `max_change_index`,
-//!   or a lower one. Allow-list entries may be removed, lose assets or become usable later.
+//! * Wallets may be removed, lose kinds or vaults, or get lower fee caps. They may get a
+//!   `max_change_index`, or a lower one. Allow-list entries may be removed, lose assets or become
+//!   usable later.
 //! * Address lists may be deleted, lose chains or assets, or ask more of an addition. Nobody joins
 //!   their `add` group or loses the right to remove entries.
 //! * Labels, asset names and decimals are unchanged, because approvers rely on them.
@@ -305,6 +306,12 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
                 .is_some_and(|before| before.includes(range))
         {
             loosened.push(format!("wallet {} gains deposit addresses in {range}", wallet.id));
+        }
+        for vault in &wallet.vaults {
+            if before.is_none_or(|before| !before.vaults.contains(vault)) {
+                let id = &wallet.id;
+                loosened.push(format!("wallet {id} may pay any amount to the new vault {vault}"));
+            }
         }
         if let Some(bound) = before.and_then(|before| before.max_change_index)
             && wallet.max_change_index.is_none_or(|after| after > bound)

@@ -23,6 +23,7 @@ use super::quorum::{Consent, SignatureCheck};
 use crate::base::cluster::ClusterFile;
 use crate::base::id::WalletId;
 use crate::base::time::{Period, format_utc};
+use crate::chains::types::Address;
 use crate::rules::document::{Document, Requirement};
 use crate::rules::statement::{
     Export, KeyExport, Plan, Reshare, Retire, Retirement, SignedStatement, Statement,
@@ -128,6 +129,16 @@ pub enum KeyOperationError {
         wallet: WalletId,
         /// The end of the wait, in Unix milliseconds; `None` while the wallet still uses the key.
         until_ms: Option<u64>,
+    },
+    /// An address of the key that is to be retired is a vault, to which funds can still move.
+    #[error(
+        "this key's address {vault} is a vault of wallet {wallet}, so it cannot be retired; remove the vault from the policy, and move its funds"
+    )]
+    KeyIsVault {
+        /// The wallet.
+        wallet: WalletId,
+        /// The address.
+        vault: Address,
     },
     /// Key export is disabled, so no quorum can authorise it.
     #[error("key export is disabled: the active policy has no governance.export")]

@@ -40,6 +40,7 @@ mod conditions;
 #[cfg(not(quorate_node_only))]
 pub mod destinations;
 mod earlier;
+pub mod endings;
 pub mod entry;
 #[cfg(not(quorate_node_only))]
 pub mod explanation;
@@ -427,7 +428,7 @@ fn decide(evaluation: &Evaluation<'_>, signed: &SignedIntent) -> Decision {
     match Payload::decode(&signed.intent().raw_tx) {
         Ok(None) => raw::decide(evaluation, signed, request, denials),
         Ok(Some(Payload::Transfer(_))) => {
-            transfers::decide_transfer(evaluation, signed, &request, denials)
+            transfers::decide_transfer(evaluation, signed, request, denials)
         }
         Ok(Some(Payload::Retry(retry))) => {
             transfers::decide_retry(evaluation, signed, &retry, &request, denials)

@@ -164,7 +164,7 @@ impl AssetList {
         add_outflows(&wallet, &mut transaction, &mut remarks)?;
         check_violations(&remarks)?;
 
-        let (_, totals) = add_up(&id, chain, &transaction, &remarks)
+        let (_, totals) = add_up(&id, chain, &transaction, &remarks, &remarks.vault_payments)
             .map_err(|reason| violation(reason.message))?;
         let has_unknown_effect = has_unknown_effect(&transaction, &remarks);
         Ok(Spending { transaction, totals, has_unknown_effect })

@@ -112,6 +112,7 @@ const MEMBERS: [(&str, &str); 35] = [
     ("round", "round"),
     ("transaction_hash", "transaction_hash"),
     ("replaced_hash", "replaced_hash"),
+    ("cancellation_hash", "cancellation_hash"),
     ("explorer_url", "explorer_url"),
     ("block", "block"),
     ("fee", "fee"),

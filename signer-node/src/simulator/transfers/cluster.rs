@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quorate_node_state::authorize::{Authorization, Candidate, SigningEvidence};
+use quorate_node_state::authorize::{Authorization, Candidate, ClosingEvidence, SigningEvidence};
 use quorate_node_state::effects::Effects;
 use quorate_node_state::governance::decision::Decision;
 use quorate_node_state::id::{CeremonyId, IdempotencyKey, RequestDigest, SubjectId, key_id_of};
@@ -366,8 +366,9 @@ impl Cluster {
     ) -> Result<Effects, NodeRefusal> {
         self.check_running(node)?;
         let ends = (0..).zip(transfer.ended.iter().cloned()).collect();
+        let evidence = ClosingEvidence { ends, ..ClosingEvidence::default() };
         let (real, now) = self.node(node);
-        real.state.begin_closing(&transfer.signed, &ends, now, &UNLIMITED)
+        real.state.begin_closing(&transfer.signed, &evidence, now, &UNLIMITED)
     }
 
     /// Asks a node for a closing commitment. That of a hostile node requires no quorum.

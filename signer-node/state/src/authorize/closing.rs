@@ -2,8 +2,8 @@
 //!
 //! A transfer is paid in *rounds*. A node *binds* each round to one *conflict key*, such as an
 //! account nonce, that the chain lets only one transaction use. A round has ended unpaid if the
-//! policy's *observers* report that it can no longer pay, or if every possible signer has given a
-//! *non-signing commitment* for it.
+//! policy's *observers* report that it can no longer pay, if its approvers have declared that in an
+//! *ending*, or if every possible signer has given a *non-signing commitment* for it.
 //!
 //! **Once a quorum has signed closing commitments, no attempt can pay.** Every signed attempt was
 //! acknowledged by a quorum of the *quota holders*, the nodes that enforce the limits. That quorum
@@ -12,32 +12,46 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_policy::evaluate::endings::approved_ending;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::payload::{MAX_ROUNDS, PayloadKind, RoundEnd, round_id};
+use quorate_policy::payload::{MAX_ROUNDS, PayloadKind, RetryIntent, RoundEnd, round_id};
 use quorate_policy::records::book::closing_terms::{ClosingTerms, closing_terms, was_authentic};
+use quorate_policy::statement::SignedStatement;
 use quorate_policy::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
 use quorate_policy::transfers::rounds::{UnsignedRound, observations_end_round};
 use quorate_proto::cause::Cause;
 use quorate_proto::clock::Now;
-use quorate_proto::v1::FailureCode;
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::v1::{FailureCode, KeyRecord};
 
 use super::transfers::earliest_use;
 use crate::State;
 use crate::effects::{Capacity, Effects};
-use crate::id::{TransferId, key_id_of};
+use crate::id::{RequestDigest, TransferId, key_id_of};
 use crate::identity::IdentitySigner;
 use crate::refusal::NodeRefusal;
 use crate::requests::history::ClosedTransfer;
 use crate::retention::effective_key_retention;
 use crate::time::{IntentExt as _, MAX_SKEW, NowExt as _, TimeSpan};
 
+/// What a coordinator presents to show that a transfer's rounds have ended.
+#[derive(Debug, Default)]
+pub struct ClosingEvidence<'a> {
+    /// The evidence for each round.
+    pub ends: BTreeMap<u8, RoundEnd>,
+    /// The approvals of the endings among `ends`.
+    pub approvals: Vec<SignedStatement>,
+    /// The record of the wallet's key, for a node that holds no share of it.
+    pub key: Option<&'a KeyRecord>,
+}
+
 impl<S> State<S> {
-    /// Refuses a transfer from now on, if `ends` shows that every round which this node has bound
-    /// has ended. Call [`Self::closing_commitment`] once the effects are durable.
+    /// Refuses a transfer from now on, if the evidence shows that every round which this node has
+    /// bound has ended. Call [`Self::closing_commitment`] once the effects are durable.
     pub fn begin_closing(
         &mut self,
         transfer: &SignedIntent,
-        ends: &BTreeMap<u8, RoundEnd>,
+        evidence: &ClosingEvidence<'_>,
         now: Now,
         capacity: &Capacity<'_>,
     ) -> Result<Effects, NodeRefusal> {
@@ -52,7 +66,7 @@ impl<S> State<S> {
             self.check_transfer_origin(transfer, now)?;
             self.check_history(transfer, now)?;
             (capacity.check_space)()?;
-            self.check_rounds_ended(transfer, ends, now)?
+            self.check_rounds_ended(transfer, evidence, now)?
         };
         // The rows are repeated, because their first write may have failed.
         Ok(self.requests.close(transfer, closed, now).into())
@@ -168,7 +182,7 @@ impl<S> State<S> {
     fn check_rounds_ended(
         &self,
         transfer: &SignedIntent,
-        ends: &BTreeMap<u8, RoundEnd>,
+        evidence: &ClosingEvidence<'_>,
         now: Now,
     ) -> Result<ClosedTransfer, NodeRefusal> {
         let mut closed = ClosedTransfer { is_observed: false };
@@ -177,28 +191,28 @@ impl<S> State<S> {
             else {
                 continue;
             };
-            let end = ends.get(&round);
-            if !end.is_some_and(|end| self.proves_unpaid(end, transfer, round, conflict_key, now)) {
+            if !self.proves_unpaid(evidence, transfer, round, conflict_key, now) {
                 let message = format!("round {round} of the transfer may have paid, or may pay");
-                let hint = "present observations of its conflict key, or non-signing commitments";
+                let hint = "present observations or an approved ending of its conflict key, or non-signing commitments";
                 let refusal = NodeRefusal::new(FailureCode::Conflict, message, hint);
                 return Err(refusal.with_cause(Cause::RoundOpen { round }));
             }
-            closed.is_observed |= matches!(end, Some(RoundEnd::Observed(_)));
+            closed.is_observed |= !matches!(evidence.ends.get(&round), Some(RoundEnd::Waived(_)));
         }
         Ok(closed)
     }
 
-    /// Returns whether `end` proves that a round with this conflict key has not paid and cannot
-    /// pay.
+    /// Returns whether the evidence proves that a round with this conflict key has not paid and
+    /// cannot pay.
     fn proves_unpaid(
         &self,
-        end: &RoundEnd,
+        evidence: &ClosingEvidence<'_>,
         transfer: &SignedIntent,
         round: u8,
         conflict_key: [u8; 32],
         now: Now,
     ) -> bool {
+        let Some(end) = evidence.ends.get(&round) else { return false };
         match end {
             // A restored coordinator can have observers confirm a conflict key that no node signed.
             RoundEnd::Observed(observations) => self.governance.active(&now).is_ok_and(|policy| {
@@ -216,9 +230,35 @@ impl<S> State<S> {
                 // A closing needs the commitment of every node that is not retired.
                 self.check_round_unsigned(now, &unsigned_round, true).is_ok()
             }
-            // A retry proves nothing: its approvers accepted that the round may have paid.
-            RoundEnd::Retry(_) => false,
+            // Unlike an ending, a retry proves nothing: its approvers accepted that the round may
+            // have paid.
+            RoundEnd::Retry(signed) => {
+                self.ending_in(signed, evidence, now).is_some_and(|ending| {
+                    ending.transfer.digest() == transfer.digest()
+                        && ending.round == round
+                        && ending.conflict_digest() == Some(conflict_key)
+                })
+            }
         }
+    }
+
+    /// Returns the ending in a request, if it is approved under this node's policy and has not been
+    /// withdrawn.
+    fn ending_in(
+        &self,
+        signed: &SignedIntent,
+        evidence: &ClosingEvidence<'_>,
+        now: Now,
+    ) -> Option<RetryIntent> {
+        if self.requests.is_void(&self.limits, RequestDigest::of(signed).into()) {
+            return None;
+        }
+        let policy = self.governance.active(&now).ok()?;
+        self.governance.check_no_due_tightening(now).ok()?;
+        let public = self.public_key_of(now, signed, None, evidence.key).ok()?;
+        let frozen = self.governance.frozen(now);
+        let keys = PackageKeys(&public);
+        approved_ending(policy, &keys, signed, &evidence.approvals, now.wall_ms, frozen)
     }
 
     /// Returns the quorum of each set of quota holders since a transfer was made.

@@ -14,6 +14,7 @@ use quorate_policy::records::{GovernanceRecord, Moment};
 use quorate_policy::statement::{Retirement, SignedStatement};
 use quorate_proto::clock::Now;
 use quorate_proto::convert::reshare::check_key;
+use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Keyring;
@@ -109,10 +110,14 @@ impl<S> Keyring<S> {
             let hint = "have the order signed by the approvers that the policy names";
             NodeRefusal::new(FailureCode::NotAuthorised, error.to_string(), hint)
         })?;
-        governance.book().check_key_unused(order, &now.into()).map_err(|error| {
+        let in_use = |message: String| {
             let hint = "to stop signing now, run `quorate freeze`";
-            NodeRefusal::new(FailureCode::Denied, error.to_string(), hint)
-        })?;
+            NodeRefusal::new(FailureCode::Denied, message, hint)
+        };
+        let book = governance.book();
+        book.check_key_unused(order, &now.into()).map_err(|error| in_use(error.to_string()))?;
+        book.check_key_is_no_vault(order, &PackageKeys(known.lineage.active()), &now.into())
+            .map_err(|error| in_use(error.to_string()))?;
         check_key(&order.key, &known.name, known.lineage.active()).map_err(Failure::from)?;
 
         let record = SharingRecord::Retired {

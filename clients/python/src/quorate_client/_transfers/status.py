@@ -71,8 +71,9 @@ def unverified(status: TransferStatus) -> TransferStatus:
 
 
 def _state_of(answer: schema.TransferStatus) -> str:
-    """A state of a newer coordinator is `unknown`, and so is a failure that observers have not confirmed."""
-    is_known = answer.vouched_by == "observers" if answer.state == "failed" else answer.state in STATES
+    """A state of a newer coordinator is `unknown`, and so is a failure that nobody has confirmed."""
+    is_confirmed = answer.vouched_by in ("observers", "approvers")
+    is_known = is_confirmed if answer.state == "failed" else answer.state in STATES
     return answer.state if is_known else "unknown"
 
 

@@ -166,10 +166,12 @@ impl Item {
         Self {
             id: record.id.to_string(),
             path: format!("/console/requests/{}", record.id),
-            title: if retry.is_some() {
-                t.one("retry.title", summary.sentence(t))
-            } else {
-                summary.sentence(t)
+            title: match &retry {
+                Some((_, Payload::Retry(it))) if it.is_ending => {
+                    t.one("ending.title", summary.sentence(t))
+                }
+                Some(_) => t.one("retry.title", summary.sentence(t)),
+                None => summary.sentence(t),
             },
             about: if note.is_empty() { about } else { format!("{about} · {note:.80}") },
             state,

@@ -205,10 +205,14 @@ impl Review {
         Some(KeyLookup::new(t, self.chain?, self.retry()?.conflict_key.as_ref()?))
     }
 
-    /// Returns the warning for a retry that can pay twice.
+    /// Returns the warning for an ending, or for a retry that can pay twice.
     pub(super) fn retry_warning(&self, t: Text) -> Option<&'static str> {
         let retry = self.retry().filter(|retry| retry.can_pay_twice())?;
-        Some(t.say(if retry.conflict_key.is_some() { "retry.lead" } else { "retry.unverified" }))
+        Some(t.say(match retry.conflict_key {
+            _ if retry.is_ending => "ending.lead",
+            Some(_) => "retry.lead",
+            None => "retry.unverified",
+        }))
     }
 
     pub(super) fn retry(&self) -> Option<&RetryIntent> {

@@ -50,7 +50,7 @@ pub(super) struct TransferStatus {
     id: Hex,
     /// A `TransferState`. Treat any other value as `unknown`.
     state: String,
-    /// The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`.
+    /// The source of `state`: `coordinator`, `nodes`, `relayer`, `observers` or `approvers`.
     vouched_by: String,
     /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -103,9 +103,12 @@ pub(super) struct TransferStatus {
     transaction_hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     explorer_url: Option<String>,
+    /// The hash of the cancellation that the relayer reports in place of the payment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cancellation_hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     report: Option<ChainReport>,
-    /// The request id of a retry that waits for approvals.
+    /// The request id of a retry or an ending that waits for approvals.
     #[serde(skip_serializing_if = "Option::is_none")]
     retry_id: Option<Hex>,
 }
@@ -129,6 +132,7 @@ impl From<ShownTransfer> for TransferStatus {
             received.map(|it| (it.amount, it.amount_text)).unzip();
         Self {
             revision: hex::encode(revision(&wire)),
+            cancellation_hash: wire.cancellation_hash().map(str::to_owned),
             id: Hex(wire.transfer_id),
             state: wire.state,
             vouched_by: wire.vouched_by,

@@ -117,7 +117,7 @@ struct TransferClosing {
     key_holder: Option<Hex>,
     /// The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
     /// `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
-    /// attempt.
+    /// attempt. Once the transfer has stopped, it is the key of the first round that may have paid.
     #[serde(skip_serializing_if = "Option::is_none")]
     conflict_key: Option<String>,
     /// For a `void` without closing commitments: the non-signing commitments of all members.

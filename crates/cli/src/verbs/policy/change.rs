@@ -11,7 +11,7 @@ pub(in crate::verbs) mod asset;
 mod change_bound;
 mod coin;
 mod editor;
-mod grants;
+pub(in crate::verbs) mod grants;
 pub(in crate::verbs) mod import_abi;
 pub(in crate::verbs) mod limit;
 pub(in crate::verbs) mod node;
@@ -21,6 +21,7 @@ pub(in crate::verbs) mod service;
 mod spending;
 pub(in crate::verbs) mod unlisted;
 pub(in crate::verbs) mod upgrade;
+pub(in crate::verbs) mod vault;
 pub(in crate::verbs) mod wallet;
 
 use std::path::Path;
@@ -38,7 +39,7 @@ use quorate_policy::{
 use serde_json::json;
 
 use self::editor::Editor;
-use super::{active, changes, check, document_errors, founders, read, warnings};
+use super::{active, changes, check, document_errors, founders, read, vaults, warnings};
 use crate::{
     args::change::ChangeArgs,
     bounded,
@@ -217,7 +218,8 @@ impl Draft {
     /// compare the whole draft with its predecessor.
     async fn save(&self, context: &Context, edited: &Self, path: &Path) -> Result<Reply, Fail> {
         let comparison = compare(&self.document, &edited.document);
-        let warnings = warnings::of(context, Some(&self.document), &edited.document).await;
+        let mut warnings = vaults::check(context, Some(&self.document), &edited.document).await?;
+        warnings.extend(warnings::of(context, Some(&self.document), &edited.document).await);
         disk::replace(path, edited.text.as_bytes())?;
         let (version, file) = (edited.document.version(), shell_word(path));
         let mut human = format!(

@@ -20,7 +20,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     active, addition_summary, cancellations, changes, check, document_errors, lookalikes,
-    restriction::RestrictionDocument, warnings,
+    restriction::RestrictionDocument, vaults, warnings,
 };
 use crate::{
     context::Context,
@@ -188,6 +188,8 @@ impl Review {
 
         let cancels = waiting.map(|it| cancellations::of(it, previous, document, &hash));
         let needs = comparison.as_ref().map(|it| changes::needs(it, document)).transpose()?;
+        let mut warnings = vaults::check(context, previous, document).await?;
+        warnings.extend(warnings::of(context, previous, document).await);
         // The changes are only as true as the predecessor, which the coordinator may have supplied.
         let terms = needs.zip(document.prev_hash());
         Ok(Self {
@@ -195,7 +197,7 @@ impl Review {
             comparison: comparison.as_ref().map(changes::object),
             loosens: comparison.is_some_and(|it| it.change == Change::Loosen),
             cancels: cancels.or_else(|| document.prev_hash().is_none().then(Vec::new)),
-            warnings: warnings::of(context, previous, document).await,
+            warnings,
             ..Self::new(*hash.as_bytes(), cluster, subject, title, lines)
         })
     }

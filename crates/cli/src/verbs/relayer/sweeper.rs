@@ -29,12 +29,15 @@ const DEFAULT_INTERVAL: Period = Period::from_ms(10 * 60_000);
 /// Renders the `[sweep]` table of a new configuration.
 pub(super) fn table(args: &RelayerInitArgs) -> String {
     let thresholds = Array::from_iter(args.thresholds.iter().map(ToString::to_string));
+    let ceilings = Array::from_iter(args.ceilings.iter().map(ToString::to_string));
     let every = args.every.unwrap_or(DEFAULT_INTERVAL);
     let wallets = Array::from_iter(args.wallets.iter().map(ToString::to_string));
     format!(
         "\n[{TABLE}]\n\
          # One threshold for each asset; other assets are not swept.\n\
          over = {thresholds}\n\
+         # Above these balances, a wallet's main address pays its vault.\n\
+         ceiling = {ceilings}\n\
          every = \"{every}\"\n\
          # An empty list means all wallets with deposit addresses.\n\
          wallets = {wallets}\n"
@@ -91,6 +94,7 @@ impl SweeperConfig {
         let key = reader.text("", "key", None);
         let cluster = reader.text("", "cluster", None);
         let thresholds = reader.texts(TABLE, "over");
+        let ceilings = reader.texts(TABLE, "ceiling");
         let wallets = reader.texts(TABLE, "wallets");
         let every = reader.text(TABLE, "every", Some(&DEFAULT_INTERVAL.to_string()));
         let metrics = match reader.text("metrics", "listen", Some("")) {
@@ -111,6 +115,7 @@ impl SweeperConfig {
             flag("cluster", &cluster),
         ];
         flags.extend(thresholds?.iter().map(|amount| flag("over", amount)));
+        flags.extend(ceilings?.iter().map(|amount| flag("ceiling", amount)));
         flags.extend(wallets?.iter().map(|wallet| flag("wallet", wallet)));
 
         let files = vec![cluster, key, identity.join("tls.pem"), identity.join("tls.key")];

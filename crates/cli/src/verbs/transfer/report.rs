@@ -89,8 +89,10 @@ pub(in crate::verbs) async fn text(
     if !hash.is_empty() {
         let check =
             if status.is_transaction_verified { "verified locally" } else { "not verified" };
-        row("transaction", &format!("{hash} (signature and payment {check})"));
+        let place = if status.cancellation_hash.is_some() { "reported in no block; " } else { "" };
+        row("transaction", &format!("{hash} ({place}signature and payment {check})"));
     }
+    row("cancellation", &printable(status.cancellation_hash.as_deref().unwrap_or_default()));
     if status.state != TransferState::Final {
         let others = status.attempts.iter().map(|attempt| &attempt.transaction_hash);
         others.filter(|other| *other != hash).for_each(|other| row("also signed", other));
@@ -104,7 +106,11 @@ pub(in crate::verbs) async fn text(
     }
     row("next", &status.next_step);
     if let Some(retry) = status.retry_id {
-        row("retry", &format!("waits for approval: quorate approve {retry}"));
+        let is_stopped = status.unknown_reason.as_deref() == Some("attempt_payable");
+        row(
+            if is_stopped { "ending" } else { "retry" },
+            &format!("waits for approval: quorate approve {retry}"),
+        );
     }
     rows.join("\n")
 }
@@ -152,7 +158,7 @@ pub(in crate::verbs) fn object(status: &TransferStatus) -> Value {
         "needs": status.needs.as_ref().map(needs_object), "round": status.round, "attempts": Vec::from_iter(attempts),
         "transaction_hash": given(&status.transaction_hash), "transaction_verified": status.is_transaction_verified,
         "explorer_url": given(&status.explorer_url), "block": status.block, "fee": status.fee, "problem": status.problem,
-        "problem_detail": status.problem_detail,
+        "problem_detail": status.problem_detail, "cancellation_hash": status.cancellation_hash,
         "reported_by": given(&status.reported_by), "retry_id": status.retry_id.map(|id| id.to_string()),
     });
 

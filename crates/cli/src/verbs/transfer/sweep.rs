@@ -1,10 +1,12 @@
-//! `quorate transfer sweep`: moves deposits to their wallet's main address.
+//! `quorate transfer sweep`: moves deposits to their wallet's main address, and from there what
+//! exceeds a ceiling to a vault.
 //!
 //! A *pass* sweeps every wallet once. It takes the balances from the coordinator's copy of the
 //! books, and the fees from the relayer's *quotes*. Both are unverified, so they choose only which
 //! addresses are swept, and how much: the recipient is derived here, and no fee cap exceeds the
 //! wallet's default.
 
+mod ceilings;
 mod keys;
 mod pass;
 mod spending;
@@ -21,7 +23,7 @@ use serde_json::json;
 use self::{
     pass::Pass,
     summary::Summary,
-    targets::{SweepThreshold, read_thresholds, select_wallets},
+    targets::{Purpose, SweepThreshold, check_names, read_thresholds, select_wallets},
 };
 use super::{active_policy, open_initiator};
 use crate::{
@@ -43,14 +45,16 @@ struct Sweeper<'a> {
     context: &'a Context,
     args: &'a TransferSweepArgs,
     thresholds: Vec<SweepThreshold>,
+    ceilings: Vec<SweepThreshold>,
     initiator: Arc<Initiator>,
 }
 
 pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<Reply, Fail> {
-    let thresholds = read_thresholds(&args.over)?;
+    let thresholds = read_thresholds(&args.over, Purpose::Sweep)?;
+    let ceilings = read_thresholds(&args.ceiling, Purpose::Ceiling)?;
     let (id, key) = open_initiator(context, &args.initiator)?;
     let initiator = Arc::new(Initiator { id, key });
-    let sweeper = Sweeper { context, args, thresholds, initiator };
+    let sweeper = Sweeper { context, args, thresholds, ceilings, initiator };
 
     let Some(every) = args.every else { return sweeper.run_pass().await };
     let interval = Duration::from_millis(every.as_ms());
@@ -80,7 +84,11 @@ impl Sweeper<'_> {
     async fn run_pass(&self) -> Result<Reply, Fail> {
         let client = self.context.connect("client").await?;
         let policy = active_policy(&client).await?;
-        let wallets = select_wallets(&policy, &self.args.wallet, &self.thresholds)?;
+        let names = &self.args.wallet;
+        let all = self.thresholds.iter().chain(&self.ceilings);
+        check_names(&policy, names, &Vec::from_iter(all.map(SweepThreshold::purpose)))?;
+        let wallets = select_wallets(&policy, names, &self.thresholds)?;
+        let capped = select_wallets(&policy, names, &self.ceilings);
         let lifetime = Lifetime::new(&client, self.args.valid_for).await?;
         let pass = Arc::new(Pass {
             client,
@@ -96,6 +104,18 @@ impl Sweeper<'_> {
             if let Err(fail) = pass.sweep_wallet(swept, &mut summary).await {
                 summary.add_failure(swept.wallet.id.as_str(), fail);
             }
+        }
+        // Sweeps go on if the last vault has been removed.
+        match capped {
+            Ok(capped) => {
+                for target in capped.iter().flat_map(|wallet| &wallet.targets) {
+                    if let Err(fail) = pass.keep_below(target, &mut summary).await {
+                        summary.add_failure(target.wallet_id(), fail);
+                    }
+                }
+            }
+            Err(fail) if wallets.is_empty() => return Err(fail),
+            Err(fail) => summary.add_failure("--ceiling", fail),
         }
         Ok(summary.reply(self.args.dry_run))
     }

@@ -32,6 +32,8 @@ use crate::rules::transfers::terms::{TransferError, check_transfer};
 
 const MAY_BE_PAID: &str = "the transfer MAY ALREADY BE PAID; approve only if no earlier transaction has paid it or still can";
 
+const ALLOWS_REFUND: &str = "the transfer will be declared UNPAID and may be REFUNDED; approve only if that round has not paid it and never can";
+
 /// The lines after the hashes of an unverified retry. Its initiator gets those from the
 /// coordinator, and nodes cannot check them.
 const UNVERIFIED_CHECKS: [&str; 3] = [
@@ -128,15 +130,19 @@ fn decode_transfer(
     Ok(Decoded { transaction, remarks })
 }
 
-/// Describes a retry as its transfer, preceded by the checks that approvers must make on the chain.
+/// Describes a retry or an ending as its transfer, preceded by the checks that approvers must make on the chain.
 fn decode_retry(wallet: &WalletRef<'_>, retry: &RetryIntent) -> Result<Decoded, DecodeError> {
     let original = retry.transfer.intent();
     let transfer = TransferIntent::decode(&original.raw_tx).map_err(malformed)?;
-    let warning = if retry.can_pay_twice() { "RETRY, MAY ALREADY BE PAID: " } else { "RETRY: " };
+    let (warning, action) = match (retry.is_ending, retry.can_pay_twice()) {
+        (true, _) => ("DECLARE UNPAID, FOR A REFUND: ", "end"),
+        (false, true) => ("RETRY, MAY ALREADY BE PAID: ", "retry after"),
+        (false, false) => ("RETRY: ", "retry after"),
+    };
     let mut decoded = decode_transfer(wallet, &transfer, warning)?;
 
     let mut lines = vec![format!(
-        "retry after round {} of transfer {} by {}",
+        "{action} round {} of transfer {} by {}",
         retry.round,
         hex::encode(retry.transfer.digest()),
         original.initiator
@@ -145,7 +151,7 @@ fn decode_retry(wallet: &WalletRef<'_>, retry: &RetryIntent) -> Result<Decoded, 
     if let Some(key) = &retry.conflict_key {
         let fits = key.fits(wallet.chain, &retry.transfer, wallet.address()?);
         let misfit = PayloadError::Invalid("the conflict key is not one of this transfer");
-        match key_checks(wallet.chain, key) {
+        match key_checks(wallet.chain, key, retry.is_ending) {
             Some(checks) if fits => lines.extend(checks),
             _ => return Err(malformed(misfit)),
         }
@@ -159,7 +165,7 @@ fn decode_retry(wallet: &WalletRef<'_>, retry: &RetryIntent) -> Result<Decoded, 
 }
 
 /// Returns the lines that name a round's conflict key and what approvers must check about it.
-fn key_checks(chain: Chain, key: &RoundKey) -> Option<Vec<String>> {
+fn key_checks(chain: Chain, key: &RoundKey, is_ending: bool) -> Option<Vec<String>> {
     let (name, check) = match key {
         RoundKey::Nonce { sender, nonce } => (
             format!("nonce {nonce} of {sender}"),
@@ -184,11 +190,13 @@ fn key_checks(chain: Chain, key: &RoundKey) -> Option<Vec<String>> {
         }
     };
 
+    let (warning, refused) =
+        if is_ending { (ALLOWS_REFUND, "this ending") } else { (MAY_BE_PAID, "the next round") };
     Some(vec![
-        MAY_BE_PAID.to_owned(),
+        warning.to_owned(),
         format!("that round used {name}"),
         format!("on the chain, check that {check}"),
-        "the nodes refuse the next round if that round used anything else".to_owned(),
+        format!("the nodes refuse {refused} if that round used anything else"),
     ])
 }
 

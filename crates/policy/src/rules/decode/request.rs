@@ -14,6 +14,7 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{Remarks, Transaction, WalletKeys};
 use crate::rules::deposit::{Sender, resolve_sender, sweep};
 use crate::rules::document::{Document, Wallet};
+use crate::rules::vaults;
 
 /// Decodes a request for `wallet` as the policy evaluates it, with the lines of one summary version.
 ///
@@ -36,7 +37,8 @@ pub fn decode_request(
         .map(|(transaction, _)| transaction)
 }
 
-/// Decodes a payload at the sender's path, adds its outflows and marks its sweeps.
+/// Decodes a payload at the sender's path, adds its outflows, and marks its sweeps and its payments
+/// to vaults.
 pub(crate) fn decode_from(
     sender: &Sender<'_>,
     raw: &[u8],
@@ -51,6 +53,9 @@ pub(crate) fn decode_from(
         Counting::Superseded => transaction.caveats.deposit.exempts_top_ups = !remarks.is_relayed,
     }
     sweep::mark(sender, &wallet, &mut transaction, &mut remarks)?;
+    if context.policy.is_some() {
+        vaults::mark(sender.wallet, &mut transaction, &mut remarks);
+    }
     Ok((transaction, remarks))
 }
 

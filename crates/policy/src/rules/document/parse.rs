@@ -103,8 +103,9 @@ pub(super) fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Opt
     // Assets and wallets define the units of amounts.
     let assets = read_all(&mut table, "asset", problems, asset::read_asset);
     let mut context = AmountContext::new(&assets);
-    let mut wallets =
-        read_all(&mut table, "wallet", problems, |v, p| wallet::read_wallet(v, &context, p));
+    let mut wallets = read_all(&mut table, "wallet", problems, |v, p| {
+        wallet::read_wallet(v, &context, has_safe_meanings, p)
+    });
     if has_safe_meanings {
         wallets.iter_mut().for_each(|wallet| change_bound::set_default(&mut wallet.value));
     }

@@ -9,6 +9,9 @@
 //! * An unfreeze leaves those who froze time to react.
 //! * Bitcoin change is always bounded.
 //! * Every transfer needs strict acknowledgements, unless `[ledger]` accepts a majority.
+//! * Rolling limits count the fee that an attempt has, and not its transfer's cap.
+//! * Approvers can end a transfer's round. That and a retry need one approval that is not a
+//!   passkey's.
 
 use super::Document;
 use crate::base::problem::{DocumentError, Problem, Problems};

@@ -270,6 +270,7 @@ const WALLET: Section<Wallet> = Section {
         "path": path => |path| text(&path_text(path)),
         "children": children => texts,
         "max_change_index": max_change_index => texts,
+        "vaults": vaults => texts,
         "kinds": kinds => texts,
         "max_fee" if has_fees: max_fee => |fee| vec![Value::Amount(*fee)],
         "max_replacement_fee": max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),

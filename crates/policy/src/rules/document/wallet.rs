@@ -18,6 +18,9 @@ use crate::base::time::Period;
 use crate::base::toml_reader::Value;
 use crate::chains::types::{Address, Asset, Chain, Kind};
 
+/// The most vaults of one wallet.
+const MAX_VAULTS: usize = 16;
+
 /// One key, or a child of it, on one chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wallet {
@@ -47,6 +50,8 @@ pub struct Wallet {
     pub fee_allowance: Option<Amount>,
     /// The highest index of a change address that may gain coins.
     pub max_change_index: Option<u32>,
+    /// The addresses of its own cold storage. Limits count only the fee of a plain payment to one.
+    pub vaults: BTreeSet<Address>,
 }
 
 /// One entry of the allow-list.
@@ -78,6 +83,7 @@ impl Document {
 pub(super) fn read_wallet(
     value: &Value<'_, '_>,
     context: &AmountContext,
+    has_safe_meanings: bool,
     problems: &mut Problems<'_>,
 ) -> Option<Wallet> {
     let mut table = value.table(problems)?;
@@ -114,6 +120,12 @@ pub(super) fn read_wallet(
     });
     let max_change_index =
         table.optional("max_change_index", problems, |v, p| change_bound::read(v, chain?, p));
+    let vaults = table.optional("vaults", problems, |v, p| {
+        if !has_safe_meanings {
+            return v.fault("vaults need schema 4; run `quorate policy upgrade`", p);
+        }
+        read_vaults(v, chain?, p)
+    });
     let refresh_every = table.optional("refresh_every", problems, |v, p| {
         let every = v.parsed(p, Period::parse)?;
         if every.as_ms() == 0 {
@@ -157,7 +169,23 @@ pub(super) fn read_wallet(
         children: children?,
         fee_allowance: fee_allowance?,
         max_change_index: max_change_index?,
+        vaults: vaults?.unwrap_or_default(),
     })
+}
+
+fn read_vaults(
+    value: &Value<'_, '_>,
+    chain: Chain,
+    problems: &mut Problems<'_>,
+) -> Option<BTreeSet<Address>> {
+    let vaults = value.one_or_more(problems, Address::read)?;
+    if vaults.len() > MAX_VAULTS {
+        return value.fault(format!("a wallet has at most {MAX_VAULTS} vaults"), problems);
+    }
+    match vaults.iter().find(|vault| !chain.decodes_effects() || !vault.is_on(chain)) {
+        Some(vault) => value.fault(format!("{vault} is not an address on {chain}"), problems),
+        None => Some(vaults),
+    }
 }
 
 pub(super) fn read_address(

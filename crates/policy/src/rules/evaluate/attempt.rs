@@ -75,13 +75,15 @@ pub(super) fn decide<'a>(
     findings.into_decision(signed, request)
 }
 
-/// Returns the fee and rent that a round can cost up to this attempt. It does not depend on the
-/// attempt's own fee, so a fee bump needs no further quota.
+/// Returns the fee and rent that a round can cost up to this attempt. The attempts of a round count
+/// once, so a fee bump adds only its increase. Below schema 4 each counts the whole cap.
 fn reserved_fee(attempt: &Attempt, request: &Request<'_>, transfers: &[Request<'_>]) -> Amount {
     let cap = matching::total_cap(transfers).min(request.wallet.max_fee);
     let rent = transfers.iter().map(|transfer| transfer.transaction.rent);
     // `number` counts from 0, and rises only on a chain that may charge each attempt a fee.
-    rent.chain((0..=attempt.number).map(|_| cap)).fold(Amount::ZERO, Amount::saturating_add)
+    let earlier = (0..attempt.number).map(|_| cap);
+    let own = if request.document.has_safe_meanings() { request.transaction.fee_max } else { cap };
+    rent.chain(earlier).fold(own, Amount::saturating_add)
 }
 
 /// Refuses a batch under a limit on the number of requests. Ledgers would count it as one, while
@@ -269,6 +271,9 @@ impl<'f> Findings<'f> {
                         retry.round == round && retry.transfer.digest() == transfer.digest()
                     })
                     .ok_or("its retry is for another transfer or round")?;
+                if retry.is_ending {
+                    return Err("its approvers allowed a refund, and no further round");
+                }
                 self.check_retry(evaluation, signed, &retry);
             }
         }

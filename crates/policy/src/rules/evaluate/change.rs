@@ -10,11 +10,12 @@ use super::request::Request;
 use super::rules::Matched;
 use crate::base::path::path_text;
 use crate::chains::transaction::change::{ALWAYS_WATCHED, AddressRole};
+use crate::chains::types::Address;
 use crate::rules::document::Destinations;
 
 /// Denies change that an attempt could not have, if only rules for payments to the main address
-/// allow the request. Such a rule matches every transaction that has only change, and must not let
-/// its initiator move the wallet's coins out of the watcher's sight.
+/// or to vaults allow the request. Such a rule must not let its initiator move the wallet's coins out
+/// of the watcher's sight.
 pub(super) fn check_sweep(matched: &Matched<'_>, request: &Request<'_>) -> Option<Reason> {
     let children = request.wallet.children.as_ref();
     let (path, change) = request.remarks.terms.change.iter().find(|(path, _)| {
@@ -22,15 +23,18 @@ pub(super) fn check_sweep(matched: &Matched<'_>, request: &Request<'_>) -> Optio
     })?;
 
     // On a chain with change, every transfer names the main address as its source.
-    let only_main = Destinations::Addresses([request.transaction.transfers.first()?.from].into());
+    let main = request.transaction.transfers.first()?.from;
+    let is_own = |address: &Address| *address == main || request.wallet.vaults.contains(address);
+    let pays_only_own =
+        |to: &Destinations| matches!(to, Destinations::Addresses(all) if all.iter().all(is_own));
     let mut allowing = matched.allow().iter().filter(|found| !found.transfers.is_empty());
     let rule = allowing.clone().next()?.rule;
-    if allowing.any(|found| found.rule.matches.to != only_main) {
+    if allowing.any(|found| !pays_only_own(&found.rule.matches.to)) {
         return None;
     }
 
     let message = format!(
-        "output {} is change at {}, but the rule allows only sweeps to the main address",
+        "output {} is change at {}, but the rule allows only sweeps to the main address or a vault",
         change.output,
         path_text(path)
     );

@@ -68,7 +68,8 @@ pub(super) fn charges<'d>(
     covering.filter_map(|budget| outflows.charge(budget)).collect()
 }
 
-/// Returns all transfers but cancellations, texts, revocations and those that stay with the wallet.
+/// Returns all transfers but cancellations, texts, revocations and those that stay with the wallet
+/// or go to its vaults.
 fn counted_transfers<'r>(request: &'r Request<'_>) -> Vec<CountedTransfer<'r>> {
     let Request { transaction, remarks, document, wallet, .. } = request;
 
@@ -81,7 +82,9 @@ fn counted_transfers<'r>(request: &'r Request<'_>) -> Vec<CountedTransfer<'r>> {
                 && !remarks.calls.is_exempt(index));
 
         let is_revocation = class == Kind::Erc20Approve && amount.is_zero();
-        let stays = transaction.caveats.deposit.is_exempt(index) || remarks.calls.is_exempt(index);
+        let stays = transaction.caveats.deposit.is_exempt(index)
+            || remarks.calls.is_exempt(index)
+            || remarks.vault_payments.contains(&index);
         if has_unknown_effect || !(transfer.is_empty() || is_revocation || stays) {
             let denomination = document.denomination(wallet.chain, transfer.asset);
             counted.push(CountedTransfer { transfer, amount, denomination, has_unknown_effect });

@@ -195,7 +195,7 @@ impl<'a> Evaluation<'a> {
         })
     }
 
-    fn quorums<'c>(&'c self, candidate: &'c Candidate<'_>) -> Quorums<'c> {
+    pub(super) fn quorums<'c>(&'c self, candidate: &'c Candidate<'_>) -> Quorums<'c> {
         let initiator = candidate.signed.intent().initiator.as_str();
         Quorums {
             document: self.document,

@@ -155,7 +155,7 @@ fn check_limit(
 fn check_transaction(limit: &Limit, request: &Request<'_>) -> Option<Reason> {
     let asset = limit.asset?;
     let max = limit.max?;
-    let asked = request.total(asset);
+    let asked = request.counted_total(asset);
     (asked > max).then(|| {
         let max = request.format(asset, max);
         let asked = request.format(asset, asked);

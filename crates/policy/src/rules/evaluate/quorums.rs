@@ -85,6 +85,27 @@ impl Quorums<'_> {
         (groups, reasons)
     }
 
+    /// Returns the one approval that a met rule lacks, if only passkeys have approved it.
+    pub(super) fn missing_key(&self, rule: &Rule) -> Option<Missing> {
+        let has_key_approval = |group: &GroupId| {
+            let by_keys = || self.votes.approvals().filter(|it| !it.assurance.is_passkey());
+            let members = self.eligible(group);
+            members.iter().any(|member| by_keys().any(|it| self.counts(it, member, group)))
+        };
+        if rule.approver_groups().any(has_key_approval) {
+            return None;
+        }
+
+        let Requirement { group, min } = rule.require.first()?;
+        Some(Missing {
+            group: group.clone(),
+            rule: rule.id.clone(),
+            min: *min,
+            have: min.saturating_sub(1),
+            candidates: self.eligible(group).into_iter().collect(),
+        })
+    }
+
     /// Returns whether enough people may approve to meet every requirement of a rule.
     pub(super) fn is_reachable(&self, rule: &Rule) -> bool {
         let is_reachable = |requirement: &Requirement| {

@@ -43,6 +43,9 @@ pub(super) struct Request<'d> {
     pub(super) transaction: Transaction,
     pub(super) remarks: Remarks,
     pub(super) debits: Vec<Debit>,
+    /// The outflow of each asset that limits count, with the highest possible fee and rent.
+    counted_totals: BTreeMap<Asset, Amount>,
+    /// The same with the payments to vaults.
     totals: BTreeMap<Asset, Amount>,
     /// The kind, asset, source and recipient of each sweep.
     sweeps: BTreeSet<(Kind, Asset, Address, Address)>,
@@ -141,7 +144,10 @@ impl<'d> Request<'d> {
         transaction: Transaction,
         remarks: Remarks,
     ) -> Result<Self, Reason> {
-        let (debits, totals) = add_up(&wallet.id, wallet.chain, &transaction, &remarks)?;
+        let sum = |skipped| add_up(&wallet.id, wallet.chain, &transaction, &remarks, skipped);
+        let (debits, counted_totals) = sum(&remarks.vault_payments)?;
+        let nothing = BTreeSet::new();
+        let (_, totals) = sum(&nothing)?;
 
         let sweeps = transaction.caveats.deposit.sweeps.keys();
         let sweeps = sweeps.filter_map(|index| transaction.transfers.get(*index));
@@ -155,6 +161,7 @@ impl<'d> Request<'d> {
             transaction,
             remarks,
             debits,
+            counted_totals,
             totals,
             sweeps,
             document,
@@ -178,7 +185,9 @@ impl<'d> Request<'d> {
         let sweep = self.transaction.caveats.deposit.sweeps.get(&index);
         transaction.caveats.deposit.sweeps = sweep.map(|own| (0, *own)).into_iter().collect();
 
+        let is_to_vault = self.remarks.vault_payments.contains(&index);
         let remarks = Remarks {
+            vault_payments: is_to_vault.then_some(0).into_iter().collect(),
             calls: self.remarks.calls.clone(),
             counted_amounts: transfer.remarks.counted_amounts.clone(),
             violation: transfer.remarks.violation.clone(),
@@ -212,6 +221,11 @@ impl<'d> Request<'d> {
     /// Returns the total outflow of an asset, including the highest possible fee and rent.
     pub(super) fn total(&self, asset: Asset) -> Amount {
         self.totals.get(&asset).copied().unwrap_or(Amount::ZERO)
+    }
+
+    /// Like [`Self::total`], without the payments to vaults.
+    pub(super) fn counted_total(&self, asset: Asset) -> Amount {
+        self.counted_totals.get(&asset).copied().unwrap_or(Amount::ZERO)
     }
 
     /// Denies a request that shares a conflict key with another that may still be signed, unless
@@ -259,12 +273,14 @@ impl<'d> Request<'d> {
     }
 }
 
-/// Returns the debits of a transaction, and the total outflow of each asset.
+/// Returns the debits of a transaction, and the total outflow of each asset. Both leave out the
+/// transfers whose indices are `skipped`.
 pub(crate) fn add_up(
     wallet: &WalletId,
     chain: Chain,
     transaction: &Transaction,
     remarks: &Remarks,
+    skipped: &BTreeSet<usize>,
 ) -> Result<(Vec<Debit>, BTreeMap<Asset, Amount>), Reason> {
     let fee = Debit {
         wallet: wallet.clone(),
@@ -275,7 +291,9 @@ pub(crate) fn add_up(
     };
 
     let is_counted = |index: &usize| {
-        !transaction.caveats.deposit.is_exempt(*index) && !remarks.calls.is_exempt(*index)
+        !transaction.caveats.deposit.is_exempt(*index)
+            && !remarks.calls.is_exempt(*index)
+            && !skipped.contains(index)
     };
     let counted = transaction.transfers.iter().enumerate().filter(|(at, _)| is_counted(at));
     let transfers = counted.map(|(index, transfer)| Debit {

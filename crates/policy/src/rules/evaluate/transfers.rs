@@ -3,8 +3,9 @@
 //! Nodes sign the relayer's *attempts*: the transactions that pay a transfer. A *round* is a group
 //! of attempts for one transfer that share a *conflict key*, such as a nonce or a coin, so the
 //! chain confirms at most one of them. A *retry* is a request by which approvers declare a round
-//! unpaid, so that the next may start. The best result here is therefore a decision that lists no
-//! unmet condition.
+//! unpaid, so that the next may start. An *ending* is its counterpart for a transfer that has
+//! stopped, so that it can be closed. The best result here is a decision that lists no unmet
+//! condition.
 
 use super::conditions::{Candidate, Conditions, Evaluation};
 use super::gate::{self, GateOutcome};
@@ -12,6 +13,7 @@ use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use super::{Decision, Needs, budgets};
+use crate::base::amount::Amount;
 use crate::base::id::RuleId;
 use crate::base::time::format_utc;
 use crate::chains::intent::{Intent, SignedIntent};
@@ -30,9 +32,16 @@ pub const fn is_ready(needs: &Needs) -> bool {
 pub(super) fn decide_transfer<'a>(
     evaluation: &Evaluation<'a>,
     signed: &SignedIntent,
-    request: &Request<'a>,
+    mut request: Request<'a>,
     mut denials: Vec<Reason>,
 ) -> Decision {
+    // Only an attempt has a fee. The lowest one is assumed here, so that a spent limit denies it.
+    if evaluation.document.has_safe_meanings() {
+        let fee = request.transaction.fee_max.min(Amount::from_u64(1));
+        request.reserve_for_fee(fee.saturating_add(request.transaction.rent));
+    }
+    let request = &request;
+
     denials.extend(relayer(evaluation, request).err());
     let (mut matched, _) = evaluation.check_rules(request, &mut denials);
 
@@ -50,8 +59,8 @@ pub(super) fn decide_transfer<'a>(
     waiting(conditions, denials)
 }
 
-/// Evaluates a retry. Its transfer must still be valid, and the retry expires with it at the
-/// latest.
+/// Evaluates a retry or an ending. A retry's transfer must still be valid, and the retry expires with
+/// it at the latest.
 pub(super) fn decide_retry(
     evaluation: &Evaluation<'_>,
     signed: &SignedIntent,
@@ -59,6 +68,15 @@ pub(super) fn decide_retry(
     request: &Request<'_>,
     mut denials: Vec<Reason>,
 ) -> Decision {
+    if retry.is_ending {
+        if !evaluation.document.has_safe_meanings() {
+            let reason = Reason::new(Code::NoRule, "approvers can end a round only in schema 4");
+            denials.push(reason.remedy("run `quorate policy upgrade`"));
+        }
+        let conditions = retry_conditions(evaluation, signed, retry, request, &mut denials);
+        return waiting(conditions, denials);
+    }
+
     let expires_ms = retry.transfer.intent().expires_ms;
     denials.extend(evaluation.request(&retry.transfer).err().into_iter().flatten());
     if evaluation.facts.now_ms >= expires_ms {
@@ -91,7 +109,7 @@ pub(super) fn check_gate<'a>(
     gate::check(document, intent, transfer.request, statements, &facts, matched, denials)
 }
 
-/// Counts the approvals of a retry. They are needed even if the transfer needed none.
+/// Counts the approvals of a retry or an ending. They are needed even if the transfer needed none.
 pub(super) fn retry_conditions(
     evaluation: &Evaluation<'_>,
     signed: &SignedIntent,
@@ -117,7 +135,21 @@ pub(super) fn retry_conditions(
 
     let other_initiator = Some(transfer.initiator.as_str());
     let candidate = Candidate { other_initiator, ..Candidate::new(signed, request) };
-    evaluation.check_conditions(&candidate, &matched, GateOutcome::NoEffect, denials)
+    let mut conditions =
+        evaluation.check_conditions(&candidate, &matched, GateOutcome::NoEffect, denials);
+
+    // The coordinator chooses what a passkey signs, so passkeys alone must not allow a second payment.
+    if let Ok(rule) = &rule
+        && evaluation.document.has_safe_meanings()
+        && conditions.needs.groups.is_empty()
+        && let Some(missing) = evaluation.quorums(&candidate).missing_key(rule)
+    {
+        let reason = Reason::new(Code::ApprovalsMissing, "all its approvals are passkeys'");
+        let remedy = format!("needs one of {} to run `quorate approve` with a key", missing.group);
+        conditions.needs.reasons.push(reason.rule(&rule.id).remedy(remedy));
+        conditions.needs.groups.push(missing);
+    }
+    conditions
 }
 
 /// Checks that a rule for this payment names the person who requests its retry with a passkey. A

@@ -42,6 +42,11 @@ impl KeyHistory {
         self.0.get(&wallet.key_id)?.get(&wallet.chain)
     }
 
+    /// Returns the paths at which a key has served any chain.
+    pub(crate) fn paths_of_key(&self, key_id: &[u8; 32]) -> impl Iterator<Item = &Vec<u32>> {
+        self.0.get(key_id).into_iter().flat_map(|uses| uses.values().flatten())
+    }
+
     /// Iterates over each key id and chain, with the paths.
     pub(super) fn uses(&self) -> impl Iterator<Item = ([u8; 32], Chain, &BTreeSet<Vec<u32>>)> {
         self.0.iter().flat_map(|(key_id, uses)| {

@@ -71,6 +71,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("path", "derivation path"),
     ("children", "deposit addresses (sweeps to the main address are exempt from limits)"),
     ("max_change_index", "highest index of a change address"),
+    ("vaults", "vaults (payments to them are exempt from limits and budgets)"),
     ("kinds", "kinds of transfer (transfer includes stake and own_account)"),
     ("max_fee", "maximum fee"),
     ("max_replacement_fee", "maximum replacement fee without new approvals"),

@@ -1,8 +1,9 @@
 //! Reports which parties would have to collude to pay a transfer twice.
 
 use super::{Advice, Level, Nodes};
+use crate::base::credential::CredentialKey;
 use crate::rules::document::relayer::{Relayer, relayer_of, relayers};
-use crate::rules::document::{Document, Effect, Rule};
+use crate::rules::document::{Document, Effect, Person, Rule};
 use crate::rules::transfers::rounds::acknowledgement_quorum;
 
 /// Returns the findings about a document's relayers. With `nodes`, they include the number of
@@ -69,6 +70,7 @@ fn acknowledgements(
 fn options(document: &Document, relayer: &Relayer) -> Vec<Advice> {
     let id = &relayer.id;
     let mut found = Vec::new();
+    let can_approvers_end = document.has_safe_meanings() && !relayer.retry_approvals.is_empty();
     if relayer.retry_approvals.is_empty() && relayer.observers.is_none() {
         let message = format!("relayer {id} has neither retry_approvals nor observers");
         let detail = "a transfer whose transaction reverts cannot be retried";
@@ -76,11 +78,18 @@ fn options(document: &Document, relayer: &Relayer) -> Vec<Advice> {
     }
     if relayer.observers.is_none() {
         let message = format!("relayer {id} has no observers");
-        let details = [
-            "a signed transfer that is never paid stays unknown instead of becoming failed, so it cannot safely be refunded",
-            "add [[observer]] entries and set the relayer's observers",
-        ];
+        let effect = if can_approvers_end {
+            "a signed transfer that is never paid stays unknown until approvers end or retry it"
+        } else {
+            "a signed transfer that is never paid stays unknown instead of becoming failed, so it cannot safely be refunded"
+        };
+        let details = [effect, "observers settle such a transfer without people"];
         found.push(Advice::new(Level::Note, message, &details));
+    }
+    if can_approvers_end && !has_key_approver(document, relayer) {
+        let message = format!("relayer {id}: those who approve a retry have only passkeys");
+        let detail = "a retry or an ending needs one approval by a key; enrol one for one of them";
+        found.push(Advice::new(Level::Warning, message, &[detail]));
     }
 
     for requirement in &relayer.retry_approvals {
@@ -105,4 +114,14 @@ fn options(document: &Document, relayer: &Relayer) -> Vec<Advice> {
         found.push(Advice::new(Level::Note, message, &[detail]));
     }
     found
+}
+
+/// Returns whether somebody who may approve a retry has a credential other than a passkey.
+fn has_key_approver(document: &Document, relayer: &Relayer) -> bool {
+    let may_approve = |person: &&Person| {
+        relayer.retry_approvals.iter().any(|required| person.groups.contains(&required.group))
+    };
+    let approvers = document.people().values().filter(may_approve);
+    let mut keys = approvers.flat_map(|person| person.credentials.values());
+    keys.any(|key| !matches!(key, CredentialKey::Passkey(_)))
 }

@@ -53,18 +53,6 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Time for which other coordinators leave a due transfer to the leader, in milliseconds.
 const LEADER_HEAD_START_MS: u64 = 1_000;
 
-/// Returns the call that asks a node to close a transfer, with the evidence collected so far.
-fn close_call(run: &ClosingRun) -> Close {
-    let rounds = run
-        .evidence
-        .iter()
-        .map(|(round, end)| RoundEvidence { round: (*round).into(), end: end.clone() });
-    Close {
-        signed_transfer: run.transfer.request.status.signed_intent.clone(),
-        rounds: rounds.collect(),
-    }
-}
-
 impl Requests {
     /// Returns a request's status. If it is a transfer that has just stopped, first waits briefly
     /// until the nodes' answer is published.
@@ -183,7 +171,11 @@ impl Requests {
             return self.transfers.unschedule_closing(id, clock::now_ms()).await;
         }
 
-        let mut outcome = self.run_closing(self.begin_closing(transfer)).await;
+        let mut run = self.begin_closing(transfer);
+        for ending in run.transfer.approved_ending_ids() {
+            run.approvals.extend(self.store.request(ending).await?.approvals);
+        }
+        let mut outcome = self.run_closing(run).await;
         if let ClosingOutcome::Open(obstacle) = &mut outcome {
             // A conclusive obstacle can end the tries for good, so enough nodes must have answered
             // that comparison.
@@ -247,9 +239,24 @@ impl Requests {
         true
     }
 
+    /// Returns the call that asks a node to close a transfer, with the evidence collected so far.
+    fn close_call(&self, run: &ClosingRun) -> Close {
+        let rounds = run
+            .evidence
+            .iter()
+            .map(|(round, end)| RoundEvidence { round: (*round).into(), end: end.clone() });
+        let key = self.key_lifecycle.keys().of_intent(&run.transfer.signed);
+        Close {
+            signed_transfer: run.transfer.request.status.signed_intent.clone(),
+            rounds: rounds.collect(),
+            approvals: run.approvals.clone(),
+            key: key.filter(|_| !run.approvals.is_empty()).map(|key| self.signing.record_of(&key)),
+        }
+    }
+
     /// Asks every node to close the transfer, and returns whether the quorum did.
     async fn collect_commitments(&self, run: &mut ClosingRun) -> bool {
-        let close = &close_call(run);
+        let close = &self.close_call(run);
         let ask = |link: Arc<Link>| async move {
             (link.close_transfer(close.clone(), NODE_TIMEOUT).await, link)
         };

@@ -11,8 +11,8 @@ use quorate_proto::{convert::wallet_keys::PackageKeys, v1::Failure};
 use crate::engine::requests::Requests;
 
 impl Requests {
-    /// Returns the conflict key of a transfer's current round. Returns `None` if the round has no
-    /// attempt that the policy can decode; such a round cannot be retried.
+    /// Returns the conflict key of the round that a retry or an ending would name. Returns `None` if
+    /// the round has no attempt that the policy can decode; it can then be neither retried nor ended.
     ///
     /// # Errors
     /// `UNAVAILABLE`.
@@ -21,7 +21,8 @@ impl Requests {
         transfer: &TransferRecord,
     ) -> Result<Option<RoundKey>, Failure> {
         // The first attempt of a round fixes its conflict key.
-        let first = transfer.attempts.iter().find(|attempt| attempt.round == transfer.round());
+        let round = transfer.round_in_question();
+        let first = transfer.attempts.iter().find(|attempt| attempt.round == round);
         let Some(first) = first else { return Ok(None) };
         let record = self.record(first.id).await?;
         let policy = self.governance.policy()?;

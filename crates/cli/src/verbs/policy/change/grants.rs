@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::{
-    chain::{Asset, Kind, implementation},
+    chain::{Address, Asset, Kind, implementation},
     document::{
         Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet, children::children_of,
         relayer::is_top_up_machine,
@@ -47,7 +47,7 @@ fn kinds(rule: &Rule, wallet: &Wallet) -> impl Iterator<Item = Kind> {
 }
 
 /// Returns whether the rule matches transfers of the asset from the wallet.
-pub(super) fn moves(rule: &Rule, wallet: &Wallet, asset: Asset) -> bool {
+pub(in crate::verbs) fn moves(rule: &Rule, wallet: &Wallet, asset: Asset) -> bool {
     includes(rule.matches.assets.as_ref(), &asset) && kinds(rule, wallet).any(|it| it.moves(&asset))
 }
 
@@ -64,10 +64,41 @@ pub(super) fn is_for_top_ups(document: &Document, rule: &Rule) -> bool {
     initiators.is_some_and(|all| all.iter().all(|id| is_top_up_machine(document, id.as_str())))
 }
 
-/// Returns whether the rule has the form of one for sweeps: its wallet has deposit addresses, and it
-/// pays one fixed address, or an allow-list without entries. That address is not verified, so use
-/// this only to withhold a default, never to grant anything.
+/// Returns the vault that the rule pays, if it pays nobody else.
+pub(super) fn vault_of(rule: &Rule, wallet: &Wallet) -> Option<Address> {
+    let Destinations::Addresses(all) = &rule.matches.to else { return None };
+    all.first().copied().filter(|to| all.len() == 1 && wallet.vaults.contains(to))
+}
+
+/// Returns the rules by which a machine moves the wallet's funds to a vault, each with that vault.
+pub(in crate::verbs) fn vault_moves<'d>(
+    document: &'d Document,
+    wallet: &Wallet,
+    machine: &MachineId,
+) -> impl Iterator<Item = (&'d Rule, Address)> {
+    let own = rules_of(document, wallet).filter(move |rule| names(rule, machine));
+    own.filter_map(move |rule| Some((rule, vault_of(rule, wallet)?)))
+}
+
+/// Returns the machines that have a rule for the wallet, and whose rules are all for sweeps.
+pub(super) fn sweepers_of<'d>(
+    document: &'d Document,
+    wallet: &Wallet,
+) -> impl Iterator<Item = &'d MachineId> {
+    document.machines().keys().filter(move |id| {
+        rules_of(document, wallet).any(|rule| names(rule, id))
+            && is_sweeper_or_gas(document, id)
+            && !is_top_up_machine(document, id.as_str())
+    })
+}
+
+/// Returns whether the rule has the form of one for sweeps: it pays one vault, or else its wallet
+/// has deposit addresses, and it pays one fixed address or an allow-list without entries. That
+/// address is not verified, so use this only to withhold a default, or to grant moves to a vault.
 pub(super) fn is_for_sweeps(document: &Document, rule: &Rule, wallet: &Wallet) -> bool {
+    if vault_of(rule, wallet).is_some() {
+        return true;
+    }
     children_of(document, &wallet.id).is_some()
         && match &rule.matches.to {
             Destinations::Addresses(all) => all.len() == 1,
@@ -78,7 +109,7 @@ pub(super) fn is_for_sweeps(document: &Document, rule: &Rule, wallet: &Wallet) -
         }
 }
 
-fn names(rule: &Rule, machine: &MachineId) -> bool {
+pub(super) fn names(rule: &Rule, machine: &MachineId) -> bool {
     rule.matches.initiators.iter().flatten().any(|id| id.as_str() == machine.as_str())
 }
 

@@ -34,7 +34,7 @@ use crate::{
 const SPARE_CHANGE_ADDRESSES: u32 = 10_000;
 
 /// The meanings that change without an edit of the text, each with the schema that introduced it.
-const MEANINGS: [(u8, &str); 4] = [
+const MEANINGS: [(u8, &str); 6] = [
     (
         3,
         "changes that look stricter but can allow more, such as a change of the quota holders, count as loosenings",
@@ -50,6 +50,11 @@ const MEANINGS: [(u8, &str); 4] = [
     (
         4,
         "an unfreeze waits at least an hour, unless each person whose freeze it lifts has signed it; a guardian's freeze adds no wait",
+    ),
+    (4, "rolling limits count the fee with which a transfer is signed, instead of its fee cap"),
+    (
+        4,
+        "those who approve a retry can also end a stopped transfer, and either needs one approval that is not a passkey's",
     ),
 ];
 

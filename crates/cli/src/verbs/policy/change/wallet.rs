@@ -263,7 +263,7 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail>
 
 /// Fetches an active key that a threshold of nodes confirm, by its name or its whole id, and
 /// whether it was imported. `hint` follows a failed lookup.
-pub(super) async fn confirmed_key(
+pub(in crate::verbs::policy) async fn confirmed_key(
     context: &Context,
     name: &str,
     hint: &str,

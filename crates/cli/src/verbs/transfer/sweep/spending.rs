@@ -93,7 +93,11 @@ impl UnbookedSpending {
 }
 
 /// Lists all transfers of a wallet in a state. It fails rather than return a part of them.
-async fn list_all(client: &Client, wallet: &str, state: &str) -> Result<Vec<TransferStatus>, Fail> {
+pub(super) async fn list_all(
+    client: &Client,
+    wallet: &str,
+    state: &str,
+) -> Result<Vec<TransferStatus>, Fail> {
     let mut query = TransferQuery::default();
     query.state = state.to_owned();
     query.wallet = wallet.to_owned();

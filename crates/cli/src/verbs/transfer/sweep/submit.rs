@@ -283,7 +283,7 @@ impl Pass {
     }
 
     /// Sends a transfer that sweeps an amount from a number of addresses, unless this is a dry run.
-    async fn submit(
+    pub(super) async fn submit(
         &self,
         target: &SweepTarget,
         transfer: &Transfer,
@@ -302,6 +302,7 @@ impl Pass {
             amount,
             amount_text: written_amount(&self.policy, target.wallet.chain, target.asset, amount),
             address_count,
+            vault: None,
             status,
         })
     }

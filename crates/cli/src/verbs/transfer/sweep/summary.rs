@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 
 use quorate_client::{TransferStatus, transfer::funded::FundedAddress};
-use quorate_policy::{amount::Amount, chain::Asset};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+};
 use serde_json::{Value, json};
 
 use super::keys::is_open;
@@ -71,6 +74,8 @@ pub(super) struct Sweep {
     pub(super) amount: Amount,
     pub(super) amount_text: String,
     pub(super) address_count: usize,
+    /// The recipient, if it is a move to a vault.
+    pub(super) vault: Option<Address>,
     /// `None` in a dry run.
     pub(super) status: Option<TransferStatus>,
 }
@@ -94,7 +99,9 @@ impl Sweep {
         let mut line = format!("{:<9} {:<16} {}", self.outcome(), self.wallet, self.amount_text);
 
         let is_consolidation = !self.wallet.contains('/');
-        if is_consolidation {
+        if let Some(vault) = self.vault {
+            line += &format!(" to vault {vault}");
+        } else if is_consolidation {
             let noun = if self.address_count == 1 { "address" } else { "addresses" };
             line += &format!(" from {} deposit {noun}", self.address_count);
         }
@@ -116,6 +123,7 @@ impl Sweep {
             "amount": self.amount.to_string(),
             "amount_text": self.amount_text,
             "addresses": self.address_count,
+            "vault": self.vault.map(|vault| vault.to_string()),
             "outcome": self.outcome(),
             "transfer_id": status.map(|status| status.id.to_string()),
             "detail": status.map(|status| &status.detail),
@@ -146,7 +154,11 @@ impl Summary {
     }
 
     pub(super) fn skip(&mut self, reason: SkipReason, wallet: &str, child: u32) {
-        self.skipped.entry(reason).or_default().push(format!("{wallet}/{child}"));
+        self.skip_account(reason, format!("{wallet}/{child}"));
+    }
+
+    pub(super) fn skip_account(&mut self, reason: SkipReason, account: String) {
+        self.skipped.entry(reason).or_default().push(account);
     }
 
     pub(super) fn skip_all(
@@ -190,7 +202,8 @@ impl Summary {
         }
 
         if lines.is_empty() {
-            return "no deposit address is above its threshold".to_owned();
+            return "no deposit address is above its threshold, and no wallet above a ceiling"
+                .to_owned();
         }
         lines.join("\n")
     }

@@ -1,7 +1,7 @@
-//! Applies the flags `--over` and `--wallet` to the policy's wallets.
+//! Applies the flags `--over`, `--ceiling` and `--wallet` to the policy's wallets.
 //!
 //! A *target* is one asset of one wallet, with the balance above which its deposit addresses are
-//! swept.
+//! swept, or above which its main address pays a vault.
 
 use std::fmt::Display;
 
@@ -18,13 +18,49 @@ use quorate_policy::{
 
 use crate::fail::{Exit, Fail};
 
-/// A value of `--over`. Its symbol can name a different asset on each chain.
+/// The purpose of a threshold.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose {
+    Sweep,
+    Ceiling,
+}
+
+impl Purpose {
+    const fn flag(self) -> &'static str {
+        match self {
+            Self::Sweep => "--over",
+            Self::Ceiling => "--ceiling",
+        }
+    }
+
+    fn applies_to(self, policy: &Document, wallet: &Wallet) -> bool {
+        let has_addresses = match self {
+            Self::Sweep => children_of(policy, &wallet.id).is_some(),
+            Self::Ceiling => !wallet.vaults.is_empty(),
+        };
+        has_addresses && relayer_of(policy, wallet.id.as_str()).is_some()
+    }
+
+    fn missing_wallet(self, wallet: &str) -> Fail {
+        let (addresses, hint) = match self {
+            Self::Sweep => {
+                ("deposit addresses", "check its `children`, and the `wallets` of the [[relayer]]")
+            }
+            Self::Ceiling => ("a vault", "name one with `quorate wallet vault add`"),
+        };
+        Fail::invalid(format_args!("the policy has no {wallet} with {addresses} and a relayer"))
+            .hint(hint)
+    }
+}
+
+/// A value of `--over` or `--ceiling`. Its symbol can name a different asset on each chain.
 pub(super) struct SweepThreshold {
+    purpose: Purpose,
     symbol: String,
     amount: WrittenAmount,
 }
 
-/// A wallet with deposit addresses, and the assets that are swept from them.
+/// A wallet, and the assets that have a threshold in it.
 pub(super) struct SweptWallet {
     pub(super) wallet: Wallet,
     /// Tokens come before the coin that pays their gas.
@@ -39,6 +75,12 @@ pub(super) struct SweepTarget {
     pub(super) threshold: Amount,
 }
 
+impl SweepThreshold {
+    pub(super) const fn purpose(&self) -> Purpose {
+        self.purpose
+    }
+}
+
 impl SweepTarget {
     pub(super) fn wallet_id(&self) -> &str {
         self.wallet.id.as_str()
@@ -50,34 +92,58 @@ impl SweepTarget {
     }
 }
 
-/// Parses the values of `--over`. Each must have a unit, and no two the same.
-pub(super) fn read_thresholds(texts: &[String]) -> Result<Vec<SweepThreshold>, Fail> {
+/// Parses the values of a flag. Each must have a unit, and no two the same.
+pub(super) fn read_thresholds(
+    texts: &[String],
+    purpose: Purpose,
+) -> Result<Vec<SweepThreshold>, Fail> {
     let mut thresholds: Vec<SweepThreshold> = Vec::new();
     for text in texts {
-        let amount = WrittenAmount::parse(text).map_err(|error| invalid_threshold(text, error))?;
+        let invalid = |problem: &dyn Display| invalid_threshold(purpose.flag(), text, problem);
+        let amount = WrittenAmount::parse(text).map_err(|error| invalid(&error))?;
         let Some(symbol) = amount.symbol().map(str::to_owned) else {
-            return Err(invalid_threshold(text, "it has no unit"));
+            return Err(invalid(&"it has no unit"));
         };
         if thresholds.iter().any(|earlier| earlier.symbol.eq_ignore_ascii_case(&symbol)) {
-            return Err(invalid_threshold(text, "its asset already has a threshold"));
+            return Err(invalid(&"its asset already has a threshold"));
         }
-        thresholds.push(SweepThreshold { symbol, amount });
+        thresholds.push(SweepThreshold { purpose, symbol, amount });
     }
     Ok(thresholds)
 }
 
-fn invalid_threshold(text: &str, problem: impl Display) -> Fail {
-    Fail::new(Exit::Usage, format_args!("invalid --over {text:?}: {problem}"))
-        .hint("give one amount for each asset, such as --over \"0.05 ETH\" --over \"100 USDC\"")
+fn invalid_threshold(flag: &str, text: &str, problem: impl Display) -> Fail {
+    Fail::new(Exit::Usage, format_args!("invalid {flag} {text:?}: {problem}")).hint(format_args!(
+        "give one amount for each asset, such as {flag} \"0.05 ETH\" {flag} \"100 USDC\""
+    ))
 }
 
-/// Returns the named wallets, or without names all that can be swept, with their targets.
+/// Checks that each name is that of a wallet to which one of the thresholds can apply.
+pub(super) fn check_names(
+    policy: &Document,
+    names: &[String],
+    purposes: &[Purpose],
+) -> Result<(), Fail> {
+    for name in names {
+        let wallet = policy.wallets().values().find(|wallet| wallet.id.as_str() == name);
+        let applies = |purpose: &Purpose| wallet.is_some_and(|it| purpose.applies_to(policy, it));
+        if let Some(first) = purposes.first().filter(|_| !purposes.iter().any(applies)) {
+            return Err(first.missing_wallet(&format!("wallet {name:?}")));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the named wallets, or without names all, to which thresholds of one purpose apply.
 pub(super) fn select_wallets(
     policy: &Document,
     names: &[String],
     thresholds: &[SweepThreshold],
 ) -> Result<Vec<SweptWallet>, Fail> {
-    let mut wallets = find_wallets(policy, names)?;
+    let Some(purpose) = thresholds.first().map(|first| first.purpose) else {
+        return Ok(Vec::new());
+    };
+    let mut wallets = find_wallets(policy, names, purpose)?;
 
     for threshold in thresholds {
         let mut is_used = false;
@@ -89,9 +155,10 @@ pub(super) fn select_wallets(
         }
         if !is_used {
             let message = format!("no wallet that is swept has the asset {}", threshold.symbol);
-            return Err(Fail::invalid(message).hint(
-                "check --over and --wallet, or name the token with `quorate wallet asset add`",
-            ));
+            return Err(Fail::invalid(message).hint(format_args!(
+                "check {} and --wallet, or name the token with `quorate wallet asset add`",
+                purpose.flag()
+            )));
         }
     }
 
@@ -103,33 +170,24 @@ pub(super) fn select_wallets(
     Ok(wallets)
 }
 
-/// Returns the wallets to sweep, without targets. There is at least one, and one for each name.
-fn find_wallets(policy: &Document, names: &[String]) -> Result<Vec<SweptWallet>, Fail> {
+/// Returns the wallets for a purpose, without targets. There is at least one.
+fn find_wallets(
+    policy: &Document,
+    names: &[String],
+    purpose: Purpose,
+) -> Result<Vec<SweptWallet>, Fail> {
     let mut wallets = Vec::new();
     for wallet in policy.wallets().values() {
-        let id = wallet.id.as_str();
-        let is_wanted = names.is_empty() || names.iter().any(|name| name == id);
-        let can_sweep =
-            children_of(policy, &wallet.id).is_some() && relayer_of(policy, id).is_some();
-        if is_wanted && can_sweep {
+        let is_wanted = names.is_empty() || names.iter().any(|name| name == wallet.id.as_str());
+        if is_wanted && purpose.applies_to(policy, wallet) {
             wallets.push(SweptWallet { wallet: wallet.clone(), targets: Vec::new() });
         }
     }
 
-    for name in names {
-        if !wallets.iter().any(|swept| swept.wallet.id.as_str() == name) {
-            return Err(missing_wallet(&format!("wallet {name:?}")));
-        }
-    }
     if wallets.is_empty() {
-        return Err(missing_wallet("wallet"));
+        return Err(purpose.missing_wallet("wallet"));
     }
     Ok(wallets)
-}
-
-fn missing_wallet(wallet: &str) -> Fail {
-    Fail::invalid(format_args!("the policy has no {wallet} with deposit addresses and a relayer"))
-        .hint("check its `children`, and the `wallets` of the [[relayer]]")
 }
 
 /// Applies a threshold to a wallet. Returns `None` if its chain has no asset with that symbol.
@@ -151,6 +209,8 @@ fn target_of(
 
     match threshold.amount.in_unit(symbol, decimals) {
         Ok(threshold) => Ok(Some(SweepTarget { wallet: wallet.clone(), asset, threshold })),
-        Err(error) => Err(Fail::invalid(format_args!("invalid --over: {error}"))),
+        Err(error) => {
+            Err(Fail::invalid(format_args!("invalid {}: {error}", threshold.purpose.flag())))
+        }
     }
 }

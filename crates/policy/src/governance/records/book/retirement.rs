@@ -2,10 +2,13 @@
 //!
 //! A retirement is final, and one tightening can remove a key's wallets at once. A key is therefore
 //! retired only after no wallet has used it for the delay of a loosening. That leaves others time
-//! to suspend stolen credentials.
+//! to suspend stolen credentials. Nor is a key retired while a wallet may pay it as a vault.
 
 use super::RecordSet;
 use crate::base::moment::Moment;
+use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::family::WalletRef;
+use crate::chains::transaction::WalletKeys;
 use crate::governance::key_operation::KeyOperationError;
 use crate::governance::records::RecordError;
 use crate::rules::statement::Retirement;
@@ -38,6 +41,34 @@ impl RecordSet {
             }
             if version.document().version() <= in_force.document().version() {
                 replaced_ms = Some(terms.applied_ms);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no vault of the version in force or of a pending one is an address of the key that
+    /// is to be retired: its own, or that of a former wallet. `keys` are those of that key.
+    ///
+    /// # Errors
+    /// [`KeyOperationError::KeyIsVault`].
+    pub fn check_key_is_no_vault(
+        &self,
+        order: &Retirement,
+        keys: &dyn WalletKeys,
+        now: &Moment,
+    ) -> Result<(), KeyOperationError> {
+        let context = DecodeContext::without_policy(SummaryVersion::V2);
+        for version in self.in_force(now).into_iter().chain(self.pending(now)) {
+            let former = version.keys.paths_of_key(&order.key.key).map(Vec::as_slice);
+            let paths: Vec<&[u32]> = former.chain([&[][..]]).collect();
+
+            let wallets = version.document().wallets().values();
+            for wallet in wallets.filter(|wallet| !wallet.vaults.is_empty()) {
+                let at = |path| WalletRef { chain: wallet.chain, keys, path, context }.address();
+                let mut addresses = paths.iter().filter_map(|path| at(path).ok());
+                if let Some(vault) = addresses.find(|address| wallet.vaults.contains(address)) {
+                    return Err(KeyOperationError::KeyIsVault { wallet: wallet.id.clone(), vault });
+                }
             }
         }
         Ok(())

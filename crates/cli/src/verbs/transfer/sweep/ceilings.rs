@@ -1,0 +1,116 @@
+//! Keeps a wallet's main address below a ceiling, by moving the excess to a vault.
+//!
+//! The balance and the open transfers are unverified, so they choose only the amount. The nodes
+//! allow the sweeper no other recipient than the vault of its rule.
+
+use std::time::Duration;
+
+use quorate_client::{
+    Transfer,
+    transfer::{quotes::default_fee_cap, sweeps::written_amount},
+};
+use quorate_node_cli::clock::now_ms;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    id::MachineId,
+};
+
+use super::{
+    keys::{NextKey, base_key, is_open, next_key},
+    pass::Pass,
+    spending::list_all,
+    summary::Summary,
+    targets::SweepTarget,
+};
+use crate::{fail::Fail, verbs::policy::change::grants};
+
+/// The part of the ceiling that a move leaves, so that the next deposit does not cause another.
+const KEPT: (u64, u64) = (3, 4);
+/// The default lifetime of a move.
+const LIFETIME: Duration = Duration::from_secs(6 * 60 * 60);
+const HOUR_MS: u64 = 3_600_000;
+
+/// Returns the amount to move from a balance, of which open transfers will pay `owed`.
+fn excess(balance: Amount, owed: Amount, ceiling: Amount) -> Option<Amount> {
+    let free = balance.saturating_sub(owed);
+    (free > ceiling).then_some(free.saturating_sub(ceiling.scaled_floor(KEPT.0, KEPT.1)?))
+}
+
+impl Pass {
+    /// Moves funds to the vault if the wallet has more of an asset than the target's threshold.
+    pub(super) async fn keep_below(
+        &self,
+        target: &SweepTarget,
+        summary: &mut Summary,
+    ) -> Result<(), Fail> {
+        let (wallet, asset) = (target.wallet_id(), target.asset);
+        let vault = self.vault_of(target)?;
+
+        // These come before the balance, so that a payment in between is never left out of both.
+        let mut owed = Amount::ZERO;
+        for status in list_all(&self.client, wallet, "open").await? {
+            if is_open(&status) && status.wallet == wallet && status.asset == asset.to_string() {
+                owed = owed.saturating_add(Amount::parse(&status.amount).map_err(Fail::invalid)?);
+            }
+        }
+        let quote = self.quote(wallet, asset).await?;
+        let Some(excess) = excess(quote.balance, owed, target.threshold) else { return Ok(()) };
+
+        // It has the default fee cap, because withdrawals queue behind it if it cannot be mined.
+        let fee_cap = default_fee_cap(&target.wallet);
+        let amount = excess.min(quote.spendable(asset, fee_cap).saturating_sub(owed));
+        if asset == Asset::Native && amount <= fee_cap {
+            return Ok(());
+        }
+
+        // Two sweepers that see one balance make one move. A later, equal balance has another hour.
+        let now_ms = now_ms()?;
+        let seen = format!("ceiling/{}/{}", quote.balance, now_ms / HOUR_MS);
+        let base = base_key(wallet, &asset.to_string(), &seen, now_ms);
+        let key = match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
+            NextKey::Unused(key) => key,
+            NextKey::Skip(reason) => {
+                summary.skip_account(reason, wallet.to_owned());
+                return Ok(());
+            }
+        };
+
+        let text = written_amount(&self.policy, target.wallet.chain, asset, amount);
+        let mut transfer = Transfer::new(wallet, text, vault.to_string(), key, &self.initiator.id);
+        transfer.lifetime = self.lifetime.of(LIFETIME, wallet, &self.initiator.id);
+        let mut sweep = self.submit(target, &transfer, amount, 0).await?;
+        sweep.vault = Some(vault);
+        summary.add(sweep);
+        Ok(())
+    }
+
+    /// Returns the vault to which a rule lets this sweeper move the target's asset.
+    fn vault_of(&self, target: &SweepTarget) -> Result<Address, Fail> {
+        let (wallet, id) = (&target.wallet, &self.initiator.id);
+        let sweeper = MachineId::parse(id).map_err(Fail::invalid)?;
+        let mut moves = grants::vault_moves(&self.policy, wallet, &sweeper);
+        let found = moves.find(|(rule, _)| grants::moves(rule, wallet, target.asset));
+        found.map(|(_, vault)| vault).ok_or_else(|| {
+            Fail::invalid(format_args!(
+                "no rule lets {id} move this asset to a vault; add the sweeper again with `quorate relayer add`"
+            ))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_leaves_three_quarters_of_the_ceiling_and_what_open_transfers_need() {
+        let moved = |balance: u64, owed: u64| excess(balance.into(), owed.into(), 100_u64.into());
+
+        assert_eq!(moved(100, 0), None);
+        assert_eq!(moved(101, 0), Some(26_u64.into()));
+        assert_eq!(moved(150, 50), None);
+        assert_eq!(moved(500, 50), Some(375_u64.into()));
+        assert_eq!(moved(10, 50), None);
+    }
+}
