@@ -1,12 +1,13 @@
 """Tests deposit addresses against vectors from third-party libraries."""
 
 import json
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 import pytest
 from conftest import Servers, pin_of
-from quorate_client import FixError, LocalKey, Order, Pins, StopError, SyncClient, Wallet, schema
+from quorate_client import DepositKey, FixError, LocalKey, Order, Pins, StopError, SyncClient, Wallet, schema
 from quorate_client._selector import parse_selector
 from quorate_client._wallet import plan, read_wallet, select_wallet
 
@@ -33,6 +34,19 @@ def test_addresses_are_derived_within_the_range_only(case: dict[str, Any]) -> No
     for index in refused:
         with pytest.raises(FixError, match=r"^child "):
             wallet.deposit_key.address(index)
+
+
+@pytest.mark.parametrize("case", VECTORS["cases"])
+def test_a_deposit_key_is_taken_as_the_cli_prints_it(case: dict[str, Any]) -> None:
+    key = read_wallet("deposits", schema.Wallet(**case["wallet"])).deposit_key
+    assert key
+    printed: dict[str, Any] = json.loads(json.dumps(asdict(key), default=bytes.hex))
+    for index, address in case["addresses"].items():
+        assert DepositKey(**printed).address(int(index)) == address
+
+    printed["chain_code"] = "not hexadecimal"
+    with pytest.raises(FixError, match=r"^deposit_key "):
+        DepositKey(**printed)
 
 
 @pytest.mark.parametrize("case", [case for case in VECTORS["cases"] if "sweep_from_7" in case])

@@ -14,5 +14,5 @@ export type { TransferOrder } from "./transfers/order.js";
 export type { TransferIntent } from "./transfers/payload.js";
 export type { TransferState, TransferStatus } from "./transfers/status.js";
 export type { Released } from "./verify.js";
-export { type DepositKey, depositAddress, textMessage, type Wallet } from "./wallet.js";
+export { type DepositKey, depositAddress, type PrintedDepositKey, textMessage, type Wallet } from "./wallet.js";
 export { verifyWebhook, type WebhookEvent, type WebhookReceiver } from "./webhook.js";

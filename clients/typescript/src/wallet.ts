@@ -27,6 +27,12 @@ export interface DepositKey extends WalletKey {
   readonly suffix?: readonly number[];
 }
 
+/** The `deposit_key` or `suffixed_deposit_key` of `quorate key address --json`. */
+export interface PrintedDepositKey extends Omit<DepositKey, "publicKey" | "chainCode"> {
+  readonly public_key: string;
+  readonly chain_code: string;
+}
+
 /** A wallet of the active policy, or one of its deposit addresses. */
 export interface Wallet extends WalletKey {
   readonly id: string;
@@ -122,8 +128,13 @@ function depositChild(key: DepositKey, index: number): WalletKey & { address: st
 }
 
 /** Derives a deposit address locally. Throws for an index outside the wallet's range. */
-export function depositAddress(key: DepositKey, index: number): string {
-  return depositChild(key, index).address;
+export function depositAddress(key: DepositKey | PrintedDepositKey, index: number): string {
+  if (!("public_key" in key)) return depositChild(key, index).address;
+  const decoded = decoding(
+    () => ({ ...key, publicKey: hexToBytes(key.public_key), chainCode: hexToBytes(key.chain_code) }),
+    (why) => malformed("deposit_key", `is invalid: ${why}`),
+  );
+  return depositChild(decoded, index).address;
 }
 
 /** Returns a wallet as a selector sees it: with the key and address of the child that sends. */

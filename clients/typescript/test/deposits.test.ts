@@ -29,6 +29,17 @@ test("selectors have one spelling", () => {
   for (const text of selectors.invalid) assert.throws(() => parseSelector(text), { field: "wallet" }, text);
 });
 
+test("a deposit key is taken as the CLI prints it", () => {
+  for (const { range, wallet, addresses } of cases) {
+    const { publicKey, chainCode, ...rest } = readWallet("deposits", wallet).depositKey ?? assert.fail(range);
+    const printed = { ...rest, public_key: bytesToHex(publicKey), chain_code: bytesToHex(chainCode) };
+    for (const [index, address] of Object.entries(addresses)) {
+      assert.equal(depositAddress(printed, Number(index)), address);
+    }
+    assert.throws(() => depositAddress({ ...printed, chain_code: "zz" }, rest.first), { field: "deposit_key" });
+  }
+});
+
 test("deposit addresses are derived within the range only", () => {
   for (const { range, wallet: answer, addresses, outside } of cases) {
     const wallet = readWallet("deposits", answer);

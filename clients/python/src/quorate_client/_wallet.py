@@ -18,6 +18,8 @@ CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "opaque": 
 class DepositKey(WalletKey):
     """The parent key of a wallet's deposit addresses, and the indices that the wallet can spend from.
 
+    `DepositKey(**deposit_key)` takes the object of `quorate key address --json`, whose bytes are hexadecimal.
+
     Attributes:
         suffix: The steps after the index, such as `(0, 0)` for `m/44/60/*/0/0`.
     """
@@ -25,6 +27,12 @@ class DepositKey(WalletKey):
     first: int
     last: int
     suffix: Sequence[int] = ()
+
+    def __post_init__(self) -> None:
+        for field in ("public_key", "chain_code"):
+            if isinstance(value := getattr(self, field), str):
+                with decoding(lambda why: malformed("deposit_key", f"is invalid: {why}")):
+                    object.__setattr__(self, field, bytes.fromhex(value))
 
     def address(self, index: int) -> str:
         """Derives a deposit address locally. Raises for an index outside the wallet's range."""
