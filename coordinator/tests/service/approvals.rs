@@ -53,6 +53,30 @@ async fn a_removed_initiators_request_asks_for_no_approvals_until_it_is_enrolled
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_initiators_request_can_be_rejected_but_not_approved() {
+    let (cluster, running) = start("");
+    let first = cluster.install_policy(&running).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
+    let mut client = QuorateClient::new(cluster.channel_of("alice", &running).await);
+    let intent = cluster.intent(1, 5_000_000);
+    let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
+
+    let head = format!("version = 2\nprev_hash = \"{first}\"");
+    let text = cluster.policy().edit("version = 1", &head).replace("svc:payout", "svc:other");
+    let second = cluster.install(&running, text, 2).await;
+    let decide = |decision| v1::ApproveRequest {
+        request_id: status.request_id.clone(),
+        signed_statement: vote("alice", &intent, &second, decision, &status.intent_lines),
+    };
+
+    let refused = client.approve(decide(Decision::Approve)).await.expect_err("a refusal");
+    assert_eq!(code(&refused), FailureCode::NotAuthorised);
+    let rejected = client.approve(decide(Decision::Reject)).await.expect("answers").into_inner();
+    assert_eq!(rejected.state(), RequestState::Denied);
+    assert_eq!(rejected.reasons[0].code, "rejected");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_transfer_is_announced_and_signed_after_a_vote() {
     let (cluster, running) = start("");
     let policy = cluster.install_policy(&running).await;

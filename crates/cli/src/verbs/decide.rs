@@ -105,8 +105,11 @@ async fn explain_refusal(client: &Client, id: RequestId, refusal: Fail) -> Fail 
 /// Returns the error for a request whose initiator the policy no longer accepts.
 fn removed_initiator(reasons: &[Reason]) -> Option<Fail> {
     let reason = reasons.iter().find(|reason| reason.code == Code::Initiator.as_str())?;
-    let message = format!("the request takes no decisions: {}", printable(&reason.message));
-    let hint = "it can continue if the policy enrolls the initiator's key again before it expires, so treat it as open until it has ended";
+    let message = format!(
+        "only a person's rejection counts for this request: {}",
+        printable(&reason.message)
+    );
+    let hint = "it can continue if the policy enrolls the initiator's key again before it expires, so treat it as open until it has ended; `quorate reject` stops it";
     Some(Fail::new(Exit::NotAuthorised, message).hint(hint))
 }
 

@@ -8,7 +8,9 @@ use quorate_coordinator_store::{
     failure::from_store,
     log,
     state::{Event, State},
-    store::{Move, NewApproval, Record, RequestId, StoreError},
+    store::{
+        self, Case, Judge, Judgement, Move, NewApproval, Reach, Record, RequestId, StoreError,
+    },
     transfer_machine::kind_of,
 };
 use quorate_policy::{
@@ -37,6 +39,19 @@ const UPGRADE_CLIENT: &str = "only version 2 of the transaction summary describe
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
     Failure::new(code, message).hint(hint)
+}
+
+/// Returns an evaluator that denies a request because this person has rejected it.
+fn deny_as_rejected(person: &str) -> Judge {
+    let reason = v1::Reason {
+        code: Code::Rejected.as_str().to_owned(),
+        message: format!("{person} rejected the request"),
+        ..Default::default()
+    };
+    Arc::new(move |_: &Case<'_>| Judgement {
+        decision: store::Decision::Deny(vec![reason.clone()]),
+        token: None,
+    })
 }
 
 impl Requests {
@@ -96,8 +111,17 @@ impl Requests {
         };
         self.governance.record_sign_counts(core::slice::from_ref(&statement)).await?;
 
-        let (intake, evaluator) = self.evaluator_for_waiting(&record)?;
-        let reach = self.reach(&intake.key);
+        let voter = policy.document().voter(statement.person());
+        let is_person = voter.is_some_and(|voter| voter.is_person());
+        let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
+            Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
+            // The policy no longer accepts the initiator or the wallet, so no rule applies. A
+            // person needs none to reject.
+            Err(_) if is_person && decision == Decision::Reject.as_str() => {
+                (deny_as_rejected(statement.person()), Reach::Reserve)
+            }
+            Err(failure) => return Err(failure),
+        };
         let decided = self
             .store
             .decide(id, Some(approval), evaluator, reach, clock::now_ms())

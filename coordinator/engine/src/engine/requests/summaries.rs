@@ -19,6 +19,7 @@ use quorate_policy::{
     document::PolicyHash,
     evaluate::approval_times::has_approval_delay,
     governance::Installed,
+    intent::SignedIntent,
     reading::{SignedNodeSummary, TransactionSummary},
     statement::{Statement, header::outlast_delay},
     tally::SummaryComparison,
@@ -148,7 +149,7 @@ impl Requests {
             return Err(from_store(StoreError::WrongState { found }));
         }
 
-        let (intake, policy) = self.parse_stored(&record)?;
+        let policy = self.governance.policy_at(clock::now_ms())?;
         // After this check both names come from the policy, so they cannot inject a line into the
         // text.
         if policy.document().credential(person, credential).is_none() {
@@ -157,10 +158,20 @@ impl Requests {
             return Err(failure.hint("name an enrolled credential"));
         }
 
-        let readings = self.collect_summaries(&intake, &policy).await?;
-        if decision == Decision::Approve {
-            check_agreement(&readings)?;
-        }
+        let lines = match self.parse_stored(&record) {
+            Ok((intake, _)) => {
+                let readings = self.collect_summaries(&intake, &policy).await?;
+                if decision == Decision::Approve {
+                    check_agreement(&readings)?;
+                }
+                readings.to_sign().to_vec()
+            }
+            // A request that the policy no longer accepts can still be rejected.
+            Err(_) if decision == Decision::Reject => record.status.intent_lines.clone(),
+            Err(failure) => return Err(failure),
+        };
+        let signed = SignedIntent::decode(&record.status.signed_intent)
+            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
 
         let common = self.governance.statement_header(person, credential)?;
         // A delay from approval has no known end until the last approval has arrived.
@@ -170,8 +181,8 @@ impl Requests {
             record.status.needs.as_ref().map_or(0, |needs| needs.not_before_ms)
         };
         let common = outlast_delay(common, delay_end_ms);
-        let (hash, lines) = (*policy.hash().as_bytes(), readings.to_sign().to_vec());
-        let vote = Approval::new(common, intake.signed.intent(), hash, decision, lines);
+        let hash = *policy.hash().as_bytes();
+        let vote = Approval::new(common, signed.intent(), hash, decision, lines);
         Ok(String::from_utf8_lossy(&Statement::Approval(vote).render()).into_owned())
     }
 
