@@ -34,19 +34,14 @@ pub(super) struct Endpoint {
 
 /// Pairs the hosts with their addresses and ports.
 pub(super) fn list(config: &Config, parameters: &Parameters) -> Result<Vec<ListedHost>, String> {
-    let names = config.get_hosts();
-    let addresses = config.get_hostaddrs();
+    let names = parameters.hosts(config);
+    let addresses = parameters.addresses(config);
     if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
         return Err("host and hostaddr have different lengths; give one address per host".into());
     }
     let count = names.len().max(addresses.len());
 
-    // The driver appends the parameter `port` to the URL's ports. In libpq, it replaces them.
-    let mut ports = config.get_ports();
-    if ports.len() != count && parameters.port_count > 0 {
-        let replaced = ports.len().saturating_sub(parameters.port_count);
-        ports = ports.get(replaced..).unwrap_or_default();
-    }
+    let ports = parameters.ports(config);
     if ports.len() > 1 && ports.len() != count {
         return Err("host and port have different lengths; give one port, or one per host".into());
     }

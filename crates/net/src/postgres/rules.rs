@@ -40,8 +40,8 @@ pub(super) fn choose_verification<'a>(
 ) -> Result<Option<Verification<'a>>, &'static str> {
     let mode = parameters.mode;
     let roots = parameters.roots.as_ref();
-    let hosts = config.get_hosts();
-    let addresses = config.get_hostaddrs();
+    let hosts = parameters.hosts(config);
+    let addresses = parameters.addresses(config);
     let is_here = hosts.iter().all(is_local) && addresses.iter().all(IpAddr::is_loopback);
     let is_socket = addresses.is_empty() && hosts.iter().all(|host| matches!(host, Host::Unix(_)));
     let file = |path, checks_host| Ok(Some(Verification::File { path, checks_host }));

@@ -97,6 +97,13 @@ fn hosts_and_ports_pair_up_as_in_libpq() {
         ("postgres://localhost,[::1]/db?port=1,2", "localhost:1 [::1]:2"),
         ("postgres://localhost:1,127.0.0.1/db", "localhost:1 127.0.0.1:5432"),
         ("host=localhost port=1 port=2", "localhost:2"),
+        ("postgres:///db?host=localhost,::1&port=1,2", "localhost:1 [::1]:2"),
+        ("postgres:///db?host=localhost%2C%2Frun&port=1", "localhost:1 /run:1"),
+        ("postgres://localhost:1/db?host=127.0.0.1,::1&port=2", "127.0.0.1:2 [::1]:2"),
+        // The replaced host is remote, and would need TLS.
+        ("postgres://db.example:1/db?host=localhost", "localhost:1"),
+        ("host=db.example port=1 host=localhost port=2", "localhost:2"),
+        ("hostaddr=192.0.2.1 hostaddr=::1", "[::1]:5432"),
         ("hostaddr=127.0.0.1,::1 port=7", "127.0.0.1:7 [::1]:7"),
         ("host=/run/postgresql", "/run/postgresql:5432"),
     ] {
@@ -107,6 +114,26 @@ fn hosts_and_ports_pair_up_as_in_libpq() {
     for text in ["host=a,b,c port=1,2", "host=a,b hostaddr=127.0.0.1", "postgres://:5432/db"] {
         assert!(check_url(text, TlsRules::Coordinator).is_err(), "{text}");
     }
+}
+
+#[test]
+fn a_remote_host_that_replaces_a_local_one_needs_tls() {
+    let text = "postgres://localhost/db?host=::1,db.example&sslmode=disable";
+    let loaded =
+        Connector::load(text, TlsRules::Coordinator, None, "".as_ref(), PemReader::default());
+    assert!(loaded.unwrap_err().contains("only on this machine"));
+}
+
+#[test]
+fn the_number_of_keepalives_has_its_name_in_libpq() {
+    for (text, expected) in [
+        ("postgres://localhost/db?keepalives_count=3", Some(3)),
+        ("host=localhost keepalives_count=3", Some(3)),
+        ("host=localhost keepalives_count=0", None),
+    ] {
+        assert_eq!(load(text).config.get_keepalives_retries(), expected, "{text}");
+    }
+    assert!(check_url("host=localhost keepalives_count=many", TlsRules::Coordinator).is_err());
 }
 
 /// Returns the ALPN names of a client's first TLS message.

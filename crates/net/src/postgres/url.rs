@@ -4,9 +4,9 @@
 //! rest and refuses unknown ones, so no parameter is ignored. Errors never quote a value that could
 //! be a password.
 
-use std::path::PathBuf;
+use std::{net::IpAddr, path::PathBuf};
 
-use tokio_postgres::Config;
+use tokio_postgres::{Config, config::Host};
 use zeroize::Zeroizing;
 
 use super::{TlsRules, describe};
@@ -36,11 +36,37 @@ pub(super) struct Parameters {
     pub(super) roots: Option<Roots>,
     pub(super) cert: Option<PathBuf>,
     pub(super) key: Option<PathBuf>,
-    /// The number of ports in the last parameter `port`.
-    pub(super) port_count: usize,
+    keepalives_count: u32,
+    last_lengths: ListLengths,
+}
+
+/// The number of entries in the last parameter of each list, if there is one.
+#[derive(Debug, Default)]
+struct ListLengths {
+    host: Option<usize>,
+    hostaddr: Option<usize>,
+    port: Option<usize>,
+}
+
+/// The driver appends a parameter's entries to the earlier ones. In libpq, they replace them.
+fn last_entries<T>(all: &[T], length: Option<usize>) -> &[T] {
+    let replaced = length.map_or(0, |length| all.len().saturating_sub(length));
+    all.get(replaced..).unwrap_or_default()
 }
 
 impl Parameters {
+    pub(super) fn hosts<'c>(&self, config: &'c Config) -> &'c [Host] {
+        last_entries(config.get_hosts(), self.last_lengths.host)
+    }
+
+    pub(super) fn addresses<'c>(&self, config: &'c Config) -> &'c [IpAddr] {
+        last_entries(config.get_hostaddrs(), self.last_lengths.hostaddr)
+    }
+
+    pub(super) fn ports<'c>(&self, config: &'c Config) -> &'c [u16] {
+        last_entries(config.get_ports(), self.last_lengths.port)
+    }
+
     /// Reads a parameter. Returns `false` if it is left to the driver.
     fn read(&mut self, key: &str, value: &str) -> Result<bool, String> {
         let path = || (!value.is_empty()).then(|| PathBuf::from(value));
@@ -65,11 +91,20 @@ impl Parameters {
             ("target_session_attrs", _) => {
                 return Err("target_session_attrs must be primary, read-write or any, because the service writes".to_owned());
             }
-            ("port", _) => {
-                self.port_count = value.split(',').count();
+            ("keepalives_count", _) => {
+                self.keepalives_count =
+                    value.parse().map_err(|_| "keepalives_count must be a number")?;
+            }
+            _ => {
+                let length = Some(value.split(',').count());
+                match key {
+                    "host" => self.last_lengths.host = length,
+                    "hostaddr" => self.last_lengths.hostaddr = length,
+                    "port" => self.last_lengths.port = length,
+                    _ => {}
+                }
                 return Ok(false);
             }
-            _ => return Ok(false),
         }
         Ok(true)
     }
@@ -88,8 +123,15 @@ impl Parameters {
 
 /// Returns the driver's settings and the other parameters. It reads no file.
 pub(super) fn parse(text: &str, rules: TlsRules) -> Result<(Config, Parameters), String> {
-    let mut parameters =
-        Parameters { rules, mode: None, roots: None, cert: None, key: None, port_count: 0 };
+    let mut parameters = Parameters {
+        rules,
+        mode: None,
+        roots: None,
+        cert: None,
+        key: None,
+        keepalives_count: 0,
+        last_lengths: ListLengths::default(),
+    };
     let mut rest = Zeroizing::new(String::with_capacity(text.len().saturating_add(1)));
     if text.starts_with("postgres://") || text.starts_with("postgresql://") {
         split_url(text, &mut parameters, &mut rest)?;
@@ -97,7 +139,12 @@ pub(super) fn parse(text: &str, rules: TlsRules) -> Result<(Config, Parameters),
         split_pairs(text, &mut parameters, &mut rest)?;
     }
     parameters.check()?;
-    let config: Config = rest.parse().map_err(|error| describe(&error))?;
+
+    let mut config: Config = rest.parse().map_err(|error| describe(&error))?;
+    // Zero selects the system's default.
+    if parameters.keepalives_count > 0 {
+        config.keepalives_retries(parameters.keepalives_count);
+    }
     Ok((config, parameters))
 }
 
@@ -121,7 +168,15 @@ fn split_url(url: &str, parameters: &mut Parameters, rest: &mut String) -> Resul
         // Unlike in a form, `+` is not a space.
         let escaped = Zeroizing::new(pair.replace('+', "%2B"));
         let (key, value) = form_urlencoded::parse(escaped.as_bytes()).next().unwrap_or_default();
-        if !parameters.read(&key, &Zeroizing::new(value.into_owned()))? {
+        if parameters.read(&key, &Zeroizing::new(value.into_owned()))? {
+            continue;
+        }
+
+        if key == "host" {
+            // In a URL, the driver would take a list for one name.
+            let list = pair.replace("%2C", ",").replace("%2c", ",");
+            rest.extend([&list.replace(',', "&host="), "&"]);
+        } else {
             rest.extend([pair, "&"]);
         }
     }

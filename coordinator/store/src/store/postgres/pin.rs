@@ -12,9 +12,10 @@ use tokio::sync::watch;
 
 use crate::{log, store::StoreError};
 
-/// Selects a text that differs on another server, after a restart, and after `pg_restore` has
-/// recreated the tables.
-pub(super) const SERVER_IDENTITY: &str = "SELECT concat(extract(epoch FROM pg_postmaster_start_time()), '/', to_regclass('layout')::oid)";
+/// Selects a text that differs on another server, after a restart, after `pg_restore` has
+/// recreated the tables, and in a copy from a template, whose tables keep their OIDs.
+pub(super) const SERVER_IDENTITY: &str = "SELECT concat(extract(epoch FROM pg_postmaster_start_time()), '/', to_regclass('layout')::oid, \
+    '/', (SELECT oid FROM pg_database WHERE datname = current_database()))";
 
 /// The server of one store.
 #[derive(Debug)]
@@ -62,5 +63,27 @@ impl ServerPin {
         let mut changes = self.is_broken.subscribe();
         // The sender is a field, so the wait cannot fail.
         let _is_broken = changes.wait_for(|is_broken| *is_broken).await.is_ok();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_testkit::postgres::{database, query};
+
+    use super::SERVER_IDENTITY;
+
+    #[test]
+    fn a_copy_from_a_template_has_another_identity() {
+        let Some(url) = database() else { return };
+        let (server, name) = url.rsplit_once('/').unwrap();
+        query(&url, "CREATE TABLE layout (version integer)");
+        let original = query(&url, SERVER_IDENTITY);
+        assert_eq!(query(&url, SERVER_IDENTITY), original);
+
+        let maintenance = format!("{server}/postgres");
+        query(&maintenance, &format!("CREATE DATABASE {name}_copy TEMPLATE {name}"));
+        query(&maintenance, &format!("DROP DATABASE {name}"));
+        query(&maintenance, &format!("ALTER DATABASE {name}_copy RENAME TO {name}"));
+        assert_ne!(query(&url, SERVER_IDENTITY), original);
     }
 }
