@@ -8,6 +8,7 @@ mod readiness;
 
 use std::{
     collections::BTreeMap,
+    error::Error as _,
     future::Future,
     path::{Path, PathBuf},
     pin::Pin,
@@ -51,6 +52,10 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum size of a response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
+
+/// In TLS 1.3 the coordinator refuses a certificate after the client's handshake has ended. The
+/// client may then see only a closed connection.
+const CHECK_CERTIFICATE: &str = "if this repeats while the coordinator runs, ask the CA's operator whether your certificate is revoked";
 
 /// A call that is compiled in this crate. The body of an `async fn`, with tonic's code for its
 /// messages, is compiled again in every crate that awaits it, so the common calls are boxed.
@@ -375,7 +380,17 @@ impl Client {
                 Fix::NotAuthorised { message }.into()
             }
             Some(error @ DialError::Transport(_)) => Error::unreachable(&self.address, error),
-            _ => Error::from_status(&self.address, status),
+            Some(_) => Error::from_status(&self.address, status),
+            None => match Error::from_status(&self.address, status) {
+                // A status has a source only if the connection failed, and no answer arrived.
+                Error::Retry(Retry::Unreachable { message, .. }) if status.source().is_some() => {
+                    Error::unreachable(
+                        &self.address,
+                        format_args!("{message}; {CHECK_CERTIFICATE}"),
+                    )
+                }
+                error => error,
+            },
         }
     }
 
@@ -415,7 +430,9 @@ fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
         DialError::Transport(message) if address.contains(',') => {
             Error::unreachable(address, message)
         }
-        DialError::Transport(message) => Retry::Unavailable { message: message.clone() }.into(),
+        DialError::Transport(message) => {
+            Retry::Unavailable { message: format!("{message}; {CHECK_CERTIFICATE}") }.into()
+        }
     }
 }
 

@@ -191,6 +191,7 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
         .await
         .expect_err("a revoked client cannot reconnect");
     assert!(is_rejected(&refused), "{refused:?}");
+    assert!(refused.to_string().contains("certificate"), "{refused}");
     attempt(&Options::beside(&file, "client")).await.expect("other clients are unaffected");
 }
 
