@@ -202,7 +202,14 @@ fn changed_fields<T>(
     before: Option<&T>,
     after: Option<&T>,
 ) -> Vec<FieldChange> {
-    let fields = section.keys.iter().map(|key| field_change(key, before, after));
+    let fields = section.keys.iter().map(|key| {
+        let mut field = field_change(key, before, after);
+        // Readers expect governance and additions to have a delay, so its absence is stated.
+        if key.name.ends_with(".delay") && after.is_some() && field.after.is_empty() {
+            field.after.push(Value::Period(Period::ZERO));
+        }
+        field
+    });
     fields.filter(|field| field.before != field.after).collect()
 }
 

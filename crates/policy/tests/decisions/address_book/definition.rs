@@ -1,6 +1,6 @@
 //! `[[address_list]]` in a policy: checks, classification, descriptions and lint.
 
-use quorate_policy::compare::compare;
+use quorate_policy::compare::{compare, describe};
 use quorate_policy::document::restriction::Restriction;
 use quorate_policy::document::{Destinations, Document};
 use quorate_policy::governance::Change::{Loosen, Tighten};
@@ -12,6 +12,14 @@ use super::*;
 use crate::decisions::restrictions::restriction;
 
 const TO_LIST: &str = "{ list = \"vendors\" }";
+
+#[test]
+fn a_list_without_a_delay_is_described_as_such() {
+    let text = text(RULE).edit("delay = \"2h\"", "delay = \"0s\"");
+    let entries = describe(&Document::parse(text.as_bytes()).unwrap());
+    let line = entries.iter().find(|entry| entry.part == "address_list").unwrap().to_string();
+    assert!(line.contains("delay of additions: 0"), "{line}");
+}
 
 #[test]
 fn invalid_lists_and_references_are_refused() {
