@@ -161,7 +161,7 @@ impl Fixture {
 
     fn check_names_a_bad_endpoint(&self) {
         let checks = ok(&self.run("check"));
-        assert_eq!(checks["checks"].as_array().map(Vec::len), Some(8), "{checks}");
+        assert_eq!(checks["checks"].as_array().map(Vec::len), Some(9), "{checks}");
         self.proxies[1].set(Profile::WrongChain);
         let output = self.run("check");
         let text = String::from_utf8_lossy(&output.stdout);

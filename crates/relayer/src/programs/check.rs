@@ -89,6 +89,7 @@ async fn run_checks(
         Ok((client, policy)) => {
             let found = format!("connected; policy version {}", policy.version());
             checks.push(Check::new("coordinator", Ok(found)));
+            checks.push(Check::new("cluster file", check_cluster_file(&client, &policy).await));
             if let Some(watch) = &config.watch {
                 checks.extend(check_books(&checks, &chains, watch, &policy));
                 checks.push(Check::new("key", check_guardian(&policy, &config.id, key)));
@@ -175,6 +176,19 @@ fn check_books(
         checks.extend(outcome.map(|it| Check::new(format!("books {}", settings.chain), Ok(it))));
     }
     checks
+}
+
+/// A service cannot verify what a node signs that its cluster file lacks.
+async fn check_cluster_file(client: &Client, policy: &Document) -> Result<String, String> {
+    let reported = client.cluster_info().await.map_err(|error| error.to_string())?;
+    for index in reported.nodes.iter().filter_map(|node| u16::try_from(node.index).ok()) {
+        if client.cluster().node(index).is_none() && !policy.retired_nodes().contains(&index) {
+            return Err(format!(
+                "lacks node {index}, which the coordinator reports; update the file with `quorate setup accept`, and restart the service"
+            ));
+        }
+    }
+    Ok("has every node that the coordinator reports".to_owned())
 }
 
 fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {

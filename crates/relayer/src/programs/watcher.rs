@@ -241,6 +241,7 @@ async fn run_watcher(
         database.transact(store::followers::forget_stale_reports).await?;
         follower::skip_blocks(&chains, &followers, &database).await?;
         database.transact(store::retries::make_newest_due).await?;
+        database.transact(store::outflows::make_matched_due).await?;
         let monitor = stalls::StallMonitor {
             followers: followers.iter().map(follower::Follower::monitored).collect(),
             stalled: database.transact(store::stalls::load).await?,

@@ -27,6 +27,7 @@ use crate::chains::{
 const LOG_TARGET: &str = "quorate_relayer::watcher::events";
 
 const RUNBOOK: &str = "follow the runbook for an unsigned outflow";
+const UPDATE_CLUSTER_FILE: &str = "if that node was enrolled, update the file with `quorate setup accept` and restart the watcher; otherwise follow the runbook for an unsigned outflow";
 const LOOK_UP: &str = "look them up at an independent source, as they may hide an outflow; credit only the books' deposits";
 /// The most unreadable transactions that one alert lists.
 const MAX_LISTED: usize = 8;
@@ -181,10 +182,18 @@ pub(super) fn outflow(
             let reason = "the transaction has no signature that can be compared with a request";
             ("outflow-unverified", reason.to_owned(), Some(RUNBOOK))
         }
-        OutflowEvent::Unverified => {
-            let reason = "the nodes' logs did not arrive in time, or its request is older than they are or than the watcher";
-            ("outflow-unverified", reason.to_owned(), Some(RUNBOOK))
-        }
+        OutflowEvent::Unverified => match outflow.unknown_signer {
+            Some(node) => {
+                let reason = format!(
+                    "the coordinator reports that node {node} signed it, but the watcher's cluster file lacks that node"
+                );
+                ("outflow-unverified", reason, Some(UPDATE_CLUSTER_FILE))
+            }
+            None => {
+                let reason = "the nodes' logs did not arrive in time, or its request is older than they are or than the watcher";
+                ("outflow-unverified", reason.to_owned(), Some(RUNBOOK))
+            }
+        },
         OutflowEvent::Verified => {
             ("outflow-verified", "the nodes have logged their shares".to_owned(), None)
         }

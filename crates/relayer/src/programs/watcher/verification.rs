@@ -11,8 +11,8 @@ use quorate_proto::{convert::OLDEST_ENTRY, v1};
 use super::{
     StepError, Task, Wait, Watcher, requests,
     store::{
-        MovementState,
-        outflows::{Finding, Outflow},
+        MovementState, Tx,
+        outflows::{self, Finding, Outflow},
         request_index,
     },
     trust,
@@ -32,6 +32,8 @@ enum Evidence {
     /// As many nodes as the threshold have logged a share, so at least one of them is honest.
     /// It holds the earliest time among them, which one dishonest node cannot advance.
     Signed(u64),
+    /// The nodes that the cluster file lacks could complete the threshold. This is one of them.
+    UnknownSigner(u32),
     /// The nodes that did not answer could complete the threshold.
     Incomplete,
     /// With the nodes whose logs start after the request, they could.
@@ -81,7 +83,15 @@ fn weigh(
     };
     let unknown = answer.logs.iter().filter(|log| !log.proofs.is_empty()).map(|log| log.node);
     let mut possible = BTreeSet::from_iter(signers.into_keys().map(u32::from));
-    possible.extend(unknown.filter(is_unknown).chain(answer.silent.iter().copied()));
+    let unknown = BTreeSet::from_iter(unknown.filter(is_unknown));
+    possible.extend(&unknown);
+    if let Some(node) = unknown.last()
+        && possible.len() >= threshold
+    {
+        return Evidence::UnknownSigner(*node);
+    }
+
+    possible.extend(&answer.silent);
     if possible.len() >= threshold {
         Evidence::Incomplete
     } else if possible.union(younger).count() >= threshold {
@@ -135,6 +145,11 @@ async fn verify(
         tracing::debug!(target: LOG_TARGET, %error, "failed to fetch the nodes' logs of a request");
         Evidence::Incomplete
     });
+    if let Evidence::UnknownSigner(node) = evidence {
+        let id = outflow.id;
+        let note = move |tx: &Tx<'_>| outflows::note_unknown_signer(tx, &id, node, now_ms());
+        watcher.database.transact(note).await?;
+    }
 
     let (age_ms, patience_ms) =
         (now_ms().saturating_sub(outflow.seen_ms), to_ms(watcher.settings.patience));

@@ -18,3 +18,8 @@ CREATE TABLE IF NOT EXISTS coin_scan (
 
 -- The wallets whose addresses need a scan when they are watched again.
 CREATE TABLE IF NOT EXISTS ignored_wallet (wallet TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
+
+-- The outflows whose verification needs the log of a node that the cluster file lacks.
+CREATE TABLE IF NOT EXISTS unknown_signer (
+    movement BLOB PRIMARY KEY, node INTEGER NOT NULL, seen_ms INTEGER NOT NULL
+) STRICT, WITHOUT ROWID;

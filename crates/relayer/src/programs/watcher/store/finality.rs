@@ -68,7 +68,7 @@ pub(super) fn finish_rows(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> St
             announcement == Some(Announcement::Unverified) && !row.has_mark(UNSIGNED);
         let mut is_checked = false;
         if let Some(verdict) = verdicts.get(tx, chain, &row)? {
-            // A final row never changes, so it waits until it is known whether it credits anybody.
+            // A final row never changes, so it waits while its kind or its mark may.
             if verdict.is_open_for(directory, &row) {
                 continue;
             }

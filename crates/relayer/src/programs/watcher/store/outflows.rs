@@ -32,6 +32,9 @@ use crate::{
 const BATCH: u32 = 128;
 /// The time for which a movement is kept: a week.
 const RETENTION_MS: u64 = 7 * 86_400_000;
+/// The time for which an outflow's rows wait for a current cluster file. Only the coordinator says
+/// that the file is outdated, so the wait must end, and before the movement is deleted.
+const CLUSTER_FILE_WAIT_MS: u64 = 3 * 86_400_000;
 
 /// A stored outflow.
 #[derive(Clone, Debug)]
@@ -48,13 +51,16 @@ pub(crate) struct Outflow {
     /// several transactions can match, that is the journal's creation: an older one may have been
     /// used unseen. Otherwise it is zero.
     pub(crate) signed_after_ms: u64,
+    /// A node that is reported to have signed it, and that the cluster file lacks.
+    pub(crate) unknown_signer: Option<u32>,
 }
 
 impl Outflow {
     fn load(tx: &Tx<'_>, id: &Digest) -> Stored<Option<Self>> {
         let select = "SELECT id, chain, body, seen_ms, height, request, \
                 alerted_ms NOT NULL AS is_alerted, \
-                iif(is_partial, (SELECT created_ms FROM request_index), 0) AS signed_after_ms \
+                iif(is_partial, (SELECT created_ms FROM request_index), 0) AS signed_after_ms, \
+                (SELECT node FROM unknown_signer WHERE unknown_signer.movement = :id) \
             FROM movement WHERE id = :id";
         let values = named![id];
         let mut statement = prepare(tx, select, values)?;
@@ -73,6 +79,7 @@ impl Outflow {
             request: columns.get(5)?,
             is_alerted: columns.get(6)?,
             signed_after_ms: unsigned(columns.get(7)?),
+            unknown_signer: columns.get(8)?,
         })
     }
 }
@@ -151,6 +158,19 @@ pub(crate) fn unanswered(tx: &Tx<'_>, chain: Chain, quorum: usize) -> Stored<Vec
 
 pub(crate) fn set_state(tx: &Tx<'_>, id: &Digest, state: MovementState) -> Stored<()> {
     execute(tx, "UPDATE movement SET state = :state WHERE id = :id", named![id, state])
+}
+
+/// Makes an outflow's rows wait for a cluster file that has this node.
+pub(crate) fn note_unknown_signer(tx: &Tx<'_>, id: &Digest, node: u32, now_ms: u64) -> Stored<()> {
+    let oldest_ms = now_ms.saturating_sub(CLUSTER_FILE_WAIT_MS);
+    let insert = "INSERT OR REPLACE INTO unknown_signer \
+        SELECT id, :node, seen_ms FROM movement WHERE id = :id AND seen_ms >= :oldest_ms";
+    execute(tx, insert, named![id, node, oldest_ms])
+}
+
+/// Makes the matched outflows due, because a restart may have brought a current cluster file.
+pub(crate) fn make_matched_due(tx: &Tx<'_>) -> Stored<()> {
+    execute(tx, "UPDATE movement SET due_ms = 0 WHERE state = 'matched'", NO_VALUES)
 }
 
 /// Stores a finding and queues its event.
@@ -311,6 +331,9 @@ pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, Outf
 
 /// Deletes the old movements that every follower has passed, deposits included.
 pub(crate) fn prune(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
+    let oldest_ms = now_ms.saturating_sub(CLUSTER_FILE_WAIT_MS);
+    execute(tx, "DELETE FROM unknown_signer WHERE seen_ms < :oldest_ms", named![oldest_ms])?;
+
     let oldest_ms = now_ms.saturating_sub(RETENTION_MS);
     let delete = "DELETE FROM unverified_withdrawal WHERE alerted_ms < :oldest_ms";
     execute(tx, delete, named![oldest_ms])?;

@@ -29,6 +29,8 @@ pub(super) struct TransactionVerdict {
     mark: Option<&'static str>,
     /// Whether an outflow is still being compared with the requests.
     is_undecided: bool,
+    /// Whether such an outflow waits for a current cluster file.
+    awaits_cluster_file: bool,
     /// The addresses of its outflows.
     senders: HashSet<String>,
     /// The addresses of its deposits.
@@ -45,9 +47,11 @@ impl TransactionVerdict {
         row.amount.is_positive() && self.recipients.contains(&row.address)
     }
 
-    /// Returns whether a row may still turn out to be a side of an own payment.
+    /// Returns whether a row may still turn out to be a side of an own payment, or to be verified
+    /// with a current cluster file.
     pub(super) fn is_open_for(&self, directory: &Directory, row: &Row) -> bool {
-        self.is_undecided && self.paid_account(directory, row).is_some()
+        self.awaits_cluster_file
+            || (self.is_undecided && self.paid_account(directory, row).is_some())
     }
 
     pub(super) fn apply_to(&self, directory: &Directory, row: &mut Row) {
@@ -137,14 +141,15 @@ fn verdicts_in(
     chain: Chain,
     height: u64,
 ) -> Stored<HashMap<String, TransactionVerdict>> {
-    let select = "SELECT body, state, request FROM movement WHERE has_quorum \
+    let select = "SELECT body, state, request, id IN (SELECT movement FROM unknown_signer) \
+        FROM movement WHERE has_quorum \
         AND id IN (SELECT movement FROM sighting \
             WHERE follower IN (SELECT id FROM follower WHERE chain = :chain) AND height = :height)";
-    let movements: Vec<(String, String, Option<Digest>)> =
+    let movements: Vec<(String, String, Option<Digest>, bool)> =
         query_all(tx, select, named![chain, height])?;
 
     let mut verdicts = HashMap::<String, TransactionVerdict>::new();
-    for (body, state, request) in movements {
+    for (body, state, request, has_unknown_signer) in movements {
         let movement = decode_movement(&body)?;
         let verdict = verdicts.entry(movement.transaction).or_default();
         if movement.kind == MovementKind::Deposit {
@@ -155,6 +160,7 @@ fn verdicts_in(
 
         let state = MovementState::parse(&state);
         verdict.is_undecided |= matches!(state, Some(MovementState::New | MovementState::Matched));
+        verdict.awaits_cluster_file |= has_unknown_signer && state == Some(MovementState::Matched);
         match state {
             Some(MovementState::Signed) => {
                 let select = "SELECT sender FROM request \

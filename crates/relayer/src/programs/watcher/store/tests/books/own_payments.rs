@@ -139,6 +139,52 @@ fn a_payment_waits_for_the_nodes_logs_without_holding_up_other_deposits() {
     assert_eq!(summary(&books.seal().rows), ["withdrawal -5 in 10", "deposit 5 in 10"]);
 }
 
+/// Reports a withdrawal in block 10 that is overdue because the cluster file lacks node 6, and a
+/// later deposit, which is not held up.
+fn withdraw_with_unknown_signer(books: &Books<'_>) {
+    books.report(&ALL, &transfer(books, 10, OWN, &[Address::Ethereum([0xee; 20])], TOKEN));
+    find(books, MovementState::New, Finding::Matched { request: REQUEST, is_partial: false });
+    let outflow = outflows::due(&books.tx, MovementState::Matched, NOW_MS).unwrap().remove(0);
+    outflows::note_unknown_signer(&books.tx, &outflow.id, 6, NOW_MS).unwrap();
+    find(books, MovementState::Matched, Finding::Overdue);
+    find(books, MovementState::Matched, Finding::Postponed(NOW_MS + 600_000));
+
+    let alert = outbox::queued(&books.tx).unwrap().remove(0).entry;
+    assert!(alert.text("reason").unwrap().contains("node 6 signed it"), "{alert:?}");
+
+    books.report(&ALL, &paid(11, &deposit("outside", CUSTOMER)));
+    books.mine(&ALL, 12..=13);
+    assert_eq!(summary(&books.seal().rows), ["deposit 5 in 11"]);
+}
+
+#[test]
+fn a_withdrawal_waits_for_a_current_cluster_file() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = open(&mut connection, CHAIN);
+    withdraw_with_unknown_signer(&books);
+
+    outflows::make_matched_due(&books.tx).unwrap();
+    find(&books, MovementState::Matched, Finding::Signed);
+    books.mine(&ALL, 14..=14);
+    let rows = books.seal().rows;
+    assert_eq!(summary(&rows), ["withdrawal -5 in 10"]);
+    assert_eq!((rows[0].marks.len(), &rows[0].request_id), (0, &Some(hex::encode(REQUEST))));
+}
+
+#[test]
+fn the_wait_for_a_cluster_file_ends_after_three_days() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = open(&mut connection, CHAIN);
+    withdraw_with_unknown_signer(&books);
+
+    let later_ms = NOW_MS + 3 * 86_400_000 + 1;
+    outflows::prune(&books.tx, later_ms).unwrap();
+    let outflow = outflows::due(&books.tx, MovementState::Matched, later_ms).unwrap().remove(0);
+    outflows::note_unknown_signer(&books.tx, &outflow.id, 6, later_ms).unwrap();
+    books.mine(&ALL, 14..=14);
+    assert_eq!(books.seal().rows[0].marks, ["unverified"]);
+}
+
 #[test]
 fn a_waiting_payment_is_credited_once_after_a_lost_journal() {
     let mut first = Connection::open_in_memory().unwrap();
