@@ -60,7 +60,7 @@ test -s /usr/share/man/man1/quorate-node-run.1.gz
 same "$(bash -c '. /usr/share/bash-completion/completions/quorate && complete -p quorate' | grep -c _quorate)" 1
 
 say "units"
-for role in node coordinator relayer watcher; do
+for role in node coordinator relayer observer watcher; do
   same "$(systemd-analyze verify --man=no "quorate-$role@1.service" 2>&1)" ""
   # The threshold is out of 100. The remaining exposure is the network, and the host's root directory and users.
   quietly systemd-analyze security --offline=yes --threshold=15 "/usr/lib/systemd/system/quorate-$role@.service"

@@ -6,24 +6,29 @@ use clap::Args;
 
 use crate::enrollment::parse_grouped;
 
+/// The parent of the packaged units' configurations.
+pub(crate) const UNIT_CONFIG_DIR: &str = "/etc/quorate";
+/// The parent of the packaged units' stores.
+pub(crate) const UNIT_STATE_DIR: &str = "/var/lib/quorate";
+
 /// `quorate install`.
 #[derive(Debug, Args)]
 pub(crate) struct InstallArgs {
-    /// The directories of nodes, coordinators or relayers; each one's store is moved out of it
+    /// The directories of nodes, coordinators, relayers or observers; each one's store is moved
+    /// out of it
     #[arg(value_name = "DIR", required = true)]
     pub(crate) folders: Vec<PathBuf>,
     /// The unit's instance name, after the @ [default: the index of the node or coordinator, or 1]
     #[arg(long, value_parser = instance)]
     pub(crate) name: Option<String>,
-    /// The user that the service runs as [default: quorate-node, quorate-coordinator or
-    /// quorate-relayer]
+    /// The user that the service runs as [default: quorate-ROLE, such as quorate-node]
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// The parent directory for configurations
-    #[arg(long, value_name = "DIR", default_value = "/etc/quorate")]
+    #[arg(long, value_name = "DIR", default_value = UNIT_CONFIG_DIR)]
     pub(crate) config_dir: PathBuf,
     /// The parent directory for stores
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/quorate")]
+    #[arg(long, value_name = "DIR", default_value = UNIT_STATE_DIR)]
     pub(crate) state_dir: PathBuf,
     /// Back up a node's shares in DIR/node-NAME; required for a node
     #[arg(long, value_name = "DIR")]
@@ -38,6 +43,9 @@ pub(crate) struct InstallArgs {
     /// Enable and start the units; once all are active, delete the source directories
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) start: bool,
+    /// The units have drop-ins for a user or directories other than the packaged ones
+    #[arg(long)]
+    pub(crate) custom_units: bool,
     /// Show what would be copied and moved, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -93,7 +93,7 @@ pub(crate) enum Command {
     /// Show the status of the coordinator and its nodes; short for `quorate cluster status`
     #[command(after_help = "Examples:\n  quorate status")]
     Status,
-    /// Install the directories of nodes, coordinators or relayers as systemd services
+    /// Install the directories of nodes, coordinators, relayers or observers as systemd services
     #[command(
         after_help = "Examples:\n  quorate install node-1 --backup-folder /var/backups/quorate --dry-run\n  sudo quorate install main north --backup-folder /var/backups/quorate --start\n  sudo quorate install coordinator --name testnet"
     )]

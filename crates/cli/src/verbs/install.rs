@@ -35,7 +35,7 @@ use self::{
     plan::{Plan, Role},
 };
 use crate::{
-    args::install::InstallArgs,
+    args::install::{InstallArgs, UNIT_CONFIG_DIR, UNIT_STATE_DIR},
     fail::{Exit, Fail},
     output::{Reply, printable},
 };
@@ -134,10 +134,44 @@ impl Installation {
         let unit = format!("quorate-{role}@{instance}");
         let user = args.user.clone().unwrap_or_else(|| format!("quorate-{role}"));
         let service = Self { plan, unit, user, settings, state, backups, text };
+        if args.start
+            && let Some(message) = service.missing_drop_in(args)
+        {
+            return Err(Fail::new(Exit::Usage, message).hint(
+                "nothing was changed; use the packaged user and directories, or write that drop-in and add --custom-units",
+            ));
+        }
         if service.has_begun() {
             service.check_copies()?;
         }
         Ok(service)
+    }
+
+    /// Describes the drop-in without which the packaged unit cannot run this installation.
+    fn missing_drop_in(&self, args: &InstallArgs) -> Option<String> {
+        let name = self.state.file_name().unwrap_or_default();
+        let packaged = |parent: &str| Path::new(parent).join(name);
+
+        let mut needs = Vec::new();
+        if self.user != format!("quorate-{}", self.plan.role.word()) {
+            needs.push(format!("User={}", self.user));
+        }
+        if self.settings != packaged(UNIT_CONFIG_DIR) {
+            needs.push(format!("an ExecStart that reads {}", self.settings.display()));
+        }
+        if self.state != packaged(UNIT_STATE_DIR) {
+            needs.push(format!("ReadWritePaths={}", self.state.display()));
+        }
+        if let Some(folder) = &self.backups
+            && *folder != packaged(backups::UNIT_BACKUP_DIR)
+        {
+            needs.push(format!("ReadWritePaths={}", folder.display()));
+        }
+
+        if needs.is_empty() || args.custom_units {
+            return None;
+        }
+        Some(format!("{} needs a drop-in with {}", self.unit, needs.join(", ")))
     }
 
     fn install(&mut self) -> Result<(), Fail> {
@@ -267,13 +301,10 @@ impl Installation {
             printable(&state),
         );
         if let Some(folder) = &self.backups {
-            let shown = folder.display();
-            human.push_str(&format!("{shown}: backups\n"));
-            if !folder.starts_with(backups::UNIT_BACKUP_DIR) {
-                human.push_str(&format!(
-                    "warning: {unit} cannot write there without a drop-in that sets ReadWritePaths={shown}\n"
-                ));
-            }
+            human.push_str(&format!("{}: backups\n", folder.display()));
+        }
+        if let Some(warning) = self.missing_drop_in(args) {
+            human.push_str(&format!("warning: {warning}\n"));
         }
 
         if args.dry_run {

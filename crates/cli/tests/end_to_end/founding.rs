@@ -316,6 +316,7 @@ impl Founders {
             let user = self.user(host);
             line +=
                 &format!(" --config-dir /etc/quorate --state-dir /var/lib/quorate --user {user}");
+            line += " --custom-units";
         }
         if line.contains("--backup-folder") {
             line += " --same-file-system";

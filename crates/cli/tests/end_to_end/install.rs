@@ -195,7 +195,7 @@ fn install_reads_and_creates_no_file_outside_the_directory() {
 fn a_failed_install_changes_nothing() {
     let home = cluster();
     let home = home.path();
-    assert_output(&install(home, "c", &[]), 3, "neither a node.toml nor");
+    assert_output(&install(home, "c", &[]), 3, "has no node.toml");
     assert_output(&install(home, "c/node-1", &["--name", "../x"]), 2, "lowercase letters");
     symlink("../ca/ca.key", home.join("c/node-1/link")).expect("a link");
     assert_output(&install(home, "c/node-1", &[]), 3, "is a link");

@@ -16,7 +16,7 @@ use crate::{
     layout::Layout,
 };
 
-/// The only parent of backup folders that the packaged unit may write below.
+/// The parent of the only backup folder that the packaged unit may write.
 pub(super) const UNIT_BACKUP_DIR: &str = "/var/backups/quorate";
 
 /// Returns the backup folder of the node whose store is in `state`.

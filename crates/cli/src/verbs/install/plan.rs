@@ -22,6 +22,7 @@ const PIN_TRIES: &str = ".tries";
 pub(super) enum Role {
     Coordinator,
     Node,
+    Observer,
     Relayer,
 }
 
@@ -30,6 +31,7 @@ impl Role {
         match self {
             Self::Coordinator => "coordinator",
             Self::Node => "node",
+            Self::Observer => "observer",
             Self::Relayer => "relayer",
         }
     }
@@ -38,6 +40,7 @@ impl Role {
         match self {
             Self::Coordinator => "coordinator.toml",
             Self::Node => "node.toml",
+            Self::Observer => "observer.toml",
             Self::Relayer => "relayer.toml",
         }
     }
@@ -102,7 +105,7 @@ impl Paths {
                     read: Vec::new(),
                 }
             }
-            Role::Relayer => {
+            Role::Observer | Role::Relayer => {
                 let config = load_relayer(config).map_err(config_error)?;
                 Self {
                     index: None,
@@ -117,7 +120,7 @@ impl Paths {
     }
 
     fn all_written(&self, role: Role) -> Vec<KeyedPath> {
-        let key = if role == Role::Relayer { "journal" } else { "store" };
+        let key = if matches!(role, Role::Observer | Role::Relayer) { "journal" } else { "store" };
         let store = (key.to_owned(), self.store.clone());
         [&[store], self.written.as_slice()].concat()
     }
@@ -278,7 +281,7 @@ impl Plan {
 }
 
 fn role_of(folder: &Path) -> Result<Role, Fail> {
-    let roles = [Role::Node, Role::Coordinator, Role::Relayer];
+    let roles = [Role::Node, Role::Coordinator, Role::Relayer, Role::Observer];
     let mut found = roles.into_iter().filter(|role| folder.join(role.file()).exists());
     let wrong = |what: &str| Fail::invalid(format_args!("{} has {what}", folder.display()));
     match (found.next(), found.next()) {
@@ -287,7 +290,7 @@ fn role_of(folder: &Path) -> Result<Role, Fail> {
             Err(wrong(&format!("both a {} and a {}", one.file(), other.file()))
                 .hint("give each service its own directory"))
         }
-        (None, _) => Err(wrong("neither a node.toml nor a coordinator.toml nor a relayer.toml")
+        (None, _) => Err(wrong("no node.toml, coordinator.toml, relayer.toml or observer.toml")
             .hint("pass the directory of a service, after `quorate setup accept`")),
     }
 }

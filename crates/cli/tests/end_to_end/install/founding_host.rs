@@ -78,7 +78,8 @@ impl Host {
 
     fn install(&self, flags: &str) -> Output {
         let user = rustix::process::geteuid().as_raw();
-        self.run(&format!("install {flags} --user {user} --config-dir etc --state-dir var"))
+        let places = "--config-dir etc --state-dir var --custom-units";
+        self.run(&format!("install {flags} --user {user} {places}"))
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -298,7 +299,7 @@ fn every_directory_is_checked_before_the_first_is_installed() {
         assert!(!host.has("etc") && !host.has("var") && host.names("backups").is_empty());
     };
     assert_output(&host.install("main north"), 2, "add --backup-folder");
-    refused(&format!("alice {backups}"), "neither a node.toml");
+    refused(&format!("alice {backups}"), "has no node.toml");
     refused("--backup-folder backups", "is on the file system of the store");
     refused("--backup-folder absent", "mount a volume");
 
@@ -314,6 +315,18 @@ fn every_directory_is_checked_before_the_first_is_installed() {
     refused(&format!("{backups} --recovery-key {}", "ab".repeat(32)), "another recovery key");
     host.rename("north/accepted.founding", "moved");
     refused(backups, "has no accepted founding file");
+}
+
+#[test]
+fn units_that_need_a_drop_in_are_not_started() {
+    let host = Host::accepted();
+    let output =
+        host.run(&format!("install {NORTH} --user 1 --config-dir etc --state-dir var --start"));
+    for need in ["User=1", "etc/node-1", "var/node-1", "backups/node-1", "--custom-units"] {
+        assert_output(&output, 2, need);
+    }
+    assert!(!host.has("etc") && !host.has("var") && !host.has("calls"));
+    assert!(host.has("north/node.db") && host.names("backups").is_empty());
 }
 
 #[test]
@@ -397,6 +410,6 @@ fn a_file_without_an_identical_copy_is_never_deleted() {
     ok(&host.install("relayer"));
     fs::remove_file(host.path("relayer/relayer.toml")).expect("removed");
     host.write("relayer/notes", "the only copy");
-    assert_output(&host.install("relayer --start"), 3, "neither a node.toml");
+    assert_output(&host.install("relayer --start"), 3, "has no node.toml");
     assert!(host.has("relayer/notes") && host.has("relayer/relayer.key"));
 }
