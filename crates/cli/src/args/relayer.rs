@@ -16,9 +16,9 @@ use crate::enrollment::ServiceRole;
 #[derive(Debug, Subcommand)]
 pub(crate) enum RelayerCommand {
     /// Create the keys, certificate request, configuration and policy fragment of a relayer,
-    /// watcher or sweeper, on its own host
+    /// observer, watcher or sweeper, on its own host
     #[command(
-        after_help = "Examples:\n  quorate relayer init --role relayer --cluster-id c-5f0c81d2e4 --dir relayer --endpoint ethereum:1=http://127.0.0.1:8545 --endpoint ethereum:1=@a.url --endpoint ethereum:1=@b.url\n  quorate relayer init --role watcher --ca custody --endpoint ethereum:31337=http://127.0.0.1:8545 --webhook https://shop.example/hooks/quorate\n  quorate relayer init --role sweeper --ca custody --over \"0.1 ETH\" --over \"100 USDC\""
+        after_help = "Examples:\n  quorate relayer init --role relayer --cluster-id c-5f0c81d2e4 --dir relayer --endpoint ethereum:1=http://127.0.0.1:8545 --endpoint ethereum:1=@a.url --endpoint ethereum:1=@b.url\n  quorate relayer init --role observer --cluster-id c-5f0c81d2e4 --endpoint ethereum:1=@c.url\n  quorate relayer init --role watcher --ca custody --endpoint ethereum:31337=http://127.0.0.1:8545 --webhook https://shop.example/hooks/quorate\n  quorate relayer init --role sweeper --ca custody --over \"0.1 ETH\" --over \"100 USDC\""
     )]
     Init(Box<RelayerInitArgs>),
     /// Propose the services of policy fragments, with the rules for their gas and sweeps
@@ -100,8 +100,8 @@ pub(crate) struct RelayerInitArgs {
     /// The cluster's id, as in its cluster file
     #[arg(long, value_name = "ID", value_parser = ClusterId::parse, required_unless_present = "ca")]
     pub(crate) cluster_id: Option<ClusterId>,
-    /// The service's directory; must be empty or absent
-    #[arg(long, value_name = "DIR", required_unless_present = "ca")]
+    /// The service's directory; must be empty or absent [default: NAME]
+    #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
     /// The public request file [default: NAME.request]
     #[arg(long, value_name = "FILE")]
@@ -110,8 +110,8 @@ pub(crate) struct RelayerInitArgs {
     /// service's directory is then DIR/clients/NAME
     #[arg(long, value_name = "DIR", conflicts_with_all = ["cluster_id", "dir", "out"])]
     pub(crate) ca: Option<PathBuf>,
-    /// Relayer, watcher: a chain and one of its RPC endpoints; repeatable. Pass a URL with an API
-    /// key or password as CHAIN=@FILE, to keep it out of the shell's history
+    /// Relayer, observer, watcher: a chain and one of its RPC endpoints; repeatable. Pass a URL with
+    /// an API key or password as CHAIN=@FILE, to keep it out of the shell's history
     #[arg(long = "endpoint", value_name = "CHAIN=URL")]
     pub(crate) endpoints: Vec<SecretArg>,
     /// Relayer, watcher: the journal [default: journal.db in the service's directory]
@@ -155,6 +155,10 @@ pub(crate) struct RelayerAddArgs {
     /// hours; ignored on Bitcoin [default: only the wallet's limits on its coin stop them]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) daily_count: Option<u32>,
+    /// With an observer's fragment: the number of observers who together end a round [default: a
+    /// majority of all, and never fewer than before]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) observers: Option<u32>,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
 }

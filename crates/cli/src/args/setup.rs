@@ -1,6 +1,6 @@
 //! Arguments of `quorate setup`, and of the `cert` subcommands that use signing requests.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, Subcommand};
 use quorate_policy::id::{ClusterId, PrincipalId};
@@ -189,12 +189,18 @@ pub(crate) struct PartyArgs {
     /// The cluster's id, as `setup ca` printed it
     #[arg(long, value_name = "ID", value_parser = ClusterId::parse)]
     pub(crate) cluster_id: ClusterId,
-    /// The directory for the secret keys; must be empty or absent
+    /// The directory for the secret keys; must be empty or absent [default: NAME]
     #[arg(long, value_name = "DIR")]
-    pub(crate) dir: PathBuf,
+    pub(crate) dir: Option<PathBuf>,
     /// The public request file [default: NAME.request]
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
+}
+
+impl PartyArgs {
+    pub(crate) fn dir(&self) -> &Path {
+        self.dir.as_deref().unwrap_or_else(|| Path::new(self.name.as_str()))
+    }
 }
 
 /// `quorate setup coordinator`.

@@ -1,4 +1,4 @@
-//! The policy fragment: the public keys of a relayer, watcher or sweeper.
+//! The policy fragment: the public keys of a relayer, observer, watcher or sweeper.
 //!
 //! It comes from the service's host, so it holds no rule, wallet or limit. Those are written on a
 //! governor's machine, from the policy.
@@ -25,6 +25,8 @@ pub(crate) enum ServiceRole {
     /// Builds and broadcasts approved transfers, and sends gas to deposit addresses
     #[default]
     Relayer,
+    /// Confirms from its own RPC endpoints that a signed transfer is unpaid
+    Observer,
     /// Reports deposits and unsigned outflows, and keeps the books
     Watcher,
     /// Moves funds from deposit addresses to their wallet's main address
@@ -35,6 +37,7 @@ impl ServiceRole {
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Relayer => "relayer",
+            Self::Observer => "observer",
             Self::Watcher => "watcher",
             Self::Sweeper => "sweeper",
         }
@@ -44,6 +47,7 @@ impl ServiceRole {
     pub(crate) const fn command(self) -> [&'static str; 2] {
         match self {
             Self::Relayer => ["relayer", "run"],
+            Self::Observer => ["relayer", "observe"],
             Self::Watcher => ["watcher", "run"],
             Self::Sweeper => ["relayer", "sweep"],
         }
@@ -84,7 +88,7 @@ pub(crate) struct PolicyFragment {
     pub(crate) cluster_id: ClusterId,
     pub(crate) role: ServiceRole,
     pub(crate) service: ServiceKey,
-    /// The chains for which a relayer has endpoints.
+    /// The chains for which a relayer or an observer has endpoints.
     pub(crate) chains: Vec<Chain>,
     /// The machine with which a relayer sends gas.
     pub(crate) top_up: Option<ServiceKey>,
@@ -113,6 +117,7 @@ impl PolicyFragment {
                     let top_up = ServiceKey::read(reader, "top_up_");
                     (read_chains(reader)?, Some(top_up?))
                 }
+                ServiceRole::Observer => (read_chains(reader)?, None),
                 ServiceRole::Watcher | ServiceRole::Sweeper => (Vec::new(), None),
             };
             Some(Self { cluster_id: cluster_id?, role, service: service?, chains, top_up })
@@ -132,8 +137,11 @@ impl PolicyFragment {
             self.service.render("")
         );
         if let Some(top_up) = &self.top_up {
+            text.push_str(&top_up.render("top_up_"));
+        }
+        if matches!(self.role, ServiceRole::Relayer | ServiceRole::Observer) {
             let chains = Array::from_iter(self.chains.iter().map(ToString::to_string));
-            text.push_str(&format!("{}chains = {chains}\n", top_up.render("top_up_")));
+            text.push_str(&format!("chains = {chains}\n"));
         }
         text
     }

@@ -14,8 +14,8 @@ use crate::{
 
 /// A `[[machine]]` can pay under every rule without `initiator`, so other services must not be one.
 const SERVICE_ADVICE: &str = "that is only for a backend, which can then request payments\n\
-    for a relayer, watcher or sweeper, use `quorate relayer init` instead\n\
-    for a guardian, observer or risk gate, put the id and key into its own table with `quorate policy edit`\n";
+    for a relayer, observer, watcher or sweeper, use `quorate relayer init` instead\n\
+    for a guardian or risk gate, put the id and key into its own table with `quorate policy edit`\n";
 
 pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
     let (name, credential) = (&args.name, &args.credential);

@@ -63,7 +63,12 @@ impl ClusterDir {
     pub(crate) fn open(context: &Context, place: &args::Place) -> Result<Self, Fail> {
         let dir = place.dir.as_deref().unwrap_or_else(|| folder_of(&context.common.cluster));
         let layout = Layout::new(dir);
-        let cluster = parse(&layout.cluster())?;
+        let cluster = parse(&layout.cluster()).map_err(|fail| {
+            if layout.cluster().exists() {
+                return fail;
+            }
+            fail.hint("run this on the CA's host, with its directory as --dir")
+        })?;
         Ok(Self { layout, cluster })
     }
 

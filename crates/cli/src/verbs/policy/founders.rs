@@ -20,6 +20,7 @@ const APPROVER: &str = "an approver";
 const BACKEND: &str = "a backend";
 const RELAYER: &str = "a relayer";
 const TOP_UP: &str = "a top-up machine";
+const OBSERVER_OR_GATE: &str = "an observer or a gate";
 const GUARDIAN: &str = "a guardian";
 
 /// A party of the founding file that has a signing key.
@@ -102,7 +103,7 @@ fn role_of(document: &Document, name: &str) -> Option<&'static str> {
         None if document.people().keys().any(|id| id.as_str() == name) => Some(APPROVER),
         None if relayers(document).any(|relayer| relayer.id.as_str() == name) => Some(RELAYER),
         None if document.guardian(name).is_some() => Some(GUARDIAN),
-        None => document.active_defenders().any(|id| id == name).then_some("an observer or a gate"),
+        None => document.active_defenders().any(|id| id == name).then_some(OBSERVER_OR_GATE),
     }
 }
 
@@ -113,6 +114,7 @@ fn founders(file: &FoundingFile) -> Vec<Founder<'_>> {
             let role = match (&request.party, host.fragment_of(request).map(|it| it.role)) {
                 (Party::Governor(_) | Party::Approver(_), _) => APPROVER,
                 (_, Some(ServiceRole::Relayer)) => RELAYER,
+                (_, Some(ServiceRole::Observer)) => OBSERVER_OR_GATE,
                 (_, Some(ServiceRole::Watcher)) => GUARDIAN,
                 (_, Some(ServiceRole::Sweeper) | None) => BACKEND,
             };

@@ -1,4 +1,4 @@
-//! `quorate relayer init`: creates the directory of a relayer, watcher or sweeper.
+//! `quorate relayer init`: creates the directory of a relayer, observer, watcher or sweeper.
 //!
 //! The directory has a backend's layout, so `quorate setup` and `quorate cert` serve it too.
 
@@ -55,10 +55,10 @@ struct ServiceDir {
 
 pub(super) fn run(context: &Context, args: &RelayerInitArgs) -> Result<Reply, Fail> {
     let service = NewService::check(args)?;
-    let (written, request) = match (&args.ca, &args.cluster_id, &args.dir) {
-        (Some(ca), ..) => (service.with_certificate(context, ca)?, Value::Null),
-        (None, Some(cluster_id), Some(dir)) => service.with_request(cluster_id, dir)?,
-        _ => return Err(Fail::new(Exit::Usage, "pass --cluster-id and --dir, or --ca")),
+    let (written, request) = match (&args.ca, &args.cluster_id) {
+        (Some(ca), _) => (service.with_certificate(context, ca)?, Value::Null),
+        (None, Some(cluster_id)) => service.with_request(cluster_id)?,
+        _ => return Err(Fail::new(Exit::Usage, "pass --cluster-id or --ca")),
     };
     Ok(written.reply(&request, &Vec::from_iter(service.endpoints.warnings())))
 }
@@ -70,11 +70,12 @@ pub(in crate::verbs) fn create_relayer(
 ) -> Result<(PolicyFragment, Value), Fail> {
     let args = RelayerInitArgs {
         name: Some(party.name.clone()),
+        dir: party.dir.clone(),
         endpoints: endpoints.to_vec(),
         ..RelayerInitArgs::default()
     };
     let service = NewService::check(&args)?;
-    let (written, request) = service.with_request(&party.cluster_id, &party.dir)?;
+    let (written, request) = service.with_request(&party.cluster_id)?;
     let request = Reply::new("", request)
         .field("party", json!(args.role.as_str()))
         .field("warnings", Value::from_iter(service.endpoints.warnings()));
@@ -83,9 +84,9 @@ pub(in crate::verbs) fn create_relayer(
 
 /// Refuses a flag that the role would ignore, and the lack of one that it needs.
 fn check_flags(args: &RelayerInitArgs) -> Result<(), Fail> {
-    use ServiceRole::{Relayer, Sweeper, Watcher};
+    use ServiceRole::{Observer, Relayer, Sweeper, Watcher};
     let flags: [(&str, bool, &[ServiceRole], bool); 9] = [
-        ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Watcher], true),
+        ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Observer, Watcher], true),
         ("--journal", args.journal.is_some(), &[Relayer, Watcher], false),
         ("--start-block", args.start_block.is_some(), &[Watcher], false),
         ("--lookahead", args.lookahead.is_some(), &[Watcher], false),
@@ -104,7 +105,7 @@ fn check_flags(args: &RelayerInitArgs) -> Result<(), Fail> {
         };
         return Err(Fail::new(
             Exit::Usage,
-            format_args!("a {} {problem} {flag}", args.role.as_str()),
+            format_args!("the {} {problem} {flag}", args.role.as_str()),
         )
         .hint("`quorate help relayer init` has an example for each role"));
     }
@@ -165,20 +166,16 @@ impl<'a> NewService<'a> {
     }
 
     /// Creates the directory with a certificate request, and also returns that step's JSON.
-    fn with_request(
-        &self,
-        cluster_id: &ClusterId,
-        dir: &Path,
-    ) -> Result<(ServiceDir, Value), Fail> {
+    fn with_request(&self, cluster_id: &ClusterId) -> Result<(ServiceDir, Value), Fail> {
         let party = PartyArgs {
             name: PrincipalId::parse(self.id.as_str()).map_err(Fail::invalid)?,
             cluster_id: cluster_id.clone(),
-            dir: dir.to_owned(),
+            dir: self.args.dir.clone(),
             out: self.args.out.clone(),
         };
         let mut written = None;
         let request = create_party(&party, || {
-            let key = written.insert(self.write(dir, cluster_id)?).fragment.service.key;
+            let key = written.insert(self.write(party.dir(), cluster_id)?).fragment.service.key;
             Ok(Party::Backend(CredentialKey::Ed25519(key)))
         })?;
         let written = written.ok_or_else(|| Fail::failed("no keys were created"))?;
@@ -208,6 +205,7 @@ impl<'a> NewService<'a> {
 
         config.push_str(&match (role, &top_up) {
             (ServiceRole::Sweeper, _) => sweeper::table(args),
+            (ServiceRole::Observer, _) => TLS_TABLE.to_owned(),
             (_, Some(ServiceKey { id, .. })) => {
                 format!(
                     "{TLS_TABLE}\n[top_up]\ninitiator = \"{id}\"\nkey = \"{TOP_UP_KEY_FILE}\"\n"
@@ -278,7 +276,7 @@ impl ServiceDir {
         if let Some((code, request_file)) = code.zip(request_file.map(Path::new)) {
             lines.push(format!(
                 "request code {code}\n\
-                 Send the public {0} to the CA's operator, who runs\n  quorate cert sign {0} --client {id} --code {code}\n\
+                 Send the public {0} to the CA's operator, who runs\n  quorate cert sign {0} --client {id} --code {code} --dir CA_DIR\n\
                  When the certificate file comes back, run\n  quorate setup review {1} --dir {2}",
                 shell_word(request_file),
                 shell_word(&request_file.with_extension("certificate")),

@@ -194,7 +194,7 @@ pub(super) fn run(args: &SetupAssembleArgs) -> Result<Reply, Fail> {
         let grant = founders.add(path, request)?;
         let (word, name, code) = (request.party.word(), request.name.as_str(), request.code_text());
         lines.push_str(&format!(
-            "{word:<12} {name:<16} request code {code}\n  quorate cert sign {} {grant}\n",
+            "{word:<12} {name:<16} request code {code}\n  quorate cert sign {} {grant} --dir CA_DIR\n",
             shell_word(path)
         ));
         parties.push(

@@ -23,7 +23,7 @@ pub(super) fn run(args: &SetupHostArgs) -> Result<Reply, Fail> {
     let party = |name: &PrincipalId| PartyArgs {
         name: name.clone(),
         cluster_id: args.cluster_id.clone(),
-        dir: PathBuf::from(name.as_str()),
+        dir: None,
         out: None,
     };
     let names = check_names(args)?;
@@ -43,8 +43,8 @@ pub(super) fn run(args: &SetupHostArgs) -> Result<Reply, Fail> {
     for name in &names {
         let party = party(name);
         keys::unused_request_path(&party)?;
-        if party.dir.symlink_metadata().is_ok() {
-            return Err(Fail::write(&party.dir, &ErrorKind::AlreadyExists.into()));
+        if party.dir().symlink_metadata().is_ok() {
+            return Err(Fail::write(party.dir(), &ErrorKind::AlreadyExists.into()));
         }
     }
 
@@ -59,7 +59,7 @@ pub(super) fn run(args: &SetupHostArgs) -> Result<Reply, Fail> {
         let (fragment, request) =
             create_relayer(&party(name), &args.endpoints).inspect_err(|_| {
                 // A refused endpoint leaves nothing behind.
-                if !party(name).dir.exists() {
+                if !party(name).dir().exists() {
                     let _ = finish();
                 }
             })?;
@@ -87,7 +87,7 @@ pub(super) fn run(args: &SetupHostArgs) -> Result<Reply, Fail> {
     }
 
     for name in names {
-        host.requests.push(Request::read(&HostDir::open(&party(name).dir)?.request())?);
+        host.requests.push(Request::read(&HostDir::open(party(name).dir())?.request())?);
     }
     host.write(Path::new(&file))?;
 

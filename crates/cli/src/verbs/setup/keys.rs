@@ -57,7 +57,7 @@ pub(super) fn node(args: &PartyArgs, kind: StoreKind) -> Result<Reply, Fail> {
     // this directory that is started later is treated as new and cannot reset a spending limit.
     let joins = matches!(kind, StoreKind::Joining(_));
     let mut reply = create_party(args, || {
-        let keys = make_store(&args.dir, &args.cluster_id, kind)?;
+        let keys = make_store(args.dir(), &args.cluster_id, kind)?;
         Ok(Party::Node { identity: keys.identity, exchange: keys.exchange, joins })
     })?;
     if let Some(advice) = kind.advice().strip_prefix('\n') {
@@ -75,8 +75,8 @@ pub(super) fn restored_node(args: &PartyArgs, index: u16, from: &Path) -> Result
             .hint("nothing was written; check --restore and --cluster-id against that file"));
     }
     create_party(args, || {
-        init::new_key(&args.dir.join("store.key"))?;
-        disk::write_new(&Layout::new(&args.dir).cluster(), cluster.render().as_bytes())?;
+        init::new_key(&args.dir().join("store.key"))?;
+        disk::write_new(&Layout::new(args.dir()).cluster(), cluster.render().as_bytes())?;
         Ok(Party::Renewal(Role::Node(index)))
     })
 }
@@ -86,7 +86,7 @@ pub(super) fn coordinator(args: &SetupCoordinatorArgs) -> Result<Reply, Fail> {
     postgres.map(init::coordinators::check_url).transpose()?;
     create_party(&args.party, || {
         let listen = args.listen.as_ref().unwrap_or(&args.address);
-        let config = args.party.dir.join("coordinator.toml");
+        let config = args.party.dir().join("coordinator.toml");
         init::coordinators::write_config(&config, listen, postgres, None, init::PublicFiles::Own)?;
         Ok(Party::Coordinator { address: args.address.clone() })
     })
@@ -103,7 +103,7 @@ pub(super) fn approver(args: &SetupPersonArgs) -> Result<Reply, Fail> {
             "[[person]]\nid = \"{name}\"\ngroups = []\n[[person.credential]]\nid = \"{}\"\n{pairs}\n",
             sample::CREDENTIAL
         );
-        disk::write_new(&args.party.dir.join(POLICY_ENTRY), entry.as_bytes())?;
+        disk::write_new(&args.party.dir().join(POLICY_ENTRY), entry.as_bytes())?;
         Ok(Party::Approver(key))
     })?;
     Ok(reply.line(&policy_hint(&args.party, " --group GROUP")))
@@ -112,11 +112,11 @@ pub(super) fn approver(args: &SetupPersonArgs) -> Result<Reply, Fail> {
 pub(super) fn backend(args: &PartyArgs) -> Result<Reply, Fail> {
     check_name(args.name.as_str())?;
     let reply = create_party(args, || {
-        let layout = Layout::new(&args.dir);
+        let layout = Layout::new(args.dir());
         init::new_dir(&layout.identity("client"))?;
         let key = new_key(&layout.initiator_key())?;
         let entry = format!("[[machine]]\nid = \"{}\"\nkey = \"{key}\"\n", args.name);
-        disk::write_new(&args.dir.join(POLICY_ENTRY), entry.as_bytes())?;
+        disk::write_new(&args.dir().join(POLICY_ENTRY), entry.as_bytes())?;
         Ok(Party::Backend(key))
     })?;
     Ok(reply.line(&policy_hint(args, " --machine")))
@@ -131,7 +131,8 @@ fn person(
     args: &SetupPersonArgs,
     party: impl FnOnce(CredentialKey) -> Result<Party, Fail>,
 ) -> Result<Reply, Fail> {
-    let PartyArgs { name, dir, .. } = &args.party;
+    let name = &args.party.name;
+    let dir = args.party.dir();
     check_name(name.as_str())?;
     let ssh_key = args.ssh_key.as_deref().map(read_ssh_key).transpose()?;
     create_party(&args.party, || {
@@ -153,7 +154,7 @@ fn new_key(path: &Path) -> Result<CredentialKey, Fail> {
 fn policy_hint(args: &PartyArgs, flag: &str) -> String {
     format!(
         "If the cluster already has a policy, also send the public {} to a governor, for `quorate approver add {} {POLICY_ENTRY}{flag}`.",
-        args.dir.join(POLICY_ENTRY).display(),
+        args.dir().join(POLICY_ENTRY).display(),
         args.name
     )
 }
@@ -170,7 +171,7 @@ pub(in crate::verbs) fn create_party(
     make_keys: impl FnOnce() -> Result<Party, Fail>,
 ) -> Result<Reply, Fail> {
     let out = unused_request_path(args)?;
-    private_dir(&args.dir)?;
+    private_dir(args.dir())?;
     write_request(args, make_keys()?, &out)
 }
 
@@ -185,7 +186,7 @@ pub(super) fn unused_request_path(args: &PartyArgs) -> Result<PathBuf, Fail> {
 
 /// Creates the party's TLS key, and writes its signed request to its directory and to `out`.
 fn write_request(args: &PartyArgs, party: Party, out: &Path) -> Result<Reply, Fail> {
-    let dir = HostDir::create(&args.dir, &party)?;
+    let dir = HostDir::create(args.dir(), &party)?;
     people::write_secret(&dir.key(), TlsKey::generate()?.as_bytes())?;
     let key = TlsKey::open(&dir.key())?;
     let request = Request::sign(args.cluster_id.clone(), args.name.clone(), party, &key)?;
@@ -204,7 +205,7 @@ fn reply(args: &PartyArgs, request: &Request, out: &Path) -> Reply {
     let mut human = format!(
         "created the keys of {word} {} in {}; that directory is secret and must stay on this machine\nrequest code {code}\n",
         args.name,
-        args.dir.display(),
+        args.dir().display(),
     );
     if let Some(check_code) = &check_code {
         human.push_str(&format!("check code   {check_code}\n"));
@@ -213,10 +214,10 @@ fn reply(args: &PartyArgs, request: &Request, out: &Path) -> Reply {
         "Send the public {} to the CA's operator. When the certificate file comes back, run\n  quorate setup review {} --dir {}",
         out.display(),
         shell_word(&out.with_extension("certificate")),
-        shell_word(&args.dir),
+        shell_word(args.dir()),
     ));
     let json = json!({
-        "party": word, "name": args.name.as_str(), "dir": args.dir.to_string_lossy(),
+        "party": word, "name": args.name.as_str(), "dir": args.dir().to_string_lossy(),
         "file": out.to_string_lossy(), "code": code, "check_code": check_code,
     });
     Reply::new(human, json)

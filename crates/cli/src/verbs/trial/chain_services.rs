@@ -1,4 +1,4 @@
-//! The relayers, watchers and sweepers that `quorate relayer init --ca` puts into a trial
+//! The services that `quorate relayer init --ca` puts into a trial
 //! directory. Each starts once the active policy names it.
 
 use std::{
@@ -7,7 +7,10 @@ use std::{
 };
 
 use quorate_client::{Client, Options};
-use quorate_policy::document::{Document, relayer::relayer_key};
+use quorate_policy::document::{
+    Document,
+    relayer::{observer_key, relayer_key},
+};
 
 use crate::{
     enrollment::{PolicyFragment, ServiceRole},
@@ -60,6 +63,7 @@ fn names(policy: &Document, fragment: &PolicyFragment) -> bool {
     let id = &fragment.service.id;
     let key = match fragment.role {
         ServiceRole::Relayer => relayer_key(policy, id.as_str()),
+        ServiceRole::Observer => observer_key(policy, id.as_str()),
         ServiceRole::Watcher => policy.guardian_key(id.as_str()),
         ServiceRole::Sweeper => policy.machines().get(id).map(|machine| machine.key),
     };

@@ -167,6 +167,63 @@ fn adding_a_relayer_states_the_cost_of_having_no_observers() {
 }
 
 #[test]
+fn a_majority_of_the_observers_ends_a_round_unless_a_number_is_chosen() {
+    let draft = exchange();
+    let relayer = init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}"));
+    let [first, second, third] = ["o1", "o2", "o3"]
+        .map(|name| init(&draft, name, &format!("--role observer --name {name} {LOCAL_ENDPOINT}")));
+    let required = || relayer_of(&draft.document(), "shop").expect("a relayer").observers;
+    draft.refuses(&first, 8, "has a relayer to observe");
+    draft.refuses(&format!("{relayer} --observers 1"), 2, "needs an observer's fragment");
+
+    let added = draft.change(&format!("{first} r/policy-fragment.toml"));
+    assert!(!added["notes"].to_string().contains("has no observers"), "{added}");
+    assert!(draft.document().voter("o1").is_none());
+    assert_eq!(required(), Some(1));
+
+    draft.change(&second);
+    draft.change(&third);
+    assert_eq!(required(), Some(2));
+
+    draft.change(&format!("{third} --observers 3"));
+    assert_eq!(draft.change(&first)["changed"], false);
+    assert_eq!(required(), Some(3));
+}
+
+#[test]
+fn an_observer_gets_its_certificate_by_the_printed_commands() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let run = |line: &str| quorate(home.path(), &Vec::from_iter(line.split(' ')));
+    let cluster = run_ok(home.path(), "cluster init --dir custody");
+    let id = cluster["cluster_id"].as_str().expect("an id");
+
+    let created = run(&format!("relayer init --role observer --cluster-id {id} {LOCAL_ENDPOINT}"));
+    let told = String::from_utf8_lossy(&created.stdout);
+    let commands = Vec::from_iter(told.lines().filter_map(|line| line.strip_prefix("  quorate ")));
+    let [sign, review, _, start] = commands[..] else { panic!("{created:?}") };
+    let elsewhere = run(&sign.edit(" --dir CA_DIR", ""));
+    assert!(String::from_utf8_lossy(&elsewhere.stderr).contains("--dir"), "{elsewhere:?}");
+    run_ok(home.path(), &sign.edit("CA_DIR", "custody"));
+    run_ok(home.path(), review);
+
+    assert_eq!(start, "relayer observe --config observer/observer.toml");
+    let path = home.path().join("observer/observer.toml");
+    let text = fs::read_to_string(&path).expect("a configuration");
+    let (config, problems) = Config::examine_text(&path, &text);
+    assert!(problems.is_empty(), "{text}");
+    assert!(config.is_some_and(|config| config.watch.is_none() && config.top_up.is_none()));
+}
+
+#[test]
+fn the_directory_of_a_party_has_its_name_by_default() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    for party in ["approver", "backend", "governor", "node", "operator"] {
+        run_ok(home.path(), &format!("setup {party} new-{party} --cluster-id c-01"));
+        assert!(home.path().join(format!("new-{party}")).is_dir(), "{party}");
+    }
+}
+
+#[test]
 fn a_fragment_cannot_grant_more_than_its_role() {
     let draft = exchange();
     let relayer = init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}"));

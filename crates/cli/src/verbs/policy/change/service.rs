@@ -1,9 +1,9 @@
 //! `quorate relayer add`: adds the services of policy fragments, and the rules that they need.
 //!
-//! No service can pay anybody: a relayer and a watcher are not initiators, a top-up machine reaches
-//! only deposit addresses, and a sweeper only main addresses. The wallet's own limits bound
-//! their fees. Whatever the policy already has is kept, so repeating the command extends a service
-//! to new wallets and tokens.
+//! No service can pay anybody: a relayer, an observer and a watcher are not initiators, a top-up
+//! machine reaches only deposit addresses, and a sweeper only main addresses. The wallet's own
+//! limits bound their fees. Whatever the policy already has is kept, so repeating the command
+//! extends a service to new wallets and tokens.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use quorate_policy::{
     document::{
         Document, Effect, Limit, Rule, Scope, Wallet,
         children::children_of,
-        relayer::{is_top_up_machine, relayer_of, relayers},
+        relayer::{Relayer, is_top_up_machine, observer_key, relayer_of, relayers},
         units::Units,
     },
     id::{MachineId, WalletId},
@@ -45,6 +45,11 @@ const MARGINS: [(&str, u64); 2] = [("bitcoin", 10_000), ("solana", 10_000_000)];
 pub(in crate::verbs) async fn add(context: &Context, args: &RelayerAddArgs) -> Result<Reply, Fail> {
     let fragments = args.fragments.iter().map(|path| PolicyFragment::read(path));
     let fragments: Vec<PolicyFragment> = fragments.collect::<Result<_, _>>()?;
+    if args.observers.is_some() && fragments.iter().all(|it| it.role != ServiceRole::Observer) {
+        return Err(Fail::new(Exit::Usage, "--observers needs an observer's fragment")
+            .hint("pass the fragment of a new or present observer too"));
+    }
+
     let draft = Draft::open(context, &args.change).await?;
     args.wallets.iter().try_for_each(|id| draft.wallet(id).map(drop))?;
     let (mut edited, mut notes) = (draft.edit(|_| Ok(()))?, Vec::new());
@@ -59,24 +64,32 @@ pub(in crate::verbs) async fn add(context: &Context, args: &RelayerAddArgs) -> R
         }
         edited = match fragment.role {
             ServiceRole::Relayer => add_relayer(&edited, fragment, args, &mut notes)?,
+            ServiceRole::Observer => add_observer(edited, &fragment.service)?,
             ServiceRole::Watcher => add_guardian(edited, &fragment.service)?,
             ServiceRole::Sweeper => {
                 add_sweeper(context, edited, &fragment.service, args, &mut notes).await?
             }
         };
     }
+
+    // Last, so that it counts all observers and finds all relayers, in any order of the fragments.
+    let edited = require_observers(&draft.document, edited, &fragments, args, &mut notes)?;
+    for fragment in &fragments {
+        notes.extend(missing_observers_note(&edited.document, &fragment.service.id));
+    }
     draft.finish(context, &args.change, edited, notes).await
 }
 
-/// Removes the machine that `setup assemble` drafts for a relayer or watcher, whose plain request
-/// is a backend's.
+/// Removes the machine that `setup assemble` drafts for a service that must not pay, whose plain
+/// request is a backend's.
 fn remove_backend_entry(draft: Draft, service: &ServiceKey) -> Result<Draft, Fail> {
     let id = &service.id;
     if draft.document.machines().get(id).is_none_or(|machine| machine.key != service.key) {
         return Ok(draft);
     }
     if grants::makes_payments(&draft.document, id) {
-        let message = format!("the policy lets {id} pay, which a relayer or watcher must not");
+        let message =
+            format!("the policy lets {id} pay, which a relayer, observer or watcher must not");
         return Err(Fail::new(Exit::Conflict, message)
             .hint("remove it from the initiators of all rules, then run this again"));
     }
@@ -97,7 +110,9 @@ pub(super) fn add_founding_relayer(
 
     let chain = draft.wallet(wallet)?.chain;
     let mut fragments = file.founders().flat_map(|host| &host.fragments);
-    let Some(relayer) = fragments.find(|fragment| fragment.chains.contains(&chain)) else {
+    let relayer = fragments
+        .find(|fragment| fragment.role == ServiceRole::Relayer && fragment.chains.contains(&chain));
+    let Some(relayer) = relayer else {
         notes.push(format!("no founder relays on {chain}; `quorate relayer add` adds a relayer"));
         return Ok(draft);
     };
@@ -106,9 +121,12 @@ pub(super) fn add_founding_relayer(
         fragments: Vec::new(),
         wallets: vec![wallet.clone()],
         daily_count: None,
+        observers: None,
         change: ChangeArgs::default(),
     };
-    add_relayer(&draft, relayer, &args, notes)
+    let edited = add_relayer(&draft, relayer, &args, notes)?;
+    notes.extend(missing_observers_note(&edited.document, &relayer.service.id));
+    Ok(edited)
 }
 
 /// Returns the wallets of `--wallet`, or else all.
@@ -152,6 +170,69 @@ fn add_guardian(draft: Draft, watcher: &ServiceKey) -> Result<Draft, Fail> {
     } else {
         append(draft, "guardian", &[entry(watcher)])
     }
+}
+
+fn add_observer(draft: Draft, observer: &ServiceKey) -> Result<Draft, Fail> {
+    let known = observer_key(&draft.document, observer.id.as_str());
+    if is_listed(observer, known)? {
+        Ok(draft)
+    } else {
+        append(draft, "observer", &[entry(observer)])
+    }
+}
+
+/// Sets `observers` of each relayer that serves a chain of the observers among `fragments`.
+fn require_observers(
+    before: &Document,
+    draft: Draft,
+    fragments: &[PolicyFragment],
+    args: &RelayerAddArgs,
+    notes: &mut Vec<String>,
+) -> Result<Draft, Fail> {
+    let observers = Vec::from_iter(fragments.iter().filter(|it| it.role == ServiceRole::Observer));
+    if observers.is_empty() {
+        return Ok(draft);
+    }
+    let has_new = observers.iter().any(|it| observer_key(before, it.service.id.as_str()).is_none());
+    let chains = BTreeSet::from_iter(observers.iter().flat_map(|it| &it.chains));
+
+    let document = &draft.document;
+    let is_observed = |relayer: &&Relayer| {
+        let mut wallets = selected(document, args);
+        wallets.any(|wallet| chains.contains(&wallet.chain) && relayer.wallets.contains(&wallet.id))
+    };
+    let observed = Vec::from_iter(relayers(document).filter(is_observed));
+    if observed.is_empty() {
+        let message = format!("no wallet on {} has a relayer to observe", listed(chains));
+        return Err(Fail::new(Exit::Conflict, message).hint("add the relayer's fragment first"));
+    }
+
+    draft.edit(|editor| {
+        let total = editor.root().key("observer").entries().count();
+        // A new observer must not let a minority of them end a round.
+        let majority = u32::try_from(total / 2).unwrap_or(u32::MAX).saturating_add(1);
+        for Relayer { id, observers: current, .. } in observed {
+            let required = match (args.observers, *current) {
+                (Some(chosen), _) => chosen,
+                (None, Some(current)) if !has_new || current > majority => current,
+                (None, _) => majority,
+            };
+            let table = editor.root().key("relayer").find(id.as_str());
+            editor.set(table, "observers", &required.to_string())?;
+            notes.push(format!(
+                "any {required} of the {total} observers can end a round of relayer {id} without approvers, so that many must follow each of its chains, and are trusted not to cause a second payment"
+            ));
+        }
+        Ok(())
+    })
+}
+
+/// Returns a note if `id` is a relayer whose rounds no observers can end.
+fn missing_observers_note(document: &Document, id: &MachineId) -> Option<String> {
+    relayers(document).find(|relayer| relayer.id == *id && relayer.observers.is_none())?;
+    Some(format!(
+        "relayer {id} has no observers, so a signed transfer that is never paid stays unknown, and must not be refunded, until approvers end its round with `quorate transfer end`. Observers end such a round without people, and `quorate relayer init --role observer` creates one. On Solana, approvers can only retry"
+    ))
 }
 
 fn add_machine(draft: Draft, machine: &ServiceKey, table: NewTable) -> Result<Draft, Fail> {
@@ -202,12 +283,6 @@ fn add_relayer(
             .with("cancellations", cancellations.inline());
         draft.edit(|editor| editor.add_tables(editor.root(), "relayer", &[table]))?
     };
-
-    if relayers(&edited.document).any(|it| it.id == relayer.id && it.observers.is_none()) {
-        notes.push(format!(
-            "relayer {id} has no observers, so a signed transfer that is never paid stays unknown instead of becoming failed, and cannot safely be refunded; add observers with `quorate policy edit`, as docs/guides/relayer.md describes"
-        ));
-    }
 
     match &fragment.top_up {
         Some(machine) => add_top_ups(edited, (&relayer.id, machine), args, notes),
