@@ -6,5 +6,6 @@ mod decoders;
 mod end_to_end;
 mod evidence;
 mod help;
+mod messages;
 mod pages;
 mod weight;

@@ -424,8 +424,8 @@ pub(crate) struct PolicyEvalArgs {
     /// [default: from the coordinator, unless --public-key or --package is given]
     #[arg(long, value_name = "FILE")]
     pub(crate) state: Option<PathBuf>,
-    /// Also apply this restriction, from `quorate tighten --out` or `quorate policy blocklist import
-    /// --out`; repeatable
+    /// Also apply this restriction, as from `quorate tighten deny --out` or `quorate policy
+    /// blocklist import --out`; repeatable
     #[arg(long = "restriction", value_name = "FILE")]
     pub(crate) restrictions: Vec<PathBuf>,
 }

@@ -22,7 +22,7 @@ use crate::{
     context::Context,
     device_key,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Reply, shell_word},
     sample,
 };
 
@@ -403,6 +403,7 @@ fn new_key(place: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Re
     let mut new_pins = place.pins_of_others(who)?;
     new_pins.push(*present.pin.as_bytes());
 
+    let dir = shell_word(place.layout().root());
     let human = match step {
         NewKey::Prepare => {
             let authority = place.authority()?;
@@ -417,7 +418,7 @@ fn new_key(place: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Re
             place.write_cluster(&cluster)?;
             format!(
                 "{} now pins the current and the next key of the {who}: copy it {EVERYWHERE}, restart or reconnect clients, then\n  \
-                 quorate cert rotate {who} --new-key activate",
+                 quorate cert rotate {who} --new-key activate --dir {dir}",
                 place.cluster_path().display()
             )
         }
@@ -425,7 +426,7 @@ fn new_key(place: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Re
             let next: Leaf = place.activate_next(who, &pins)?;
             format!(
                 "the {who} presents its new key (certificate {}) on new connections; once everyone has reconnected, run\n  \
-                 quorate cert rotate {who} --new-key finish",
+                 quorate cert rotate {who} --new-key finish --dir {dir}",
                 next.serial
             )
         }

@@ -37,7 +37,7 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
 
     let human = format!(
         "created the store of a new node of cluster {id} in {dir}\nidentity {identity}\n\
-         Copy {file} to the machine with the CA key, and run there\n  quorate node enroll --from identity.toml\n\
+         Copy {file} to the machine with the CA key, and run there\n  quorate node enroll --from identity.toml --dir CA_DIR\n\
          Then copy the files that it writes into {dir}. They include the node's TLS key; with `quorate setup node --join` instead, no secret travels.",
         dir = args.dir.display(),
         file = file.display(),

@@ -34,7 +34,7 @@ pub(super) async fn fetch(context: &Context, out: &Path) -> Result<Reply, Fail> 
     let count = requests.len();
     RenewalFile::Requests { policy, requests }.write(out)?;
     let human = format!(
-        "fetched {count} renewal requests\nTake the public file to the CA, and run\n  quorate cert sign {} --dir DIR",
+        "fetched {count} renewal requests\nTake the public file to the CA, and run\n  quorate cert sign {} --dir CA_DIR",
         shell_word(out)
     );
     Ok(Reply::new(human, json!({"requests": count, "file": out.to_string_lossy()})))

@@ -145,7 +145,7 @@ pub(super) fn accept(file: &Path, dir: &Path) -> Result<Reply, Fail> {
         (new.role == Role::Coordinator && new.pin != old.pin).then(|| old.pin.to_string());
     if let Some(pin) = &old_pin {
         human.push_str(&format!(
-            "\nOnce everyone has reconnected, the CA's operator runs\n  quorate cert unpin {pin}"
+            "\nOnce everyone has reconnected, the CA's operator runs\n  quorate cert unpin {pin} --dir CA_DIR"
         ));
     }
 
@@ -171,7 +171,7 @@ pub(super) fn newer_list(installed: String, offered: &str) -> String {
 pub(in crate::verbs) fn for_another_key(file: &Path, leaf: &Leaf) -> Fail {
     let message = format!("{} is a certificate of {} for another key", file.display(), leaf.role);
     Fail::new(Exit::Security, message).hint(format_args!(
-        "nothing was installed; check that this is your file. If it is, your request was replaced on its way: the CA's operator must run `quorate cert revoke --serial {}`",
+        "nothing was installed; check that this is your file. If it is, your request was replaced on its way: the CA's operator must run `quorate cert revoke --serial {} --dir CA_DIR`",
         leaf.serial
     ))
 }

@@ -135,7 +135,7 @@ fn read_restriction(path: &Path, document: &Document) -> Result<Restriction, Fai
     let RestrictionDocument { restriction, .. } =
         RestrictionDocument::read(path)?.ok_or_else(|| {
             Fail::invalid(format_args!("{file} is not a restriction")).hint(
-                "pass a file from `quorate tighten --out` or `quorate policy blocklist import --out`",
+                "pass a restriction's file, as from `quorate tighten deny --out` or `quorate policy blocklist import --out`",
             )
         })?;
     let target = (&restriction.cluster_id, &restriction.policy_id);
