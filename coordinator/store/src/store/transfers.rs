@@ -289,6 +289,18 @@ impl TransferStore {
         self.runner().write(move |db| reports::store(db, &report, now_ms))
     }
 
+    /// Records that a relayer's report was refused, until one of its reports is stored.
+    #[must_use]
+    pub fn note_refused_report(&self, relayer: String) -> Answer<'_, ()> {
+        self.runner().write(move |db| reports::note_refusal(db, &relayer))
+    }
+
+    /// Returns whether a relayer's latest report was refused.
+    #[must_use]
+    pub fn is_report_refused(&self, relayer: String) -> Answer<'_, bool> {
+        self.runner().read(move |db| reports::is_refused(db, &relayer))
+    }
+
     /// Returns the balances of a wallet and its funded deposit addresses, or for `None` those of
     /// every main address.
     #[must_use]

@@ -126,14 +126,20 @@ fn signer_of<'d>(
     relayers(document).find(|relayer| relayer.id.as_str() == name)
 }
 
-/// Validates the lists of an authentic report. Three lists were added after the message `v1` was
-/// released, and are decoded from the same bytes, `encoded`.
+/// Validates the date and the lists of an authentic report. Three lists were added after the message
+/// `v1` was released, and are decoded from the same bytes, `encoded`.
 fn validate(
     document: &Document,
     relayer: &Relayer,
     report: v1::RelayerReport,
     encoded: &[u8],
+    now_ms: u64,
 ) -> Result<NewReport, Failure> {
+    if report.issued_ms > now_ms.saturating_add(MAX_SKEW_MS) {
+        let failure = Failure::new(FailureCode::NotYet, "the report is dated in the future");
+        return Err(failure.hint("correct the relayer's clock"));
+    }
+
     at_most("transfers", &report.transfers, MAX_ITEMS)?;
     at_most("balances", &report.balances, MAX_ITEMS)?;
     report.transfers.iter().try_for_each(check_transfer)?;
@@ -173,7 +179,19 @@ impl Requests {
         signed: &v1::SignedRelayerReport,
     ) -> Result<v1::ReportAccepted, Failure> {
         let now_ms = clock::now_ms();
-        let mut report = self.verify_report(signed, now_ms)?;
+        let policy = self.governance.policy_at(now_ms)?;
+        let document = policy.document();
+        let (relayer, report) = self.authenticate_report(document, signed)?;
+        let mut report = match validate(document, relayer, report, &signed.report, now_ms) {
+            Ok(report) => report,
+            // Only an authentic report counts, so a forged one cannot make a wallet look blocked.
+            Err(failure) => {
+                let name = relayer.id.to_string();
+                self.transfers.note_refused_report(name).await.map_err(from_store)?;
+                return Err(failure);
+            }
+        };
+
         if !report.received.is_empty() {
             report.received = self.with_units(report.received, now_ms).await?;
         }
@@ -219,13 +237,22 @@ impl Requests {
         signed: &v1::SignedRelayerReport,
         now_ms: u64,
     ) -> Result<NewReport, Failure> {
+        let policy = self.governance.policy_at(now_ms)?;
+        let (relayer, report) = self.authenticate_report(policy.document(), signed)?;
+        validate(policy.document(), relayer, report, &signed.report, now_ms)
+    }
+
+    /// Decodes a report, and returns it with the relayer that has signed it.
+    fn authenticate_report<'d>(
+        &self,
+        document: &'d Document,
+        signed: &v1::SignedRelayerReport,
+    ) -> Result<(&'d Relayer, v1::RelayerReport), Failure> {
         let signature = signed.signature.as_ref().try_into().map_err(|_| malformed("signature"))?;
         require("encoding or size", signed.report.len() <= MAX_BYTES)?;
         let report = v1::RelayerReport::decode(signed.report.clone())
             .map_err(|_| malformed("encoding or size"))?;
 
-        let policy = self.governance.policy_at(now_ms)?;
-        let document = policy.document();
         let relayer = if report.cluster_id == self.cluster.cluster_id.as_str() {
             signer_of(document, &report.relayer, &signed.report, signature)
         } else {
@@ -236,11 +263,6 @@ impl Requests {
             let hint = "check the relayer's id and key, and that it is not suspended";
             return Err(Failure::new(FailureCode::NotAuthorised, message).hint(hint));
         };
-        if report.issued_ms > now_ms.saturating_add(MAX_SKEW_MS) {
-            let failure = Failure::new(FailureCode::NotYet, "the report is dated in the future");
-            return Err(failure.hint("correct the relayer's clock"));
-        }
-
-        validate(document, relayer, report, &signed.report)
+        Ok((relayer, report))
     }
 }

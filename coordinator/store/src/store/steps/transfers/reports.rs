@@ -8,7 +8,7 @@
 use prost::bytes::Bytes;
 use quorate_proto::{convert::protocol, v1};
 
-use super::{Database, StoreError, TransferBatch, apply, balances, params, quotes, to_sql};
+use super::{Database, StoreError, TransferBatch, apply, balances, exists, params, quotes, to_sql};
 use crate::{
     ids::TransferId,
     transfer_machine::{NewReport, TransferEvent},
@@ -39,7 +39,22 @@ pub(in crate::store) fn store(
 
     balances::store(db, report)?;
     quotes::store(db, report, now_ms)?;
+    db.change("DELETE FROM meta WHERE name = ?", params![refusal_row(&report.relayer)])?;
     Ok(ignored)
+}
+
+/// Returns the name of the row of `meta` that exists while a relayer's latest report was refused.
+fn refusal_row(relayer: &str) -> String {
+    format!("report_refused/{relayer}")
+}
+
+pub(in crate::store) fn note_refusal(db: &dyn Database, relayer: &str) -> Result<(), StoreError> {
+    let sql = "INSERT INTO meta (name, value) VALUES (?, 1) ON CONFLICT (name) DO NOTHING";
+    db.change(sql, params![refusal_row(relayer)])
+}
+
+pub(in crate::store) fn is_refused(db: &dyn Database, relayer: &str) -> Result<bool, StoreError> {
+    exists(db, "SELECT 1 FROM meta WHERE name = ?", params![refusal_row(relayer)])
 }
 
 fn transfer_id(entry: &v1::ChainReport) -> Option<TransferId> {
