@@ -40,6 +40,7 @@ use super::{
     node::{Node, Script, connect_all, wait_connected},
 };
 
+mod blocked_wallets;
 mod budgets;
 mod closing;
 mod missing_nodes;

@@ -213,6 +213,12 @@ impl Calls {
         self.api.engine.supervisor.readiness().spare_nodes
     }
 
+    /// Returns the wallets that do not pay even if the nodes can sign, each with the reason.
+    #[must_use]
+    pub fn blocked_wallets(&self) -> Vec<v1::BlockedWallet> {
+        self.api.engine.queries.blocked_wallets()
+    }
+
     /// Freezes signing. Returns the state, and the numbers of the nodes that lack the freeze.
     #[must_use]
     pub fn freeze(

@@ -1,6 +1,6 @@
 //! Lists, search and retention of stored requests and events.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::sync::{Arc, Mutex, atomic::AtomicU64};
 
 use quorate_coordinator_store::{
     failure::from_store,
@@ -19,6 +19,7 @@ use super::{
 };
 use crate::config::Config;
 
+mod blocked_wallets;
 mod budgets;
 mod conflict_warnings;
 mod limits;
@@ -45,6 +46,8 @@ pub struct Queries {
     indexing: tokio::sync::Mutex<()>,
     /// The time in the newest page of the books when it was last read; zero without books.
     newest_page_ms: AtomicU64,
+    /// The result of the last check of the wallets.
+    blocked_wallets: Mutex<blocked_wallets::BlockedWallets>,
 }
 
 impl core::fmt::Debug for Queries {
@@ -72,6 +75,7 @@ impl Queries {
             requests,
             indexing: tokio::sync::Mutex::default(),
             newest_page_ms: AtomicU64::default(),
+            blocked_wallets: Mutex::default(),
         }
     }
 

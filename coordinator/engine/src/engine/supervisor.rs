@@ -107,6 +107,7 @@ impl Supervisor {
         self.tasks.spawn(Arc::clone(&self.key_lifecycle).resume_and_reconcile());
         self.tasks.spawn(Arc::clone(&self.queries).run_retention());
         self.tasks.spawn(Arc::clone(&self.queries).follow_books());
+        self.tasks.spawn(Arc::clone(&self.queries).follow_blocked_wallets());
         self.tasks.spawn(Arc::clone(self).export_metrics(exporter));
         self.tasks.spawn(Arc::clone(self).probe_store());
         self.tasks.spawn(Arc::clone(self).follow_capacities());

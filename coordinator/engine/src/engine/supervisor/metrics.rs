@@ -69,6 +69,7 @@ impl Supervisor {
         self.governance.report_restrictions(scrape);
         self.requests.report_risk_gate(scrape);
         self.queries.report_books(scrape);
+        self.queries.report_blocked_wallets(scrape);
     }
 
     fn report_nodes(&self, scrape: &mut Scrape) {

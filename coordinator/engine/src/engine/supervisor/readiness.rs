@@ -139,6 +139,7 @@ impl Supervisor {
         v1::ReadinessReport {
             blockers: blockers.map(PaymentBlocker::to_wire).collect(),
             spare_nodes: self.spare_nodes(),
+            blocked_wallets: self.queries.blocked_wallets(),
         }
     }
 

@@ -7,7 +7,9 @@
 use std::sync::PoisonError;
 
 use quorate_coordinator_store::{
-    ids::TransferId, store::StoreError, transfer_machine::TransferState,
+    ids::TransferId,
+    store::{RequestId, StoreError},
+    transfer_machine::TransferState,
 };
 use quorate_policy::{chain::Family, document::Wallet};
 use quorate_service::metrics::{MetricDescriptor, Milliseconds, Scrape};
@@ -53,6 +55,14 @@ impl Requests {
         heads
             .get(wallet.id.as_str())
             .map_or(0, |head| clock::now_ms().saturating_sub(head.since_ms))
+    }
+
+    /// Returns the oldest transfer of each queue whose stall is at least this long.
+    pub(in crate::engine) fn heads_stalled_for(&self, stall_ms: u64) -> Vec<RequestId> {
+        let latest_ms = clock::now_ms().saturating_sub(stall_ms);
+        let heads = self.feed.heads.lock().unwrap_or_else(PoisonError::into_inner);
+        let stalled = heads.values().filter(|head| head.since_ms <= latest_ms);
+        stalled.map(|head| head.id.request()).collect()
     }
 
     /// Returns the wallets whose stall is longer than their chain explains.
