@@ -875,6 +875,14 @@ export interface components {
             /** @description With the `wallet` parameter, also those of its deposit addresses. */
             items: components["schemas"]["Balance"][];
         };
+        /** @description One reason why a wallet does not pay. */
+        BlockedWallet: {
+            hint: string;
+            message: string;
+            /** @description A code such as `limit_spent` or `no_funds`. Later releases may add values. */
+            reason: string;
+            wallet: string;
+        };
         /** @description The extent of the books on one chain. */
         BookProgress: {
             /**
@@ -979,6 +987,8 @@ export interface components {
         };
         /** @description The cluster as its coordinator sees it. */
         Cluster: {
+            /** @description The wallets that do not pay even if the nodes can sign: at most 20. Left out if there is none. */
+            blocked_wallets?: components["schemas"]["BlockedWallet"][];
             /** @description A description of any fault of the coordinator's clock. */
             clock_fault?: string;
             /** Format: int64 */

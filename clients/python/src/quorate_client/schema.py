@@ -58,6 +58,22 @@ class BalanceList(BaseModel):
     ]
 
 
+class BlockedWallet(BaseModel):
+    """
+    One reason why a wallet does not pay.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    hint: str
+    message: str
+    reason: Annotated[
+        str, Field(description="A code such as `limit_spent` or `no_funds`. Later releases may add values.")
+    ]
+    wallet: str
+
+
 class BookProgress(BaseModel):
     """
     The extent of the books on one chain.
@@ -1410,6 +1426,12 @@ class Cluster(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
+    blocked_wallets: Annotated[
+        List[BlockedWallet] | None,
+        Field(
+            description="The wallets that do not pay even if the nodes can sign: at most 20. Left out if there is none."
+        ),
+    ] = None
     clock_fault: Annotated[str | None, Field(description="A description of any fault of the coordinator's clock.")] = (
         None
     )

@@ -104,6 +104,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     let json = json!({
         "cluster_id": info.cluster_id, "threshold": info.threshold, "nodes": nodes, "frozen": frozen,
         "ready": readiness.is_ready(), "blockers": readiness.blockers(), "spare": readiness.report.spare_nodes,
+        "blocked_wallets": readiness.blocked_wallets(),
         "stalled_wallets": readiness.warnings.stalled_wallets,
         "policy": {"version": policy.version, "hash": hex::encode(&policy.hash), "active": policy.active},
         "suspended": info.suspended.iter().map(|one| json!({

@@ -1,10 +1,13 @@
-//! The overview: whether the cluster is fit for funds, totals per asset, and the use of each budget
-//! and rolling limit.
+//! The overview: blocked wallets, whether the cluster is fit for funds, totals per asset, and the use
+//! of each budget and rolling limit.
 
 use std::sync::Arc;
 
 use askama::Template;
-use quorate_proto::verdict::{Finding, Verdict};
+use quorate_proto::{
+    v1::BlockedWallet,
+    verdict::{Finding, Verdict},
+};
 
 use super::{balances::Balances, budgets::Budgets, limits::Limits};
 use crate::{
@@ -21,6 +24,7 @@ use crate::{
 struct Page {
     t: Text,
     may_start_transfer: bool,
+    blocked_wallets: Vec<BlockedWallet>,
     fitness: Mark,
     findings: Vec<Finding>,
     balances: Balances,
@@ -43,6 +47,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let page = Page {
         t,
         may_start_transfer: visit.may_start_transfer(),
+        blocked_wallets: visit.calls.blocked_wallets(),
         fitness: tone.says(t.say(key)),
         findings: assessment.findings,
         balances: Balances::load(&visit).await?,

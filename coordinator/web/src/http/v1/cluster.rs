@@ -54,6 +54,25 @@ struct Cluster {
     /// Whether `waiting` lists every change. It is false if there are more than 100, or if the
     /// coordinator's store is unavailable.
     waiting_complete: bool,
+    /// The wallets that do not pay even if the nodes can sign: at most 20. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocked_wallets: Option<Vec<BlockedWallet>>,
+}
+
+/// One reason why a wallet does not pay.
+#[derive(Serialize, ToSchema)]
+struct BlockedWallet {
+    wallet: String,
+    /// A code such as `limit_spent` or `no_funds`. Later releases may add values.
+    reason: String,
+    message: String,
+    hint: String,
+}
+
+impl From<wire::BlockedWallet> for BlockedWallet {
+    fn from(wire: wire::BlockedWallet) -> Self {
+        Self { wallet: wire.wallet, reason: wire.reason, message: wire.message, hint: wire.hint }
+    }
 }
 
 /// A change that waits for signatures or for its delay.
@@ -244,6 +263,7 @@ struct Drain {
 
 async fn cluster(call: Call) -> Result<Cluster, Problem> {
     let (wire, waiting) = (call.calls.cluster(), call.calls.waiting_changes(None).await);
+    let blocked = call.calls.blocked_wallets();
     Ok(Cluster {
         cluster_id: wire.cluster_id,
         threshold: wire.threshold,
@@ -257,6 +277,7 @@ async fn cluster(call: Call) -> Result<Cluster, Problem> {
         stopped: wire.stopped.into_iter().map(|set| set.signers).collect(),
         waiting_complete: waiting.omitted == 0 && !waiting.store_unavailable,
         waiting: each(waiting.changes),
+        blocked_wallets: if blocked.is_empty() { None } else { Some(each(blocked)) },
     })
 }
 

@@ -86,6 +86,9 @@ fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     for blocker in blockers {
         say(Level::Critical, blocker.message.clone());
     }
+    for v1::BlockedWallet { wallet, message, hint, .. } in &readiness.report.blocked_wallets {
+        say(Level::Critical, format!("wallet {wallet} is blocked: {message}; {hint}"));
+    }
     let lacks_quorum = blockers.iter().any(|it| it.reason == "no_quorum");
     match spare {
         _ if lacks_quorum => {}
@@ -239,7 +242,7 @@ mod tests {
             ..Default::default()
         };
         let mut info = v1::ClusterInfo { nodes: (1..=3).map(node).collect(), ..Default::default() };
-        let mut report = v1::ReadinessReport { blockers: Vec::new(), spare_nodes: 1 };
+        let mut report = v1::ReadinessReport { spare_nodes: 1, ..Default::default() };
         change(&mut info, &mut report);
 
         let readiness = Readiness { report, warnings: ReadinessWarnings::default() };
@@ -272,6 +275,12 @@ mod tests {
     fn a_blocker_is_critical() {
         let blocker = v1::PaymentBlocker { reason: "no_policy".to_owned(), ..Default::default() };
         assert_eq!(worst_with(|_, report| report.blockers.push(blocker)), Level::Critical);
+    }
+
+    #[test]
+    fn a_blocked_wallet_is_critical() {
+        let blocked = v1::BlockedWallet::default();
+        assert_eq!(worst_with(|_, report| report.blocked_wallets.push(blocked)), Level::Critical);
     }
 
     #[test]

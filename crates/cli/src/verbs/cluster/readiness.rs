@@ -8,7 +8,7 @@ use super::versions;
 use crate::{
     fail::{Exit, Fail},
     output::printable,
-    verbs::waiting::Waiting,
+    verbs::{node::waits::one_line, waiting::Waiting},
 };
 
 /// The coordinator's readiness report.
@@ -39,15 +39,29 @@ impl Readiness {
             let (message, hint) = (printable(&blocker.message), printable(&blocker.hint));
             format!("payments  BLOCKED: {message}\n          {hint}\n")
         };
-        if !self.is_ready() {
-            return self.report.blockers.iter().map(blocked).collect();
+        let mut lines: String = self.report.blockers.iter().map(blocked).collect();
+        for blocked in &self.report.blocked_wallets {
+            let [wallet, message, hint] =
+                [&blocked.wallet, &blocked.message, &blocked.hint].map(|text| one_line(text));
+            lines.push_str(&format!(
+                "payments  BLOCKED for wallet {wallet}: {message}\n          {hint}\n"
+            ));
         }
-        let state = match self.report.spare_nodes {
-            ..0 => "ready, but some key or rule has too few nodes, so its payments wait",
-            0 => "ready, but no node is spare: some payments wait if one fails",
-            _ => "ready",
+        if !self.is_ready() {
+            return lines;
+        }
+
+        let shortage = match self.report.spare_nodes {
+            ..0 => Some("some key or rule has too few nodes, so its payments wait"),
+            0 => Some("no node is spare: some payments wait if one fails"),
+            _ => None,
         };
-        format!("payments  {state}\n")
+        match shortage {
+            None if lines.is_empty() => "payments  ready\n".to_owned(),
+            None => lines,
+            Some(shortage) if lines.is_empty() => format!("payments  ready, but {shortage}\n"),
+            Some(shortage) => format!("{lines}payments  {shortage}\n"),
+        }
     }
 
     /// Describes each stalled wallet, with the next step.
@@ -71,5 +85,41 @@ impl Readiness {
         blockers
             .map(|it| json!({"reason": it.reason, "message": it.message, "hint": it.hint}))
             .collect()
+    }
+
+    /// The `blocked_wallets` field of the JSON output.
+    pub(super) fn blocked_wallets(&self) -> Value {
+        let object = |blocked: &v1::BlockedWallet| {
+            let v1::BlockedWallet { wallet, reason, message, hint } = blocked;
+            json!({"wallet": wallet, "reason": reason, "message": message, "hint": hint})
+        };
+        self.report.blocked_wallets.iter().map(object).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(blocked_wallets: &[v1::BlockedWallet], spare_nodes: i64) -> String {
+        let blocked_wallets = blocked_wallets.to_vec();
+        let report = v1::ReadinessReport { blockers: Vec::new(), spare_nodes, blocked_wallets };
+        Readiness { report, warnings: ReadinessWarnings::default() }.lines()
+    }
+
+    #[test]
+    fn payments_are_not_called_ready_while_a_wallet_is_blocked() {
+        let blocked = [v1::BlockedWallet {
+            wallet: "hot".to_owned(),
+            reason: "no_funds".to_owned(),
+            message: "it is\n empty".to_owned(),
+            hint: "fund it".to_owned(),
+        }];
+        let named = "payments  BLOCKED for wallet hot: it is empty\n          fund it\n";
+
+        assert_eq!(lines(&[], 1), "payments  ready\n");
+        assert!(lines(&[], 0).starts_with("payments  ready, but no node is spare"));
+        assert_eq!(lines(&blocked, 1), named);
+        assert!(lines(&blocked, 0).starts_with(&format!("{named}payments  no node is spare")));
     }
 }

@@ -57,6 +57,29 @@ async fn strict_transfers_count_only_against_the_spare_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_wallet_without_gas_is_blocked_and_the_cluster_stays_healthy() {
+    let Some((chain, checks, _dir)) = start().await else { return };
+    let address = checks.run("key address --wallet eth-hot")["main_address"].clone();
+    let address = address.as_str().expect("an address");
+    let status = async || checks.run("cluster status");
+    let series = r#"quorate_wallet_blocked{wallet="eth-hot",reason="no_gas"}"#;
+
+    chain.anvil.set_coins(address, 0).await.expect("anvil");
+    let id = chain.send(&ChainCluster::withdrawal("1 USDC", 1, "dry")).await.expect("accepted");
+    let blocked = poll(status, |status| status["blocked_wallets"][0]["reason"] == "no_gas").await;
+    assert_eq!(blocked["blocked_wallets"][0]["wallet"], "eth-hot");
+    assert_eq!(blocked["ready"], true);
+    assert_eq!(checks.http_status("/v1/health"), 200);
+    poll(async || checks.is_positive(series).await, |is_set| *is_set).await;
+    let problems = json_of(&checks.root, "cluster status --nagios", 2)["problems"].to_string();
+    assert!(problems.contains("wallet eth-hot is blocked"), "{problems}");
+
+    chain.anvil.set_coins(address, 10_u128.pow(18)).await.expect("anvil");
+    chain.wait_for(id, TransferState::Final).await.expect("it continues");
+    poll(status, |status| status["blocked_wallets"] == json!([])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_wallet_is_stalled_until_its_oldest_transfer_is_mined() {
     let Some((mut chain, checks, _dir)) = start().await else { return };
     chain.relayer.crash().expect("the process was running");
