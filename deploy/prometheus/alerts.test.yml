@@ -84,6 +84,43 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateCannotSign",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="hot",reason="limit_spent"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="b",wallet="hot",reason="limit_spent"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="cold",reason="no_gas"}', values: 1+0x70}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLimitSpent"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLimitSpent",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="QuorateLimitSpent"})', exp_samples: []}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="hot",reason="fee_above_cap"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="b",wallet="hot",reason="fee_above_cap"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="cold",reason="limit_spent"}', values: 1+0x70}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateFeesAboveCap"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateFeesAboveCap",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="QuorateFeesAboveCap"})', exp_samples: []}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="hot",reason="no_funds"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="hot",reason="no_gas"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="b",wallet="hot",reason="no_funds"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="cold",reason="limit_spent"}', values: 1+0x70}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateWalletEmpty"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateWalletEmpty",alertstate="firing"})', exp_samples: [{value: 2}]}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="QuorateWalletEmpty"})', exp_samples: []}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="hot",reason="reports_refused"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="b",wallet="hot",reason="reports_refused"}', values: 0+0x29 1+0x30 0+0x9}
+      - {series: 'quorate_wallet_blocked{job="quorate",instance="a",wallet="cold",reason="limit_spent"}', values: 1+0x70}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateReportsRefused"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateReportsRefused",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 70m, expr: 'count(ALERTS{alertname="QuorateReportsRefused"})', exp_samples: []}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_spare_nodes{job="quorate",instance="a"}', values: 1+0x29 0+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateNoNodeToSpare"})', exp_samples: []}

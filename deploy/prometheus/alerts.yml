@@ -171,6 +171,34 @@ groups:
         annotations:
           summary: "The {{ $labels.window }} limit on {{ $labels.counted }} of {{ $labels.scope }} is {{ $value | humanizePercentage }} spent"
           runbook: docs/runbooks/alerts.md#quoratelimitnearlyspent
+      - alert: QuorateLimitSpent
+        expr: max by (job, wallet) (quorate_wallet_blocked{reason="limit_spent"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A spent limit blocks payments from {{ $labels.wallet }}"
+          runbook: docs/runbooks/alerts.md#quoratelimitspent
+      - alert: QuorateFeesAboveCap
+        expr: max by (job, wallet) (quorate_wallet_blocked{reason="fee_above_cap"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Network fees are above the fee cap of {{ $labels.wallet }}"
+          runbook: docs/runbooks/alerts.md#quoratefeesabovecap
+      - alert: QuorateWalletEmpty
+        expr: max by (job, wallet, reason) (quorate_wallet_blocked{reason=~"no_funds|no_gas"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The main address of {{ $labels.wallet }} holds too little: {{ $labels.reason }}"
+          runbook: docs/runbooks/alerts.md#quoratewalletempty
+      - alert: QuorateReportsRefused
+        expr: max by (job, wallet) (quorate_wallet_blocked{reason="reports_refused"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The coordinator refuses the reports of the relayer of {{ $labels.wallet }}"
+          runbook: docs/runbooks/alerts.md#quoratereportsrefused
       - alert: QuorateGateSilent
         expr: increase(quorate_gate_answers_total{answer="none"}[10m]) > 0
         labels: {severity: critical}
