@@ -133,6 +133,10 @@ pub(crate) struct RelayerInitArgs {
     /// Sweeper: sweep an address that holds more than this, such as "0.1 ETH"; one for each asset
     #[arg(long = "over", value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) thresholds: Vec<WrittenAmount>,
+    /// Sweeper: move funds to the wallet's vault if its main address holds more than this; one for
+    /// each asset
+    #[arg(long = "ceiling", value_name = "AMOUNT", value_parser = super::amount::for_policy)]
+    pub(crate) ceilings: Vec<WrittenAmount>,
     /// Sweeper: the time between passes [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = Period::parse)]
     pub(crate) every: Option<Period>,

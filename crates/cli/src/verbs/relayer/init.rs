@@ -85,14 +85,15 @@ pub(in crate::verbs) fn create_relayer(
 /// Refuses a flag that the role would ignore, and the lack of one that it needs.
 fn check_flags(args: &RelayerInitArgs) -> Result<(), Fail> {
     use ServiceRole::{Observer, Relayer, Sweeper, Watcher};
-    let flags: [(&str, bool, &[ServiceRole], bool); 9] = [
+    let flags: [(&str, bool, &[ServiceRole], bool); 10] = [
         ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Observer, Watcher], true),
         ("--journal", args.journal.is_some(), &[Relayer, Watcher], false),
         ("--start-block", args.start_block.is_some(), &[Watcher], false),
         ("--lookahead", args.lookahead.is_some(), &[Watcher], false),
         ("--freeze", args.freeze, &[Watcher], false),
         ("--webhook", args.webhook.is_some(), &[Watcher], false),
-        ("--over", !args.thresholds.is_empty(), &[Sweeper], true),
+        ("--over", !args.thresholds.is_empty(), &[Sweeper], args.ceilings.is_empty()),
+        ("--ceiling", !args.ceilings.is_empty(), &[Sweeper], false),
         ("--every", args.every.is_some(), &[Sweeper], false),
         ("--wallet", !args.wallets.is_empty(), &[Sweeper], false),
     ];
@@ -133,11 +134,11 @@ impl<'a> NewService<'a> {
         if let Some(url) = &args.webhook {
             Target::new(url.expose(), None).map_err(|error| usage("--webhook", &error))?;
         }
-        if let Some(amount) = args.thresholds.iter().find(|amount| amount.symbol().is_none()) {
-            return Err(usage(
-                "--over",
-                &format_args!("write {amount} with its unit, as in \"0.1 ETH\""),
-            ));
+        for (flag, amounts) in [("--over", &args.thresholds), ("--ceiling", &args.ceilings)] {
+            if let Some(amount) = amounts.iter().find(|amount| amount.symbol().is_none()) {
+                let problem = format!("write {amount} with its unit, as in \"0.1 ETH\"");
+                return Err(usage(flag, &problem));
+            }
         }
         if args.every.is_some_and(|every| every.as_ms() == 0) {
             return Err(usage("--every", &"the interval must be longer than zero"));

@@ -1,7 +1,7 @@
 //! `quorate relayer add`: adds the services of policy fragments, and the rules that they need.
 //!
 //! No service can pay anybody: a relayer, an observer and a watcher are not initiators, a top-up
-//! machine reaches only deposit addresses, and a sweeper only main addresses. The wallet's own
+//! machine reaches only deposit addresses, and a sweeper only main addresses and vaults. The wallet's own
 //! limits bound their fees. Whatever the policy already has is kept, so repeating the command
 //! extends a service to new wallets and tokens.
 
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::{
     amount::Amount,
-    chain::{Asset, Kind, implementation},
+    chain::{Address, Asset, Kind, implementation},
     document::{
         Document, Effect, Limit, Rule, Scope, Wallet,
         children::children_of,
@@ -18,14 +18,12 @@ use quorate_policy::{
     },
     id::{MachineId, WalletId},
 };
-use quorate_proto::keys::DerivationPath;
 
 use super::{
     Draft, asset,
     editor::{NewTable, array, string, strings},
     grants, listed,
     spending::{self, DAY},
-    wallet::confirmed_key,
 };
 use crate::{
     args::{change::ChangeArgs, relayer::RelayerAddArgs},
@@ -33,7 +31,7 @@ use crate::{
     enrollment::{PolicyFragment, ServiceKey, ServiceRole},
     fail::{Exit, Fail},
     output::Reply,
-    verbs::policy::founders,
+    verbs::policy::{founders, vaults::main_address},
 };
 
 /// The daily number of attempts that pay nobody, such as those that fill a nonce gap.
@@ -145,7 +143,7 @@ fn entry(service: &ServiceKey) -> NewTable {
         .with("key", string(hex::encode(service.key)))
 }
 
-fn append(draft: Draft, array: &str, tables: &[NewTable]) -> Result<Draft, Fail> {
+pub(super) fn append(draft: Draft, array: &str, tables: &[NewTable]) -> Result<Draft, Fail> {
     if tables.is_empty() {
         return Ok(draft);
     }
@@ -313,7 +311,7 @@ fn add_top_ups(
 
     let mut rules = Vec::new();
     for wallet in selected(document, args).filter(needs_rule) {
-        let budget = FeeBudget::of(document, wallet, args)?;
+        let budget = FeeBudget::of(document, wallet, args.daily_count)?;
         notes.push(budget.note(id, "fees and gas"));
         // The wallet's own deposit addresses match the allow-list without an entry.
         let payment = (Kind::Transfer, Asset::Native, string("allowlist"));
@@ -343,8 +341,8 @@ async fn add_sweeper(
 
     let draft = add_machine(draft, sweeper, entry(sweeper))?;
     let document = &draft.document;
-    let wallets = selected(document, args).filter(|it| children_of(document, &it.id).is_some());
-    let wallets = Vec::from_iter(wallets);
+    let has_work = |wallet: &&Wallet| wallet.children.is_some() || !wallet.vaults.is_empty();
+    let wallets = Vec::from_iter(selected(document, args).filter(has_work));
     if wallets.is_empty() {
         return Err(Fail::new(Exit::Conflict, "no wallet has deposit addresses to sweep")
             .hint("add one with `quorate wallet add --deposit-addresses`"));
@@ -354,20 +352,54 @@ async fn add_sweeper(
     if wallets.iter().any(|wallet| family(wallet) != "bitcoin") {
         rules.extend(deny_staking(document, id));
     }
-    for wallet in wallets {
+    for wallet in wallets.iter().filter(|wallet| wallet.children.is_some()) {
         let mut payments = sweepable(document, wallet);
         payments.retain(|(_, asset, _)| !has_rule(document, wallet, id, *asset));
         if payments.is_empty() {
             continue;
         }
-        let budget = FeeBudget::of(document, wallet, args)?;
+        let budget = FeeBudget::of(document, wallet, args.daily_count)?;
         notes.push(budget.note(id, "fees"));
         let main = strings([main_address(context, wallet).await?]);
         rules.extend(payments.into_iter().map(|(kind, asset, prefix)| {
             rule(&budget, id, format!("{prefix}-{id}"), (kind, asset, main.clone()))
         }));
     }
+    for wallet in wallets {
+        if let Some(vault) = wallet.vaults.first() {
+            rules.extend(vault_rules(document, id, (wallet, *vault), args.daily_count, notes)?);
+        }
+    }
     append(draft, "rule", &rules)
+}
+
+/// Renders the rules by which a sweeper moves a wallet's assets to a vault. It has one vault for
+/// each asset. Limits count only the fee of such a move, so these rules allow nothing else.
+pub(super) fn vault_rules(
+    document: &Document,
+    sweeper: &MachineId,
+    (wallet, vault): (&Wallet, Address),
+    daily_count: Option<u32>,
+    notes: &mut Vec<String>,
+) -> Result<Vec<NewTable>, Fail> {
+    let mut payments = sweepable(document, wallet);
+    payments.retain(|(_, asset, _)| {
+        let mut moves = grants::vault_moves(document, wallet, sweeper);
+        !moves.any(|(rule, _)| grants::moves(rule, wallet, *asset))
+    });
+    if payments.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let budget = FeeBudget::of(document, wallet, daily_count)?;
+    notes.push(format!(
+        "sweeper {sweeper} may move any amount of wallet {} to vault {vault}, and does so above a `ceiling` in its configuration",
+        wallet.id
+    ));
+    let render = |(kind, asset, prefix)| {
+        rule(&budget, sweeper, format!("{prefix}-{sweeper}-vault"), (kind, asset, strings([vault])))
+    };
+    Ok(payments.into_iter().map(render).collect())
 }
 
 /// Renders the rule that keeps a sweeper to plain transfers, unless the policy has it.
@@ -397,23 +429,11 @@ fn sweepable(document: &Document, wallet: &Wallet) -> Vec<(Kind, Asset, String)>
     all.filter(|(kind, ..)| wallet.kinds.contains(kind)).collect()
 }
 
-/// Derives a wallet's main address from a key that the nodes confirm.
-async fn main_address(context: &Context, wallet: &Wallet) -> Result<String, Fail> {
-    let hint = "a sweeper's rule names the wallet's main address, so this needs the coordinator and an approver's or operator's certificate";
-    let (key, _) = confirmed_key(context, &hex::encode(wallet.key_id), hint).await?;
-    if key.id() != wallet.key_id {
-        let message = format!("the coordinator returned another key for wallet {}", wallet.id);
-        return Err(Fail::new(Exit::Security, message).hint("suspect the coordinator"));
-    }
-    let path = DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?;
-    Ok(key.address(&wallet.chain.to_string(), &path)?)
-}
-
 fn has_rule(document: &Document, wallet: &Wallet, machine: &MachineId, asset: Asset) -> bool {
     grants::rules_of(document, wallet).any(|rule| {
-        let initiators =
-            BTreeSet::from_iter(rule.matches.initiators.iter().flatten().map(|it| it.as_str()));
-        initiators.contains(machine.as_str()) && grants::moves(rule, wallet, asset)
+        grants::names(rule, machine)
+            && grants::moves(rule, wallet, asset)
+            && grants::vault_of(rule, wallet).is_none()
     })
 }
 
@@ -438,7 +458,11 @@ struct FeeBudget<'d> {
 impl<'d> FeeBudget<'d> {
     /// Takes the limits of the rule that lets the wallet spend the most. Fails if nothing would
     /// bound the fees.
-    fn of(document: &'d Document, wallet: &'d Wallet, args: &RelayerAddArgs) -> Result<Self, Fail> {
+    fn of(
+        document: &'d Document,
+        wallet: &'d Wallet,
+        daily_count: Option<u32>,
+    ) -> Result<Self, Fail> {
         let amounts = |rule: &Rule| {
             let mut limits = rule.limits.clone();
             limits.retain(grants::counts_fees);
@@ -456,7 +480,7 @@ impl<'d> FeeBudget<'d> {
             .map_or_else(Vec::new, |(_, limits)| limits);
 
         // A count would deny every Bitcoin batch that contains a sweep.
-        let daily_count = args.daily_count.filter(|_| family(wallet) != "bitcoin");
+        let daily_count = daily_count.filter(|_| family(wallet) != "bitcoin");
         if amounts.is_empty() && daily_count.is_none() {
             let message = format!(
                 "wallet {} has no rolling limit on its coin, so nothing would bound a service's fees",

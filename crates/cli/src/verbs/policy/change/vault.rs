@@ -80,7 +80,11 @@ fn add(
         ));
     }
     for sweeper in grants::sweepers_of(document, wallet) {
-        edited = service::add_vault_moves(edited, sweeper, &wallet.id, vault, notes)?;
+        // The new rules keep any bound on the number of its requests.
+        let own = grants::rules_of(document, wallet).filter(|rule| grants::names(rule, sweeper));
+        let count = own.flat_map(|rule| &rule.limits).filter_map(|limit| limit.count).min();
+        let rules = service::vault_rules(document, sweeper, (wallet, vault), count, notes)?;
+        edited = service::append(edited, "rule", &rules)?;
     }
     Ok(edited)
 }
