@@ -99,6 +99,12 @@ pub(crate) trait AmountReader {
         Box::pin(async { Ok(None) })
     }
 
+    /// Returns the lowest fee cap with which a usual token transfer starts at the market's price, on
+    /// a chain where that is known without naming a token.
+    fn token_transfer_fee(&mut self) -> BoxFuture<'_, Result<Option<Amount>, RpcError>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Returns the amount of a token that a job's recipient got in the transaction with this hash,
     /// if the chain shows it. It follows the [`Driver::inspect`] that found the job final.
     fn received<'a>(

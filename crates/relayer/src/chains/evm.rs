@@ -5,6 +5,7 @@ mod balances;
 mod blocks;
 pub(super) mod capabilities;
 mod chain;
+mod extra_fees;
 mod fees;
 mod fields;
 pub(crate) mod holdings;
@@ -13,6 +14,7 @@ mod methods;
 pub(crate) mod nonce_use;
 mod nonces;
 mod plan;
+mod receipt_fee;
 mod shared;
 #[cfg(test)]
 mod test_node;

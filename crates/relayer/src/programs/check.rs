@@ -6,12 +6,14 @@ mod load;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
-use quorate_client::{Client, admin::Wallet};
+use quorate_client::{Client, admin::Wallet, transfer::quotes::{default_fee_cap, policy_wallet}};
 use quorate_policy::{
-    chain::{Asset, Chain, implementation},
+    amount::Amount,
+    chain::{Asset, Chain, Kind, implementation},
     document::{
         Document,
         relayer::{is_top_up_machine, observer_key, relayer_key, relayers},
+        units::Units,
     },
 };
 
@@ -20,7 +22,7 @@ use crate::{
     chains::{
         capabilities::{self, Capability, Service},
         configured::Chains,
-        rpc::Endpoint,
+        rpc::{Endpoint, RpcError},
         settings::ChainSettings,
     },
     programs::{
@@ -102,7 +104,7 @@ async fn run_checks(
             }
             let own = relayers(&policy).find(|relayer| relayer.id.as_str() == config.id);
             for wallet in own.map(|relayer| relayer.wallets.clone()).unwrap_or_default() {
-                let result = check_wallet(&client, &chains, wallet.as_str()).await;
+                let result = check_wallet(&client, &chains, &policy, wallet.as_str()).await;
                 checks.push(Check::new(format!("wallet {wallet}"), result));
             }
         }
@@ -241,7 +243,7 @@ fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Result<Str
     ))
 }
 
-async fn check_wallet(client: &Client, chains: &Chains, wallet: &str) -> Result<String, String> {
+async fn check_wallet(client: &Client, chains: &Chains, policy: &Document, wallet: &str) -> Result<String, String> {
     let mut open = chains.open(client, wallet).await?;
     let balance = open.driver.balance(&Asset::Native).await;
     let (amount, block) = balance.map_err(|error| error.to_string())?;
@@ -250,9 +252,34 @@ async fn check_wallet(client: &Client, chains: &Chains, wallet: &str) -> Result<
         return Err(format!("{address} cannot pay fees; send it the chain's coin"));
     }
 
-    let quote = open.driver.quote(&Asset::Native).await;
-    quote.map_err(|error| format!("failed to quote a fee; check the endpoints ({error})"))?;
-    Ok(format!("{address} holds {amount} base units of the coin at block {block}"))
+    let unquoted = |error: RpcError| format!("failed to quote a fee; check the endpoints ({error})");
+    open.driver.quote(&Asset::Native).await.map_err(unquoted)?;
+    let funds = format!("{address} holds {amount} base units of the coin at block {block}");
+    match open.driver.token_transfer_fee().await.map_err(unquoted)? {
+        Some(fee) => Ok(format!("{funds}; {}", check_fee_cap(policy, wallet, fee)?)),
+        None => Ok(funds),
+    }
+}
+
+/// Compares a wallet's default fee cap with the fee of a token transfer. A wallet that pays no
+/// tokens passes in any case.
+fn check_fee_cap(policy: &Document, wallet: &str, fee: Amount) -> Result<String, String> {
+    let wallet = policy_wallet(policy, wallet).map_err(|error| error.to_string())?;
+    let cap = default_fee_cap(wallet);
+    let units = Units::of_chain(policy, wallet.chain);
+    let needed = format!("a token transfer now needs {}", units.format(Asset::Native, fee));
+    let cap_text = units.format(Asset::Native, cap);
+    if fee <= cap {
+        return Ok(format!("{needed}, within the fee cap of {cap_text}"));
+    }
+
+    let setting = if wallet.max_replacement_fee.is_some() { "max_replacement_fee" } else { "max_fee" };
+    let finding = format!("{needed}, above the fee cap of {cap_text}; raise the wallet's {setting}");
+    if wallet.kinds.contains(&Kind::Erc20Transfer) {
+        Err(finding)
+    } else {
+        Ok(format!("{finding} before you add a token"))
+    }
 }
 
 #[cfg(test)]

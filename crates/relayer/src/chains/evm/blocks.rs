@@ -1,7 +1,6 @@
 //! Reads the movements of watched addresses from one endpoint's blocks. The work depends on the
 //! size of a block, not on the number of addresses.
 
-mod fee;
 mod receipts;
 #[cfg(test)]
 mod tests;

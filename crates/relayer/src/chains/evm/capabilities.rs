@@ -2,13 +2,14 @@
 
 use alloy_primitives::{Address, B256, U64};
 use alloy_rpc_types_eth::BlockNumberOrTag;
-use quorate_policy::{amount::Amount, chain::Asset};
+use quorate_policy::{amount::Amount, chain::{Asset, Chain}};
 
 use super::{
     EvmBalances, EvmBlocks, TraceReader,
     allowances::approval_logs,
     blocks::block_receipts,
     chain::{ChainReader, MinedTransaction, header, transactions},
+    extra_fees::ExtraFees,
     logs::account,
     transaction::Call,
 };
@@ -60,7 +61,7 @@ pub(crate) async fn run(check: &mut EndpointCheck<'_>) -> Result<(), RpcError> {
     match check.service {
         Relayer => {
             let effect = "the relayer pays nothing; allow the call, or use another endpoint";
-            let prepared = prepare_transfer(&reader, sample.height).await;
+            let prepared = prepare_transfer(&reader, check.settings.chain, sample.height).await;
             check.required("transfer preparation", &[Relayer], effect).record(prepared);
         }
         Watcher => check_watcher(check, &reader, head, &sample).await?,
@@ -123,11 +124,11 @@ async fn check_history(check: &mut EndpointCheck<'_>, reader: &ChainReader, head
 }
 
 /// Makes the reads that precede the first attempt of a token transfer.
-async fn prepare_transfer(reader: &ChainReader, height: u64) -> Result<(), RpcError> {
+async fn prepare_transfer(reader: &ChainReader, chain: Chain, height: u64) -> Result<(), RpcError> {
     reader.nonce(height.into()).await?;
     reader.balance(Asset::Native, height).await?;
     reader.market(height, 0).await?;
-    reader.data_fee(&[], height).await?;
+    ExtraFees::read(&reader.endpoints, chain, height).await?;
     if let Some(call) = Call::sending(Asset::Erc20(UNUSED.into_array()), Amount::ZERO, UNUSED) {
         reader.simulate(&call, height).await?;
     }

@@ -1,8 +1,6 @@
 //! Reads an EVM chain. No value rests on fewer endpoints than the quorum.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
-use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U128, U256, address};
+use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U128, U256};
 use alloy_rpc_types_eth::{BlockNumberOrTag, TransactionInput, TransactionRequest};
 use alloy_sol_types::SolCall as _;
 use quorate_policy::chain::Asset;
@@ -13,12 +11,10 @@ use super::{
     fees::Market,
     fields,
     methods::EthClient,
-    transaction::{Call, UnsignedTransaction, balanceOfCall, getL1FeeCall},
+    receipt_fee::FeeFields,
+    transaction::{Call, UnsignedTransaction, balanceOfCall},
 };
 use crate::chains::rpc::{Endpoint, Endpoints, ErrorClass, RpcError, too_few};
-
-/// The contract that prices L1 data on OP Stack chains.
-const GAS_PRICE_ORACLE: Address = address!("0x420000000000000000000000000000000000000F");
 
 // These types hold only the fields that all EVM chains share. Alloy's refuse the transaction types
 // of rollups, and their equality would depend on fields in which honest nodes differ.
@@ -99,10 +95,11 @@ pub(super) struct Receipt {
     pub(super) block_number: U64,
     #[serde(deserialize_with = "fields::status")]
     pub(super) status: U64,
-    gas_used: U256,
-    /// Nodes from before EIP-1559 omit it.
-    pub(super) effective_gas_price: Option<U256>,
-    l1_fee: Option<U256>,
+    #[serde(flatten)]
+    fee_fields: FeeFields,
+    /// The price of a legacy attempt, which receipts from before EIP-1559 omit.
+    #[serde(skip)]
+    pub(super) legacy_price: Option<U256>,
     pub(super) logs: Vec<Log>,
 }
 
@@ -115,8 +112,7 @@ pub(super) struct Log {
 
 impl Receipt {
     pub(super) fn fee(&self) -> U256 {
-        let gas_fee = self.gas_used.saturating_mul(self.effective_gas_price.unwrap_or_default());
-        gas_fee.saturating_add(self.l1_fee.unwrap_or_default())
+        self.fee_fields.without_blobs(self.legacy_price)
     }
 }
 
@@ -216,24 +212,6 @@ impl ChainReader {
             Ok(header(&it, height.into()).await?.gas_limit.saturating_to())
         };
         self.endpoints.ranked(ask).await
-    }
-
-    /// Returns the L1 data fee of a transaction, or `None` if a quorum says that the chain has none.
-    pub(super) async fn data_fee(
-        &self,
-        transaction: &[u8],
-        height: u64,
-    ) -> Result<Option<U256>, RpcError> {
-        let input = &getL1FeeCall { transaction: Bytes::copy_from_slice(transaction) }.abi_encode();
-        let denials = &AtomicUsize::new(0);
-        let ask = |it| async move {
-            let fee = read_number(&it, GAS_PRICE_ORACLE, input.clone(), height).await?;
-            denials.fetch_add(fee.is_none().into(), Ordering::Relaxed);
-            Ok(fee)
-        };
-        let fee = self.endpoints.ranked(ask).await?;
-        let is_denied = denials.load(Ordering::Relaxed) >= self.endpoints.quorum();
-        Ok(fee.or_else(|| (!is_denied).then_some(U256::ZERO)))
     }
 
     /// Runs a call without fees, so that it also works for an account without gas.
@@ -410,7 +388,7 @@ pub(super) async fn transactions(
 }
 
 /// Calls a function that returns one number. Returns `None` if it returns anything else.
-async fn read_number(
+pub(super) async fn read_number(
     endpoint: &Endpoint,
     to: Address,
     input: Vec<u8>,

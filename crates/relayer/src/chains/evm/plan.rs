@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use alloy_primitives::Address;
+use alloy_primitives::{Address, U256};
 
 use self::{budget::Budget, start::LastSimulation};
 use super::{
@@ -47,6 +47,8 @@ pub(super) struct Planner {
     head: (u64, u64),
     /// The head's height at which each mined cancellation was first seen.
     mined_cancellations: HashMap<Digest, u64>,
+    /// The account's coins at the last step that found its next attempt rejected for its funds.
+    rejected_balance: Option<U256>,
 }
 
 /// The inputs and the result of one step.
@@ -98,6 +100,7 @@ impl Planner {
             simulations: HashMap::new(),
             head: (0, 0),
             mined_cancellations: HashMap::new(),
+            rejected_balance: None,
         }
     }
 

@@ -12,12 +12,14 @@ use std::{
     time::Duration,
 };
 
-use alloy_primitives::{B256, U256};
+use alloy_primitives::B256;
 use futures_util::future::join_all;
+use quorate_policy::chain::Chain;
 use tokio::time::Instant;
 
 use super::{
     chain::{ChainReader, Finality},
+    extra_fees::ExtraFees,
     fees::Market,
 };
 use crate::chains::{
@@ -26,8 +28,6 @@ use crate::chains::{
     tracker::{ChainTracker, PolledValue},
 };
 
-/// The size of a token transfer with the largest fields, in bytes.
-const SAMPLE_SIZE: u8 = 160;
 /// The most blocks that one check confirms as final, because all accounts wait for the check.
 const MAX_FINAL_BLOCKS: usize = 64;
 /// The time for which a rejected transaction type selects legacy transactions. A provider that
@@ -64,10 +64,10 @@ impl TrackedBlock {
 #[derive(Debug, Default)]
 struct Cache {
     finality: PolledValue<Arc<Finality>>,
-    prices: PolledValue<(Market, Option<U256>)>,
+    prices: PolledValue<(Market, Option<ExtraFees>)>,
     block_check: PolledValue<()>,
     blocks: Mutex<BTreeMap<(u64, B256), Weak<TrackedBlock>>>,
-    has_no_data_fee: AtomicBool,
+    has_no_extra_fees: AtomicBool,
     legacy_since: Mutex<Option<Instant>>,
 }
 
@@ -75,6 +75,7 @@ struct Cache {
 #[derive(Debug)]
 pub(super) struct SharedChain {
     pub(super) tracker: Arc<ChainTracker>,
+    chain: Chain,
     cache: Arc<Cache>,
     reader: ChainReader,
     poll_interval: Duration,
@@ -82,9 +83,10 @@ pub(super) struct SharedChain {
 }
 
 impl SharedChain {
-    pub(super) fn of(Account { tracker, endpoints, settings, .. }: &Account) -> Self {
+    pub(super) fn of(Account { chain, tracker, endpoints, settings, .. }: &Account) -> Self {
         Self {
             tracker: Arc::clone(tracker),
+            chain: *chain,
             cache: tracker.shared(),
             reader: ChainReader {
                 // Main addresses wait for these calls too, whichever account makes them.
@@ -97,27 +99,24 @@ impl SharedChain {
         }
     }
 
-    /// Returns the gas prices, and the allowance for one transaction's L1 data fee.
-    pub(super) async fn prices(&self, height: u64) -> Result<(Market, Option<U256>), RpcError> {
+    /// Returns the gas prices, and the allowance for one transaction's extra fees.
+    pub(super) async fn prices(&self, height: u64) -> Result<(Market, Option<ExtraFees>), RpcError> {
         let read = async {
             let market = self.reader.market(height, self.min_tip).await?;
             self.tracker.publish_fee_rate(u64::try_from(market.price()).unwrap_or(u64::MAX));
-            if self.cache.has_no_data_fee.load(Ordering::Relaxed) {
+            if self.cache.has_no_extra_fees.load(Ordering::Relaxed) {
                 return Ok((market, None));
             }
-            // The oracle compresses the bytes, so the sample has no repetition. The fee is set only
-            // when the transaction is mined, hence the margin.
-            let sample: Vec<u8> = (1..=SAMPLE_SIZE).collect();
-            let fee = self.reader.data_fee(&sample, height).await?;
-            self.cache.has_no_data_fee.store(fee.is_none(), Ordering::Relaxed);
-            Ok((market, fee.map(|fee| fee.saturating_add(fee))))
+            let fees = ExtraFees::read(&self.reader.endpoints, self.chain, height).await?;
+            self.cache.has_no_extra_fees.store(fees.is_none(), Ordering::Relaxed);
+            Ok((market, fees))
         };
-        let (mut market, data_fee) = self.cache.prices.get(self.poll_interval, read).await?;
+        let (mut market, extra_fees) = self.cache.prices.get(self.poll_interval, read).await?;
         let since = *self.cache.legacy_since.lock().unwrap_or_else(PoisonError::into_inner);
         if since.is_some_and(|it| it.elapsed() < LEGACY_LIFETIME) {
             market = Market { base_fee: None, tip: market.price() };
         }
-        Ok((market, data_fee))
+        Ok((market, extra_fees))
     }
 
     /// Notes that the chain rejects EIP-1559 transactions although its blocks have a base fee.

@@ -286,8 +286,7 @@ async fn find(
 
     for hash in &hashes {
         if let Some(mut receipt) = reader.receipt(*hash).await? {
-            receipt.effective_gas_price =
-                receipt.effective_gas_price.or_else(|| legacy_price(job, *hash));
+            receipt.legacy_price = legacy_price(job, *hash);
             return Ok(Some(mined(receipt, true, true)));
         }
     }

@@ -21,7 +21,6 @@ const DYNAMIC_FEE_TYPE: u8 = 2;
 sol! {
     function transfer(address to, uint256 amount) returns (bool);
     function balanceOf(address owner) returns (uint256);
-    function getL1Fee(bytes transaction) returns (uint256);
     event Transfer(address indexed from, address indexed to, uint256 amount);
 }
 
@@ -78,6 +77,11 @@ impl Call {
             }
             _ => None,
         }
+    }
+
+    /// Returns the account that gets the tokens, if this is a token transfer.
+    pub(super) fn token_recipient(&self) -> Option<Address> {
+        transferCall::abi_decode(&self.input).ok().map(|call| call.to)
     }
 
     /// Returns the call that only uses up a nonce.

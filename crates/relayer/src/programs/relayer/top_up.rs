@@ -28,7 +28,8 @@ use crate::{
 
 const LOG_TARGET: &str = "quorate_relayer::top_up";
 
-/// The most paid or outpriced top-ups for one transfer. More than one is needed only if fees rise.
+/// The most paid or outpriced top-ups for one transfer. More than one is needed only if fees rise,
+/// or if the chain charges a fee that the relayer does not know.
 const MAX_PAID: usize = 4;
 /// The most top-ups for one transfer, including those that ended unpaid.
 const MAX_TOP_UPS: u8 = 16;

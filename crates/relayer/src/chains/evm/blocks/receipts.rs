@@ -23,10 +23,11 @@ use quorate_proto::books::SignedAmount;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
-use super::{FullBlock, fee::FeeFields};
+use super::FullBlock;
 use crate::chains::{
     directory::Directory,
     evm::{
+        receipt_fee::FeeFields,
         fields,
         logs::{Log, TRANSFER_EVENTS, TokenTransfer, account, wrapped_coins},
     },

@@ -8,7 +8,7 @@ use quorate_policy::{
     ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS},
 };
 
-use super::gas::gas_limit;
+use super::gas::{GasLimits, coin_gas_limit};
 use crate::chains::{
     driver::{AmountReader, Driver as _, Job, Quote},
     evm::{
@@ -29,14 +29,14 @@ async fn estimate(sender: &ChainReader, call: &Call, height: u64) -> Result<u64,
 
 /// Returns the gas limit for sending coins. Only a payment above zero creates its recipient's
 /// account, which takes about ten times the gas under EIP-8037.
-async fn coin_gas(sender: &ChainReader, to: Address, height: u64) -> Result<u64, RpcError> {
+async fn coin_gas(sender: &ChainReader, chain_id: u64, to: Address, height: u64) -> Result<u64, RpcError> {
     let call = Call { to, value: U256::ONE, input: Bytes::new() };
     let gas = match estimate(sender, &call, height).await? {
         // The sender has no coins yet.
         0 => estimate(sender, &Call::cancelling(to), height).await?,
         gas => gas,
     };
-    Ok(gas_limit(gas, false))
+    Ok(coin_gas_limit(chain_id, gas))
 }
 
 impl EvmDriver {
@@ -44,24 +44,32 @@ impl EvmDriver {
     async fn sweep_gas(&self, asset: Asset, balance: Amount, height: u64) -> Result<u64, RpcError> {
         let main = self.planner.main.unwrap_or(self.sender.address);
         if asset == Asset::Native {
-            return coin_gas(&self.reader, main, height).await;
+            return coin_gas(&self.reader, self.sender.chain_id, main, height).await;
         }
 
-        // Some rollups charge their L1 data as gas, so an empty transaction is estimated too.
-        let base = estimate(&self.reader, &Call::cancelling(main), height).await?;
-        let usual = base.saturating_sub(MIN_COIN_GAS).saturating_add(MIN_TOKEN_GAS);
         let gas = match Call::sending(asset, balance, main) {
             Some(call) if !balance.is_zero() => estimate(&self.reader, &call, height).await?,
             _ => 0,
         };
-        Ok(gas_limit(gas.max(usual), true))
+        self.token_gas(gas, height).await
+    }
+
+    /// Returns the lowest gas limit of a token transfer that uses this gas, or the usual gas if that
+    /// is more.
+    async fn token_gas(&self, gas: u64, height: u64) -> Result<u64, RpcError> {
+        // Some rollups charge their L1 data as gas, so an empty transaction is estimated too.
+        let main = self.planner.main.unwrap_or(self.sender.address);
+        let base = estimate(&self.reader, &Call::cancelling(main), height).await?;
+        let usual = base.saturating_sub(MIN_COIN_GAS).saturating_add(MIN_TOKEN_GAS);
+        Ok(GasLimits::of_token(self.sender.chain_id, gas.max(usual), true).least)
     }
 
     async fn market_fee(&self, gas: u64, height: u64) -> Result<Amount, RpcError> {
-        let (market, data_fee) = self.chain.prices(height).await?;
+        let (market, extra_fees) = self.chain.prices(height).await?;
         let price = market.with_floor(self.chain.tracker.fee_floor(), u128::MAX).price();
-        let fee = U256::from(price).saturating_mul(U256::from(gas));
-        Ok(to_amount(fee.saturating_add(data_fee.unwrap_or_default())))
+        let gas = U256::from(gas);
+        let extra = extra_fees.unwrap_or_default().total(gas);
+        Ok(to_amount(U256::from(price).saturating_mul(gas).saturating_add(extra)))
     }
 }
 
@@ -82,7 +90,15 @@ impl AmountReader for EvmDriver {
             let main = ChainReader { endpoints, address, confirmations: None };
 
             let height = self.chain.tracker.height().await?;
-            let gas = coin_gas(&main, self.sender.address, height).await?;
+            let gas = coin_gas(&main, self.sender.chain_id, self.sender.address, height).await?;
+            self.market_fee(gas, height).await.map(Some)
+        })
+    }
+
+    fn token_transfer_fee(&mut self) -> BoxFuture<'_, Result<Option<Amount>, RpcError>> {
+        Box::pin(async move {
+            let height = self.chain.tracker.height().await?;
+            let gas = self.token_gas(0, height).await?;
             self.market_fee(gas, height).await.map(Some)
         })
     }

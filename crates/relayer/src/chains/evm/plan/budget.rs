@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use alloy_primitives::U256;
 use quorate_policy::{amount::Amount, chain::Asset, payload::TransferIntent};
 
-use super::Slots;
+use super::{Slots, gas::GasLimits};
 use crate::chains::{
     driver::{Blocked, Job, Plan, Problem},
     evm::{
         chain::ChainReader,
+        extra_fees::ExtraFees,
         fees::{Fees, Market, raised},
         nonces::Slot,
         shared::SharedChain,
@@ -17,6 +18,10 @@ use crate::chains::{
     },
     rpc::RpcError,
 };
+
+/// The size of a top-up for a fee that only the chain knows, as a multiple of the gas that the
+/// account has. A transfer gets few top-ups, so they must grow quickly.
+const BLIND_TOP_UP_FACTOR: u64 = 4;
 
 /// The reason that an attempt cannot be made now.
 #[derive(Clone, Debug)]
@@ -90,8 +95,8 @@ pub(super) struct Budget {
     pub(super) market: Market,
     /// The tip that recent rejections call for.
     floor: u128,
-    /// The allowance for one transaction's L1 data fee, which is charged beside gas.
-    data_fee: Option<U256>,
+    /// The allowance for the fees that one transaction pays besides gas.
+    extra_fees: ExtraFees,
     /// `None` for a contract that is not a token.
     balances: BTreeMap<Asset, Result<Option<U256>, RpcError>>,
     reserved: BTreeMap<Asset, U256>,
@@ -105,16 +110,16 @@ impl Budget {
         height: u64,
         slots: &Slots<'_>,
     ) -> Result<Self, RpcError> {
-        let (market, data_fee) = chain.prices(height).await?;
+        let (market, extra_fees) = chain.prices(height).await?;
+        let extra_fees = extra_fees.unwrap_or_default();
         let (coins, floor) =
             (reader.balance(Asset::Native, height).await?, chain.tracker.fee_floor());
         let balances = BTreeMap::from([(Asset::Native, Ok(coins))]);
-        let mut budget = Self { market, floor, data_fee, balances, reserved: BTreeMap::new() };
+        let mut budget = Self { market, floor, extra_fees, balances, reserved: BTreeMap::new() };
         for slot in slots.values() {
-            budget.reserve(
-                Asset::Native,
-                slot.max_cost().saturating_add(data_fee.unwrap_or_default()),
-            );
+            let gas = slot.attempts.iter().map(|(_, attempt)| attempt.gas).max();
+            let extra = extra_fees.total(U256::from(gas.unwrap_or(0)));
+            budget.reserve(Asset::Native, slot.max_cost().saturating_add(extra));
             if let Some(job) = slot.job.filter(|job| job.payment.asset != Asset::Native) {
                 budget.reserve(job.payment.asset, to_u256(job.payment.amount));
             }
@@ -163,10 +168,38 @@ impl Budget {
         }
     }
 
+    pub(super) fn coins(&self) -> U256 {
+        self.balance(Asset::Native).unwrap_or_default()
+    }
+
     /// Checks that the account can still pay for the next transaction, which costs up to `cost`.
     pub(super) fn check_gas(&self, cost: U256) -> Result<(), Obstacle> {
-        let balance = self.balance(Asset::Native).unwrap_or_default();
+        let balance = self.coins();
         if balance < cost { Err(Obstacle::no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
+    }
+
+    /// Returns the obstacle of a call that the chain rejects for its funds, although they cover
+    /// every known fee. Returns `None` once the account has `max_fee` to spare.
+    pub(super) fn unknown_fee(&self, call: &Call, max_fee: Amount) -> Option<Obstacle> {
+        let spare = self.coins().saturating_sub(call.value);
+        let wanted = spare.saturating_mul(U256::from(BLIND_TOP_UP_FACTOR));
+        let top_up = wanted.min(to_u256(max_fee).saturating_sub(spare));
+        if top_up.is_zero() {
+            return None;
+        }
+
+        let detail = format!("the chain asks for more than {spare} wei in fees; fund the account");
+        Some(Obstacle { problem: Problem::NoGas, detail, top_up: Some(to_amount(top_up)) })
+    }
+
+    /// Returns the padded gas limit if the cap and the account's coins pay for it at the full price.
+    /// Padding must neither stop a payment, nor lower its price, nor enlarge a top-up.
+    pub(super) fn choose_gas(&self, call: &Call, limits: GasLimits, terms: PriceTerms) -> u64 {
+        let full = self.market.with_floor(self.floor, u128::MAX).offer(terms.replaced, u128::MAX);
+        match self.quote(call, limits.padded, terms) {
+            Ok((fees, _)) if Some(fees) == full => limits.padded,
+            _ => limits.least,
+        }
     }
 
     /// Returns the terms of a first attempt. A transfer whose own cap cannot beat the last rejected
@@ -184,10 +217,11 @@ impl Budget {
         &mut self,
         payment: &TransferIntent,
         call: Call,
-        gas: u64,
+        limits: GasLimits,
         terms: PriceTerms,
     ) -> Result<PricedCall, Obstacle> {
         self.check_funds(payment)?;
+        let gas = self.choose_gas(&call, limits, terms);
         let priced = self.price(call, gas, terms)?;
         if payment.asset != Asset::Native {
             self.reserve(payment.asset, to_u256(payment.amount));
@@ -215,16 +249,16 @@ impl Budget {
         terms: PriceTerms,
     ) -> Result<(Fees, U256), Obstacle> {
         let PriceTerms { cap, replaced, rejected_tip, reserved } = terms;
-        let data_fee = self.data_fee.unwrap_or_default();
+        let extra = self.extra_fees.total(U256::from(gas));
         let per_gas = |total: U256| {
             total.checked_div(U256::from(gas)).map_or(0, |price| price.saturating_to::<u128>())
         };
         let total = |price: u128| U256::from(price).saturating_mul(U256::from(gas));
 
-        let cap_per_gas = per_gas(cap.saturating_sub(data_fee));
+        let cap_per_gas = per_gas(cap.saturating_sub(extra));
         let market = self.market.with_floor(self.floor, cap_per_gas);
         let Some(wanted) = market.offer(replaced, cap_per_gas) else {
-            let fee = total(market.price()).saturating_add(data_fee);
+            let fee = total(market.price()).saturating_add(extra);
             let detail = format!(
                 "the fee is now about {fee} wei and the cap is {cap}; waiting for lower fees"
             );
@@ -238,9 +272,9 @@ impl Budget {
             return Err(Obstacle::new(Problem::FeeAboveCap, detail));
         }
 
-        // The data fee of a replacement is reserved already.
+        // The extra fees of a replacement are reserved already.
         let fixed =
-            if reserved.is_zero() { call.value.saturating_add(data_fee) } else { call.value };
+            if reserved.is_zero() { call.value.saturating_add(extra) } else { call.value };
         let funds = self.available(Asset::Native).unwrap_or_default().saturating_add(reserved);
         let affordable = per_gas(funds.saturating_sub(fixed)).min(cap_per_gas);
         let Some(fees) = market.offer(replaced, affordable).filter(|_| funds >= fixed) else {

@@ -8,7 +8,7 @@ use quorate_policy::{chain::Address, ethereum::decoder::attempt::MIN_COIN_GAS};
 use super::{
     Planner, Step,
     budget::{Obstacle, PriceTerms},
-    gas::gas_limit,
+    gas::coin_gas_limit,
 };
 use crate::{
     chains::{
@@ -151,7 +151,7 @@ impl Planner {
         }
 
         let gas = match reader.estimate_gas(&call, head.height).await {
-            Ok(gas) => gas_limit(gas, false),
+            Ok(gas) => coin_gas_limit(self.sender.chain_id, gas),
             Err(RpcError::Rejected { .. }) => MIN_COIN_GAS,
             Err(error) => return Err(error),
         };

@@ -2,11 +2,12 @@
 //! its nonce, so it is safe whatever the endpoints say.
 
 use alloy_rpc_types_eth::BlockNumberOrTag;
+use quorate_policy::ethereum::decoder::attempt::MIN_TOKEN_GAS;
 
 use super::{
     Planner, Step,
     budget::{Obstacle, PriceTerms},
-    gas::checked_gas_limit,
+    gas::{GasLimits, checked_gas_limits},
 };
 use crate::{
     chains::{
@@ -37,7 +38,7 @@ impl Planner {
         }
     }
 
-    pub(super) async fn replace(&self, step: &mut Step<'_>) -> Result<(), RpcError> {
+    pub(super) async fn replace(&mut self, step: &mut Step<'_>) -> Result<(), RpcError> {
         // Only the lowest rejected nonce searches for terms that the endpoints accept. The others
         // cannot be mined before it, and then need one replacement each.
         let searching = step.slots.iter().find(|(_, slot)| slot.has_invalid_attempt());
@@ -69,7 +70,7 @@ impl Planner {
 
     /// Returns the successor of a job's newest attempt, or `None` if it would do no better.
     async fn replacement(
-        &self,
+        &mut self,
         step: &mut Step<'_>,
         job: &Job,
         slot: &Slot<'_>,
@@ -80,9 +81,20 @@ impl Planner {
         let is_overdue = self.is_overdue(newest.nonce, step.work.now_ms);
         let rejection = slot.rejection().map(|(class, _)| class);
 
+        let max_fee = step.work.max_fee;
         let budget = step.budget().await?;
         if is_first && let Err(obstacle) = budget.check_gas(slot.max_cost()) {
             return Ok(Err(obstacle));
+        }
+
+        if is_first && rejection == Some(ErrorClass::InsufficientFunds) {
+            // The rejection may be older than a top-up. It counts once a rebroadcast, which follows
+            // each step, has met the same balance.
+            let coins = budget.coins();
+            let is_confirmed = self.rejected_balance.replace(coins) == Some(coins);
+            if is_confirmed && let Some(obstacle) = budget.unknown_fee(call, max_fee) {
+                return Ok(Err(obstacle));
+            }
         }
 
         let is_underpriced = slot.signed_fees().is_none_or(|it| budget.market.is_underpriced(it));
@@ -99,22 +111,26 @@ impl Planner {
         }
 
         let terms = PriceTerms::replacing(slot, to_u256(job.fee_cap));
-        if !is_first && let Err(obstacle) = budget.quote(call, newest.gas, terms) {
+        // The newest limit of a token transfer may include padding that its successor omits.
+        let lowest_gas = if call.input.is_empty() { newest.gas } else { MIN_TOKEN_GAS };
+        if !is_first && let Err(obstacle) = budget.quote(call, lowest_gas, terms) {
             return Ok(Err(obstacle));
         }
 
-        // The nonce must be used even if the call now fails, so the old limit then stays.
-        let mut gas = match reader.estimate_gas(call, head.height).await {
-            Ok(used) => checked_gas_limit(reader, call, used, head.height).await?.ok(),
+        let chain_id = self.sender.chain_id;
+        let limits = match reader.estimate_gas(call, head.height).await {
+            Ok(used) => checked_gas_limits(reader, chain_id, call, used, head.height).await?.ok(),
             Err(RpcError::Rejected { .. }) => None,
             Err(error) => return Err(error),
-        }
-        .unwrap_or(newest.gas);
+        };
+        // The nonce must be used even if the call now fails, so the old limit then stays.
+        let limits = limits.unwrap_or(GasLimits::exactly(newest.gas));
+        let mut gas = budget.choose_gas(call, limits, terms);
         if lacks_gas && gas <= newest.gas {
             // Either the need has fallen again and a rebroadcast succeeds, or the estimate is wrong.
-            match checked_gas_limit(reader, call, newest.gas.saturating_add(1), head.height).await?
-            {
-                Ok(raised) if is_overdue => gas = raised,
+            let needed = newest.gas.saturating_add(1);
+            match checked_gas_limits(reader, chain_id, call, needed, head.height).await? {
+                Ok(raised) if is_overdue => gas = raised.least,
                 _ => return Ok(Ok(None)),
             }
         }

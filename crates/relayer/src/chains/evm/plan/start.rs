@@ -3,7 +3,7 @@
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use futures_util::future::join_all;
 
-use super::{Planner, Step, budget::Obstacle, gas};
+use super::{Planner, Step, budget::Obstacle, gas::{self, GasLimits}};
 use crate::{
     chains::{
         driver::{Job, Problem},
@@ -19,7 +19,7 @@ const ESTIMATE_PAUSES: u64 = 5;
 /// The last simulation of a job that has no nonce.
 #[derive(Debug)]
 pub(super) struct LastSimulation {
-    gas: Result<u64, Obstacle>,
+    gas: Result<GasLimits, Obstacle>,
     /// The time of the job's first simulation.
     first_ms: u64,
     expires_ms: u64,
@@ -35,6 +35,7 @@ impl Planner {
         // Blocked jobs take turns after the others, so that many of them hold up none.
         jobs.sort_by_key(|job| self.simulations.get(&job.id).map(|it| it.expires_ms));
 
+        let chain_id = self.sender.chain_id;
         let end = self.window_end(head);
         let free = self.history.free(step.slots, head.mined..end).len();
         let (mut simulations, mut has_untried) = (Vec::new(), false);
@@ -48,7 +49,7 @@ impl Planner {
                 obstacle.report(job, &mut step.plan);
             } else if has_turn {
                 simulations.push(async move {
-                    (job, gas::simulate(reader, &call, head.height).await, call)
+                    (job, gas::simulate(reader, chain_id, &call, head.height).await, call)
                 });
             }
         }
@@ -109,12 +110,12 @@ impl Planner {
         }
 
         let terms = budget.first_terms(job);
-        let quote = |()| gas.map_or(Ok(()), |gas| budget.quote(call, gas, terms).map(drop));
+        let quote = |()| gas.map_or(Ok(()), |gas| budget.quote(call, gas.least, terms).map(drop));
         Ok(budget.check_funds(&job.payment).and_then(quote))
     }
 
     /// Keeps a result. A failure is kept longer as it lasts.
-    fn note_simulation(&mut self, job: &Job, gas: Result<u64, Obstacle>, now_ms: u64) {
+    fn note_simulation(&mut self, job: &Job, gas: Result<GasLimits, Obstacle>, now_ms: u64) {
         let first_ms = self.simulations.get(&job.id).map_or(now_ms, |it| it.first_ms);
         let longest_ms = to_ms(self.longest_pause).saturating_mul(ESTIMATE_PAUSES);
         let lifetime_ms = match gas {

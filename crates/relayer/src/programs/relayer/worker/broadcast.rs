@@ -171,5 +171,12 @@ impl Worker {
         let last = self.broadcasts.entry(id).or_default();
         last.ended = Some(Instant::now());
         last.pause = last.pause.saturating_mul(2).min(longest).max(shortest);
+
+        // Only another broadcast shows whether a top-up was large enough, so each poll makes one.
+        if let BroadcastOutcome::Rejected(error) = outcome
+            && error.class() == ErrorClass::InsufficientFunds
+        {
+            last.pause = Duration::ZERO;
+        }
     }
 }
