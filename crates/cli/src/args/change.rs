@@ -274,7 +274,8 @@ pub(crate) struct WalletAddArgs {
     /// A backend or person who may request payments; repeatable [default: the only backend]
     #[arg(long = "initiator", value_name = "ID")]
     pub(crate) initiators: Vec<PrincipalId>,
-    /// The highest fee of one transaction [default: 0.001 SOL, 0.01 ETH or 0.0005 BTC]
+    /// The highest fee of one transaction; required on an EVM chain that is not well known
+    /// [default: by the coin, such as 0.03 ETH, 0.001 SOL or 0.0005 BTC]
     #[arg(long, value_name = "AMOUNT", value_parser = super::amount::for_policy)]
     pub(crate) max_fee: Option<WrittenAmount>,
     #[command(flatten)]

@@ -239,7 +239,7 @@ fn a_wallet_has_safe_defaults_and_a_token_inherits_its_conditions() {
     let document = draft.document();
     let chains = document.address_lists().values().map(|list| list.chains.len());
     assert_eq!(Vec::from_iter(chains), [2]);
-    assert!(draft.text().contains("max_fee = \"0.01 ETH\""));
+    assert!(draft.text().contains("max_fee = \"0.03 ETH\""));
     draft.refuses(&add_usdc("eth"), 3, "is not a token on ethereum:1");
     let contract = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
     draft.change(&add_usdc("eth").replace(USDC, contract));

@@ -317,7 +317,7 @@ fn the_exchange_guide_works_as_written() {
         .map(|address| address.as_str().expect("an address"));
     let main = exchange.balance(main_address);
     let left = exchange.balance(&address);
-    assert!(left < ETH / 100, "the sweep leaves at most the wallet's max_fee: {left}");
+    assert!(left < 3 * ETH / 100, "the sweep leaves at most the wallet's max_fee: {left}");
     let fees = exchange.rows("fee");
     let fee = |row: &Value| row["amount"].as_str()?.strip_prefix('-')?.parse::<u128>().ok();
     let total: u128 = fees.iter().map(|row| fee(row).expect("a loss")).sum();

@@ -6,7 +6,11 @@ mod load;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
-use quorate_client::{Client, admin::Wallet, transfer::quotes::{default_fee_cap, policy_wallet}};
+use quorate_client::{
+    Client,
+    admin::Wallet,
+    transfer::quotes::{default_fee_cap, policy_wallet},
+};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain, Kind, implementation},
@@ -243,7 +247,12 @@ fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Result<Str
     ))
 }
 
-async fn check_wallet(client: &Client, chains: &Chains, policy: &Document, wallet: &str) -> Result<String, String> {
+async fn check_wallet(
+    client: &Client,
+    chains: &Chains,
+    policy: &Document,
+    wallet: &str,
+) -> Result<String, String> {
     let mut open = chains.open(client, wallet).await?;
     let balance = open.driver.balance(&Asset::Native).await;
     let (amount, block) = balance.map_err(|error| error.to_string())?;
@@ -252,7 +261,8 @@ async fn check_wallet(client: &Client, chains: &Chains, policy: &Document, walle
         return Err(format!("{address} cannot pay fees; send it the chain's coin"));
     }
 
-    let unquoted = |error: RpcError| format!("failed to quote a fee; check the endpoints ({error})");
+    let unquoted =
+        |error: RpcError| format!("failed to quote a fee; check the endpoints ({error})");
     open.driver.quote(&Asset::Native).await.map_err(unquoted)?;
     let funds = format!("{address} holds {amount} base units of the coin at block {block}");
     match open.driver.token_transfer_fee().await.map_err(unquoted)? {
@@ -273,8 +283,10 @@ fn check_fee_cap(policy: &Document, wallet: &str, fee: Amount) -> Result<String,
         return Ok(format!("{needed}, within the fee cap of {cap_text}"));
     }
 
-    let setting = if wallet.max_replacement_fee.is_some() { "max_replacement_fee" } else { "max_fee" };
-    let finding = format!("{needed}, above the fee cap of {cap_text}; raise the wallet's {setting}");
+    let setting =
+        if wallet.max_replacement_fee.is_some() { "max_replacement_fee" } else { "max_fee" };
+    let finding =
+        format!("{needed}, above the fee cap of {cap_text}; raise the wallet's {setting}");
     if wallet.kinds.contains(&Kind::Erc20Transfer) {
         Err(finding)
     } else {

@@ -14,6 +14,7 @@ mod editor;
 mod grants;
 pub(in crate::verbs) mod import_abi;
 pub(in crate::verbs) mod limit;
+mod max_fee;
 pub(in crate::verbs) mod node;
 mod public_key;
 mod quorums;

@@ -28,6 +28,8 @@ use crate::end_to_end::{
 const TOKEN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 const LOCAL_ENDPOINT: &str = "--endpoint ethereum:31337=http://127.0.0.1:1";
 const ETH: u64 = 10_u64.pow(18);
+/// Twice the default `max_fee`.
+const TWO_FEES: u64 = 6 * ETH / 100;
 
 fn add_wallet(name: &str, path: u8, chain: &str, symbol: &str) -> String {
     format!(
@@ -61,7 +63,7 @@ fn add_machine(draft: &DraftFile, (id, seed): (&str, u8), to: &str, limits: &str
 
 /// Appends a sweeper with the limits that `relayer add` writes.
 fn add_sweeper(draft: &DraftFile, to: &str) {
-    let limits = "{ scope = 'tx', asset = 'native', max = '0.02 ETH' }, \
+    let limits = "{ scope = 'tx', asset = 'native', max = '0.06 ETH' }, \
                   { scope = 'wallet', window = '1d', asset = 'native', max = '9 ETH' }";
     add_machine(draft, ("sweeper", 9), to, limits);
 }
@@ -137,7 +139,7 @@ fn a_relayer_and_a_watcher_cannot_pay() {
     assert!(relayer_of(&document, "shop").is_some() && relayer_of(&document, "hot").is_none());
     let limits = draft.rule("shop-relayer-gas").limits;
     let limits = Vec::from_iter(limits.iter().map(|it| (it.scope, it.max, it.count)));
-    let twice_the_fee = Some((ETH / 50).into());
+    let twice_the_fee = Some(TWO_FEES.into());
     assert_eq!(
         limits,
         [(Scope::Tx, twice_the_fee, None), (Scope::Wallet, Some((9 * ETH).into()), None)]
@@ -152,7 +154,7 @@ fn a_relayer_and_a_watcher_cannot_pay() {
     draft.change(&format!("{relayer} --daily-count 70"));
     assert_eq!(draft.rule("second-relayer-gas").limits[2].count, Some(70));
     assert!(relayer_of(&draft.document(), "second").is_some());
-    assert_eq!(maxima(&draft.rule("second-relayer-gas")), [ETH / 50, 9 * ETH]);
+    assert_eq!(maxima(&draft.rule("second-relayer-gas")), [TWO_FEES, 9 * ETH]);
 }
 
 #[test]
@@ -217,7 +219,7 @@ fn rules_for_gas_and_sweeps_are_not_taken_for_payments() {
 
         draft.change("wallet limit set 3~ETH --wallet shop --per-payment");
         assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, 3 * ETH]);
-        assert_eq!(maxima(&draft.rule("shop-relayer-gas")), [ETH / 50, 9 * ETH]);
+        assert_eq!(maxima(&draft.rule("shop-relayer-gas")), [TWO_FEES, 9 * ETH]);
         assert_eq!(maxima(&draft.rule("sweeps")), [7]);
     }
 }
@@ -232,7 +234,7 @@ fn a_limit_on_each_payment_reaches_the_rules_for_payments() {
     for (amount, max, cold) in [("0.01", ETH / 100, ETH / 100), ("3", 3 * ETH, ETH / 100)] {
         draft.change(&format!("wallet limit set {amount}~ETH --wallet shop --per-payment"));
         assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, max]);
-        assert_eq!(maxima(&draft.rule("sweeper")), [ETH / 50, 9 * ETH]);
+        assert_eq!(maxima(&draft.rule("sweeper")), [TWO_FEES, 9 * ETH]);
         assert_eq!(maxima(&draft.rule("cold")), [cold]);
     }
 
@@ -251,13 +253,13 @@ fn gas_and_sweeps_follow_the_daily_limit() {
     for daily in [12, 4] {
         draft.change(&format!("wallet limit set {daily}~ETH --wallet shop"));
         for rule in ["shop-relayer-gas", "sweeper"] {
-            assert_eq!(maxima(&draft.rule(rule)), [ETH / 50, daily * ETH], "{rule}");
+            assert_eq!(maxima(&draft.rule(rule)), [TWO_FEES, daily * ETH], "{rule}");
         }
     }
     let raised = draft.change("wallet limit set 6~ETH --wallet shop --rule shop-payouts");
     assert_eq!(raised["notes"].to_string().matches("has a lower limit").count(), 2, "{raised}");
     draft.change("wallet limit set 7~ETH --wallet shop");
-    assert_eq!(maxima(&draft.rule("sweeper")), [ETH / 50, 4 * ETH]);
+    assert_eq!(maxima(&draft.rule("sweeper")), [TWO_FEES, 4 * ETH]);
 }
 
 #[test]
@@ -320,7 +322,9 @@ fn an_unknown_coin_is_named_only_on_request() {
     }
     draft.refuses(&format!("{} --coin XYZ", add("ethereum:999777", "USDC")), 2, "same symbol");
     draft.refuses(&format!("{} --coin XYZ", add("ethereum:137", "XYZ")), 3, "is POL");
-    draft.change(&format!("{} --coin XYZ", add("ethereum:999777", "XYZ")));
+    let named = format!("{} --coin XYZ", add("ethereum:999777", "XYZ"));
+    draft.refuses(&named, 2, "--max-fee is required");
+    draft.change(&format!("{named} --max-fee 0.1~XYZ"));
     assert_eq!(draft.document().assets()[0].name, "XYZ");
 }
 

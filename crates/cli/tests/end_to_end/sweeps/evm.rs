@@ -263,8 +263,8 @@ async fn the_sweeper_follows_the_books() {
     assert!(senders(&second).contains(&"deposits/1".to_owned()), "{second}");
     fixture.are_paid(&second).await;
     fixture.books_show("native", |wei| wei < ETHER + ETHER / 100).await;
-    // The third address's unused gas is close to twice the fee cap, and the base fee falls with
-    // every block. Either pass may therefore be the first to find it worth a sweep.
+    // The third address's unused gas may be worth a sweep in either pass, because the base fee falls
+    // with every block.
     let swept = [senders(&second), senders(&fixture.sweep(&thresholds, &[]))].concat();
     assert!(swept == ["deposits/1"] || swept == ["deposits/1", "deposits/2"], "{swept:?}");
     assert_eq!(chain.coins(&fixture.address(5).await).await, ETHER);

@@ -2,7 +2,10 @@
 
 use alloy_primitives::{Address, B256, U64};
 use alloy_rpc_types_eth::BlockNumberOrTag;
-use quorate_policy::{amount::Amount, chain::{Asset, Chain}};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+};
 
 use super::{
     EvmBalances, EvmBlocks, TraceReader,

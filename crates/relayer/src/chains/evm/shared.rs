@@ -100,7 +100,10 @@ impl SharedChain {
     }
 
     /// Returns the gas prices, and the allowance for one transaction's extra fees.
-    pub(super) async fn prices(&self, height: u64) -> Result<(Market, Option<ExtraFees>), RpcError> {
+    pub(super) async fn prices(
+        &self,
+        height: u64,
+    ) -> Result<(Market, Option<ExtraFees>), RpcError> {
         let read = async {
             let market = self.reader.market(height, self.min_tip).await?;
             self.tracker.publish_fee_rate(u64::try_from(market.price()).unwrap_or(u64::MAX));

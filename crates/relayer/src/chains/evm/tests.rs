@@ -1,4 +1,5 @@
 mod driver;
+mod fees;
 mod rejections;
 mod tracking;
 

@@ -20,7 +20,7 @@ use crate::{
 /// The symbol of a coin without a name. Approvers sign it, so it never changes.
 const UNNAMED: &str = "coins";
 /// Anvil's default chain and its coin, which need no `--coin`.
-const DEVELOPMENT_COIN: (&str, &str) = ("ethereum:31337", "ETH");
+pub(super) const DEVELOPMENT_COIN: (&str, &str) = ("ethereum:31337", "ETH");
 
 /// Returns the symbol of an amount and the coin's decimals, if the symbol names no asset and the
 /// coin has no name.

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{
     Draft, change_bound, coin,
     editor::{Editor, NewTable, array, string, strings},
-    grants, listed, quorums, service,
+    grants, listed, max_fee, quorums, service,
     spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
 };
 use crate::{
@@ -24,14 +24,6 @@ use crate::{
     output::{Reply, printable},
     sample,
 };
-
-/// The default fee cap of each chain family, in base units.
-const DEFAULT_MAX_FEES: [(&str, u64); 4] = [
-    ("bitcoin", 50_000),
-    ("ethereum", 10_000_000_000_000_000),
-    ("solana", 1_000_000),
-    ("tron", 50_000_000),
-];
 
 pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
     let mut draft = Draft::open(context, &args.change).await?;
@@ -199,11 +191,14 @@ fn max_fee(units: &Units<'_>, args: &WalletAddArgs) -> Result<String, Fail> {
         spending::resolve(units, "--max-fee", written, Asset::Native)?;
         return Ok(string(written));
     }
-    let family = implementation(args.chain.family()).info().prefix;
-    let default = DEFAULT_MAX_FEES.iter().find(|(prefix, _)| *prefix == family);
-    default.map(|(_, fee)| spending::coin_amount(units, (*fee).into())).ok_or_else(|| {
-        Fail::new(Exit::Usage, format_args!("--max-fee is required on {}", args.chain))
-    })
+    let Some(default) = max_fee::default_for(args.chain) else {
+        return Err(Fail::new(
+            Exit::Usage,
+            format_args!("--max-fee is required on {}", args.chain),
+        )
+        .hint("pass about ten times the usual fee of a token transfer on that chain"));
+    };
+    Ok(spending::coin_amount(units, default))
 }
 
 /// Creates the list, or makes an existing one cover the wallet's coin.

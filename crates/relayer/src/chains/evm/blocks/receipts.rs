@@ -27,9 +27,9 @@ use super::FullBlock;
 use crate::chains::{
     directory::Directory,
     evm::{
-        receipt_fee::FeeFields,
         fields,
         logs::{Log, TRANSFER_EVENTS, TokenTransfer, account, wrapped_coins},
+        receipt_fee::FeeFields,
     },
     mentions::{MAX_MENTIONS, MentionScanner},
     rpc::{Endpoint, ErrorClass, RpcError},

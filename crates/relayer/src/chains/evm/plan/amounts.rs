@@ -29,7 +29,12 @@ async fn estimate(sender: &ChainReader, call: &Call, height: u64) -> Result<u64,
 
 /// Returns the gas limit for sending coins. Only a payment above zero creates its recipient's
 /// account, which takes about ten times the gas under EIP-8037.
-async fn coin_gas(sender: &ChainReader, chain_id: u64, to: Address, height: u64) -> Result<u64, RpcError> {
+async fn coin_gas(
+    sender: &ChainReader,
+    chain_id: u64,
+    to: Address,
+    height: u64,
+) -> Result<u64, RpcError> {
     let call = Call { to, value: U256::ONE, input: Bytes::new() };
     let gas = match estimate(sender, &call, height).await? {
         // The sender has no coins yet.

@@ -273,8 +273,7 @@ impl Budget {
         }
 
         // The extra fees of a replacement are reserved already.
-        let fixed =
-            if reserved.is_zero() { call.value.saturating_add(extra) } else { call.value };
+        let fixed = if reserved.is_zero() { call.value.saturating_add(extra) } else { call.value };
         let funds = self.available(Asset::Native).unwrap_or_default().saturating_add(reserved);
         let affordable = per_gas(funds.saturating_sub(fixed)).min(cap_per_gas);
         let Some(fees) = market.offer(replaced, affordable).filter(|_| funds >= fixed) else {

@@ -1,6 +1,9 @@
 //! The gas limit of a payment.
 
-use quorate_policy::{chain::Asset, ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS}};
+use quorate_policy::{
+    chain::Asset,
+    ethereum::decoder::attempt::{MIN_COIN_GAS, MIN_TOKEN_GAS},
+};
 
 use super::budget::Obstacle;
 use crate::chains::{

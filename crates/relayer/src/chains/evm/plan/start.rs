@@ -3,7 +3,11 @@
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use futures_util::future::join_all;
 
-use super::{Planner, Step, budget::Obstacle, gas::{self, GasLimits}};
+use super::{
+    Planner, Step,
+    budget::Obstacle,
+    gas::{self, GasLimits},
+};
 use crate::{
     chains::{
         driver::{Job, Problem},
