@@ -141,7 +141,12 @@ impl BitcoinDriver {
             (Some(fee), true) => Progress::Final(inclusion(fee)),
             (Some(fee), false) => Progress::Included(inclusion(fee)),
             (None, true) if !may_pay(&spend.transaction, job) => {
-                Progress::Unpaid(Problem::ConflictKeyUsed, inclusion(0))
+                // A cancellation returns everything to the wallet, in one output.
+                let problem = match spend.transaction.output.as_slice() {
+                    [only] if only.script_pubkey == self.keys.sender.script => Problem::Cancelled,
+                    _ => Problem::ConflictKeyUsed,
+                };
+                Progress::Unpaid(problem, inclusion(0))
             }
             (None, _) => Progress::Used,
         }

@@ -279,6 +279,8 @@ pub(crate) enum Problem {
     Reverted,
     NoTokenTransfer,
     ConflictKeyUsed,
+    /// The wallet's own cancellation has used the conflict key.
+    Cancelled,
     Expired,
     AttemptsExhausted,
     Rejected,
@@ -314,6 +316,7 @@ impl Problem {
             Self::Reverted => "reverted",
             Self::NoTokenTransfer => "no_token_transfer",
             Self::ConflictKeyUsed => "conflict_key_used",
+            Self::Cancelled => "cancelled",
             Self::Expired => "expired",
             Self::AttemptsExhausted => "attempts_exhausted",
             Self::Rejected => "rejected",

@@ -197,7 +197,7 @@ async fn an_outpriced_top_up_or_sweep_gives_up_its_nonce() {
         never = keep_fees_high => never,
     }
     let top_ups = fixture.transfers_of("gas").await;
-    assert_eq!(top_ups.last().and_then(|it| it.problem.as_deref()), Some("conflict_key_used"));
+    assert_eq!(top_ups.last().and_then(|it| it.problem.as_deref()), Some("cancelled"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

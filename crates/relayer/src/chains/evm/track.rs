@@ -270,31 +270,36 @@ async fn find(
     reader: &ChainReader,
     job: &Job,
     nonce: u64,
-    hints: &[B256],
+    cancellations: &[B256],
     height: u64,
 ) -> Result<Option<Mined>, RpcError> {
     let hashes = hashes(job);
-    let mined = |receipt: Receipt, is_attempt: bool, may_be_attempt: bool| {
-        let is_attempt = is_attempt || hashes.contains(&receipt.transaction_hash);
-        let effect = match effect_of(reader.address, &job.payment, &receipt) {
-            effect if is_attempt => effect,
-            _ if may_be_attempt && !receipt.status.is_zero() => Effect::Ambiguous,
-            _ => Effect::Unpaid(Problem::ConflictKeyUsed),
-        };
-        Mined { receipt, effect, known_attempts: hashes.len() }
-    };
+    let mined = |receipt, effect| Some(Mined { receipt, effect, known_attempts: hashes.len() });
 
     for hash in &hashes {
         if let Some(mut receipt) = reader.receipt(*hash).await? {
             receipt.legacy_price = legacy_price(job, *hash);
-            return Ok(Some(mined(receipt, true, true)));
+            let effect = effect_of(reader.address, &job.payment, &receipt);
+            return Ok(mined(receipt, effect));
         }
     }
 
-    let found = search(reader, nonce, hints, height).await?;
-    Ok(found.map(|(transaction, receipt)| {
-        mined(receipt, is_lost_attempt(job, &transaction), may_be_attempt(job, &transaction))
-    }))
+    let found = search(reader, nonce, cancellations, height).await?;
+    let Some((transaction, receipt)) = found else { return Ok(None) };
+    // After a restart with an empty journal, only its call identifies a cancellation.
+    let is_cancellation = cancellations.contains(&transaction.hash)
+        || transaction.makes(&Call::cancelling(reader.address)) == Some(true);
+
+    let effect = if hashes.contains(&transaction.hash) || is_lost_attempt(job, &transaction) {
+        effect_of(reader.address, &job.payment, &receipt)
+    } else if may_be_attempt(job, &transaction) && !receipt.status.is_zero() {
+        Effect::Ambiguous
+    } else if is_cancellation {
+        Effect::Unpaid(Problem::Cancelled)
+    } else {
+        Effect::Unpaid(Problem::ConflictKeyUsed)
+    };
+    Ok(mined(receipt, effect))
 }
 
 /// Returns whether a transaction is an attempt of the job with a signature that a restore has lost.

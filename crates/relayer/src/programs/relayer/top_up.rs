@@ -92,17 +92,14 @@ impl GasStation {
             let key = format!("gas:{}:{number}", hex::encode(transfer));
             match client.transfer_by_key(&self.initiator, &key).await {
                 // Its nonce was cancelled, and a final block shows that.
-                Ok(status)
-                    if status.state == TransferState::Unknown
-                        && has_problem(&status, Problem::ConflictKeyUsed) =>
-                {
+                Ok(status) if status.state == TransferState::Unknown && has_lost_nonce(&status) => {
                     earlier.push(EndedTopUp { has_no_pause: true, ended_ms: status.updated_ms });
                     last = status.detail;
                 }
                 Ok(status) if is_over(status.state, &status.transaction_hash) => {
                     let has_no_pause = status.state == TransferState::Final
                         || is_outpriced(&status)
-                        || has_problem(&status, Problem::ConflictKeyUsed);
+                        || has_lost_nonce(&status);
                     earlier.push(EndedTopUp { has_no_pause, ended_ms: status.updated_ms });
                     last = status.detail;
                 }
@@ -193,6 +190,10 @@ pub(crate) fn can_raise_cap(policy: &Document, wallet: &str, fee_cap: Amount) ->
 
 fn has_problem(status: &TransferStatus, problem: Problem) -> bool {
     status.problem.as_deref() == Some(problem.as_str())
+}
+
+fn has_lost_nonce(status: &TransferStatus) -> bool {
+    has_problem(status, Problem::Cancelled) || has_problem(status, Problem::ConflictKeyUsed)
 }
 
 /// Returns whether a top-up's problem is the chain's or an endpoint's, and so is no failure.

@@ -147,7 +147,28 @@ async fn a_cancellation_is_found_without_old_state_and_a_false_hint_proves_nothi
         };
         driver.plan(&work).await.unwrap();
         let progress = driver.inspect(&work.jobs).await.unwrap();
-        assert_eq!(matches!(progress[0], Progress::Unpaid(..)), is_unpaid);
+        assert_eq!(matches!(progress[0], Progress::Unpaid(Problem::Cancelled, _)), is_unpaid);
+    }
+}
+
+#[tokio::test]
+async fn only_a_transaction_that_does_nothing_is_reported_as_a_cancellation() {
+    let hash = B256::repeat_byte(0xcc);
+    for (value, expected) in [("0x0", Problem::Cancelled), ("0x1", Problem::ConflictKeyUsed)] {
+        let mined = json!({
+            "hash": hash, "from": SENDER, "to": SENDER, "nonce": "0x0", "value": value, "input": "0x",
+        });
+        let mut driver = driver(move |method, params| match method {
+            "eth_getTransactionCount" if params[1] == "0x64" => Some(json!("0x1")),
+            "eth_getBlockByNumber" if params[1] == true => Some(json!({"transactions": [mined]})),
+            "eth_getTransactionReceipt" if params[0] == mined["hash"] => Some(receipt(&params[0])),
+            _ => None,
+        })
+        .await;
+
+        let progress = driver.inspect(&[attempted(Asset::Native, 0, signed())]).await.unwrap();
+        let Progress::Unpaid(problem, inclusion) = &progress[0] else { panic!("{progress:?}") };
+        assert_eq!((*problem, inclusion.hash.clone()), (expected, hash.to_string()));
     }
 }
 
