@@ -23,6 +23,12 @@ pub(super) const MAX_ATTEMPTS: usize = 128;
 /// The longest pause after refusals, in milliseconds.
 const MAX_PAUSE_MS: u64 = 600_000;
 
+/// The number of a round's attempts from which the pauses after denials grow beyond that.
+const SLOW_FROM_ATTEMPTS: usize = 32;
+
+/// The number of further attempts after which those pauses double.
+const ATTEMPTS_PER_DOUBLING: usize = 8;
+
 /// The time for which attempts that fail to be signed are repeated in the same round.
 const REPEAT_MS: u64 = 60_000;
 
@@ -104,6 +110,14 @@ impl Round {
         self.resume_ms = 0;
     }
 
+    /// Returns the factor of the pause after a denial. A limit can deny a fee bump for days, and the
+    /// round must still have attempts left when the limit has room again.
+    fn slowdown(&self) -> u64 {
+        let doublings =
+            self.attempts.len().saturating_sub(SLOW_FROM_ATTEMPTS) / ATTEMPTS_PER_DOUBLING;
+        2_u64.saturating_pow(u32::try_from(doublings).unwrap_or(u32::MAX))
+    }
+
     /// Pauses the round after a refusal, and sets the time from which the nodes are asked to end
     /// it.
     pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
@@ -113,7 +127,8 @@ impl Round {
         // `Unavailable` comes only after minutes of retries, so its pause does not grow. A longer
         // one would outlast the outage.
         let refusals = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
-        self.resume_ms = now_ms.saturating_add(pause_ms(refusals));
+        let factor = if kind == RefusalKind::Denied { self.slowdown() } else { 1 };
+        self.resume_ms = now_ms.saturating_add(pause_ms(refusals).saturating_mul(factor));
 
         let CommitmentRequest::DueAt(due_ms) = &mut self.commitments else { return };
         match kind {

@@ -16,7 +16,7 @@ use super::{
     admission::keeps_permit,
     broadcast::BroadcastOutcome,
     report,
-    round::{CommitmentRequest, Delivery},
+    round::{CommitmentRequest, Delivery, MAX_ATTEMPTS, Round},
     schedule::PollSchedule,
     state::AccountState,
     status::JobStatus,
@@ -193,6 +193,29 @@ fn the_pause_does_not_grow_during_an_outage() {
         round.on_refusal(RefusalKind::Unavailable, NOW_MS);
     }
     assert_eq!(round.resume_ms, NOW_MS + 1_000);
+}
+
+#[test]
+fn a_denied_fee_bump_waits_and_leaves_its_round_open() {
+    let mut state = with_attempt(signed());
+    let round = state.round_mut(transfer().digest(), 0).expect("a round");
+    round.on_refusal(RefusalKind::Denied, NOW_MS);
+
+    let job = state.jobs(NOW_MS).pop().expect("a job");
+    assert!(!job.may_attempt && !job.is_abandoned && !state.can_end_unsigned(&job));
+    assert!(!state.is_unwanted(&job.attempts[0]));
+    assert!(accepts(&state, 1, NOW_MS + 1_000));
+}
+
+#[test]
+fn a_month_of_denied_fee_bumps_leaves_attempts() {
+    const MONTH_MS: u64 = 31 * 24 * 3_600_000;
+    let mut round = Round::new([1; 32]);
+    while round.resume_ms < MONTH_MS {
+        round.attempts.push([2; 32]);
+        round.on_refusal(RefusalKind::Denied, round.resume_ms);
+    }
+    assert!(round.attempts.len() < MAX_ATTEMPTS);
 }
 
 #[test]
