@@ -301,6 +301,23 @@ mod tests {
     use super::*;
     use crate::chains::rpc::scripted::{self, reply};
 
+    #[test]
+    fn a_cap_that_pays_no_token_transfer_fails_only_a_wallet_with_tokens() {
+        let text = include_str!("../../../../examples/policies/tiers.toml");
+        let coins = Document::parse(text.as_bytes()).unwrap();
+        let text =
+            text.replacen(r#"kinds   = ["transfer"]"#, "kinds = ['transfer', 'erc20_transfer']", 1);
+        let tokens = Document::parse(text.as_bytes()).unwrap();
+
+        let cap = Amount::from_u64(10_000_000_000_000_000);
+        assert!(check_fee_cap(&tokens, "hot", cap).is_ok());
+
+        let above = cap.saturating_add(Amount::from_u64(1));
+        let advice = "raise the wallet's max_fee";
+        assert!(check_fee_cap(&tokens, "hot", above).unwrap_err().contains(advice));
+        assert!(check_fee_cap(&coins, "hot", above).unwrap().contains(advice));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn an_endpoint_passes_only_if_each_required_call_works() {
         for (refused, code, is_ok) in [
