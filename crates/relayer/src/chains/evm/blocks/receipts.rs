@@ -23,12 +23,13 @@ use quorate_proto::books::SignedAmount;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
-use super::{FullBlock, fee::FeeFields};
+use super::FullBlock;
 use crate::chains::{
     directory::Directory,
     evm::{
         fields,
         logs::{Log, TRANSFER_EVENTS, TokenTransfer, account, wrapped_coins},
+        receipt_fee::FeeFields,
     },
     mentions::{MAX_MENTIONS, MentionScanner},
     rpc::{Endpoint, ErrorClass, RpcError},
