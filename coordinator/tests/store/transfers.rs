@@ -366,6 +366,11 @@ pub(super) async fn a_quote_is_stored_only_if_it_is_wanted_and_newer(backend: &d
     assert_eq!([wanted(NOW + 1_000).await.len(), wanted(NOW + 31_000).await.len()], [1, 0]);
     assert_eq!(fee("hot/3", NOW + 31_000).await, None);
     assert_eq!(wanted(NOW + 31_000).await, [query("hot/3")]);
+
+    // A quote that arrived while the clock was ahead is outdated once that is corrected.
+    report("hot/3", 40, NOW + 3_000_000).await;
+    assert_eq!(fee("hot/3", NOW + 32_000).await, None);
+    assert_eq!(wanted(NOW + 32_000).await, [query("hot/3")]);
 }
 
 pub(super) async fn a_transfer_fails_only_when_it_can_no_longer_be_paid(backend: &dyn Backend) {
@@ -499,6 +504,10 @@ pub(super) async fn polls_miss_no_change_and_one_instance_has_the_lease(backend:
         ("b", 12_000, false),
         ("b", 20_000, true),
         ("a", 20_000, false),
+        // A lease that was renewed while the clock was ahead ends with its correction.
+        ("b", 3_000_000, true),
+        ("a", 30_000, true),
+        ("b", 30_000, false),
     ] {
         let lease =
             stores.transfers.lease("relayer".into(), instance.into(), now_ms + 5_000, now_ms);

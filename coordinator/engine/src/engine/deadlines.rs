@@ -2,7 +2,10 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Mutex, PoisonError},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -10,7 +13,10 @@ use quorate_coordinator_store::store::RequestId;
 use tokio::sync::Notify;
 
 /// The longest sleep, because the wall clock may be changed.
-const LONGEST_SLEEP: Duration = Duration::from_secs(30);
+const LONGEST_SLEEP: Duration = Duration::from_secs(1);
+
+/// The amount by which the wall clock must go back to count as corrected, in milliseconds.
+const STEP_MS: u64 = 2_000;
 
 /// The work to do when a deadline is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +36,8 @@ pub(super) enum Wake {
 pub(super) struct Deadlines {
     table: Mutex<BTreeSet<(u64, Wake)>>,
     earlier: Notify,
+    /// The time of the last call of [`Self::due`].
+    checked_ms: AtomicU64,
 }
 
 impl Deadlines {
@@ -53,6 +61,16 @@ impl Deadlines {
     /// Removes and returns a deadline that is due, or returns the time until the next one.
     pub(super) fn due(&self, now_ms: u64) -> Result<Wake, Duration> {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+
+        // A pause that began while the clock was ahead would last as long as the step, so all work
+        // is done now. Its deadlines stay, since some are dates, except the one that renews itself.
+        let checked_ms = self.checked_ms.swap(now_ms, Ordering::Relaxed);
+        if checked_ms.saturating_sub(now_ms) > STEP_MS {
+            let immediate: Vec<_> = table.iter().map(|(_, wake)| (now_ms, *wake)).collect();
+            table.retain(|(_, wake)| *wake != Wake::Quota);
+            table.extend(immediate);
+        }
+
         match table.first().copied() {
             Some((at_ms, wake)) if at_ms <= now_ms => {
                 table.remove(&(at_ms, wake));
@@ -82,6 +100,21 @@ mod tests {
         assert_eq!(deadlines.due(49), Err(Duration::from_millis(1)));
         assert_eq!(deadlines.due(60), Ok(one));
         assert_eq!(deadlines.due(60), Err(LONGEST_SLEEP));
+    }
+
+    #[test]
+    fn a_corrected_clock_makes_all_work_due_once() {
+        let deadlines = Deadlines::default();
+        deadlines.add(900_500, Wake::AllRequests);
+        deadlines.add(900_500, Wake::Quota);
+        assert_eq!(deadlines.due(900_000), Err(Duration::from_millis(500)));
+
+        assert_eq!(deadlines.due(10), Ok(Wake::AllRequests));
+        assert_eq!(deadlines.due(10), Ok(Wake::Quota));
+        assert_eq!(deadlines.due(10), Err(LONGEST_SLEEP));
+
+        assert_eq!(deadlines.due(900_500), Ok(Wake::AllRequests));
+        assert_eq!(deadlines.due(900_500), Err(LONGEST_SLEEP));
     }
 
     #[tokio::test]

@@ -90,8 +90,8 @@ pub struct Link {
     /// The shortest round trip so far, which load does not inflate.
     least_rtt_us: AtomicU64,
     offset_ms: AtomicI64,
-    /// The time until which the node is deprioritised, in Unix milliseconds.
-    deprioritised_until_ms: AtomicU64,
+    /// The time until which the node is deprioritised.
+    deprioritised_until: Mutex<Option<Instant>>,
     silence: Mutex<Silence>,
     /// Whether a call has timed out since the last [`LinkEvent::Responsive`].
     has_missed_call: AtomicBool,
@@ -173,7 +173,7 @@ impl Link {
             rtt_us: AtomicU64::new(0),
             least_rtt_us: AtomicU64::new(u64::MAX),
             offset_ms: AtomicI64::new(0),
-            deprioritised_until_ms: AtomicU64::new(0),
+            deprioritised_until: Mutex::default(),
             silence: Mutex::default(),
             has_missed_call: AtomicBool::new(false),
         }
@@ -291,13 +291,16 @@ impl Link {
     }
 
     /// Returns whether the node should be asked only if no other is left.
-    pub(crate) fn is_deprioritised(&self, now_ms: u64) -> bool {
-        self.deprioritised_until_ms.load(Ordering::Relaxed) > now_ms
+    pub(crate) fn is_deprioritised(&self) -> bool {
+        let until = *self.deprioritised_until.lock().unwrap_or_else(PoisonError::into_inner);
+        until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Deprioritises the node until `until_ms`.
-    pub(crate) fn deprioritise(&self, until_ms: u64) {
-        self.deprioritised_until_ms.fetch_max(until_ms, Ordering::Relaxed);
+    /// Deprioritises the node for at least this long.
+    pub(crate) fn deprioritise(&self, duration_ms: u64) {
+        let end = Instant::now().checked_add(Duration::from_millis(duration_ms));
+        let mut until = self.deprioritised_until.lock().unwrap_or_else(PoisonError::into_inner);
+        *until = end.max(*until);
     }
 
     /// Returns whether the node is known not to answer within `answer_timeout`.

@@ -364,7 +364,7 @@ impl<'a> Run<'a> {
     async fn admit_second_round(&self, set: &SignerSet) -> Option<OwnedSemaphorePermit> {
         let silent = || {
             let links = set.iter().filter_map(|index| self.links.get(index));
-            links.filter(|link| link.is_deprioritised(clock::now_ms())).count()
+            links.filter(|link| link.is_deprioritised()).count()
         };
         let (before, admission) = (silent(), self.signing.disputes.admit_second_round(set));
         let permit = tokio::time::timeout(FILL_TIMEOUT, admission).await.ok()??;

@@ -526,7 +526,7 @@ impl<'a> Run<'a> {
 
         for index in &owing {
             if let Some(link) = self.links.get(index) {
-                link.deprioritise(clock::now_ms().saturating_add(LATE_MS));
+                link.deprioritise(LATE_MS);
             }
             let actions = robust.on_silence(PartyIndex::new(*index)?);
             self.follow(actions)?;

@@ -88,7 +88,6 @@ impl Signing {
     /// Ranks the connected members that can sign a job, best first: not suspected, with a quota
     /// share in its plan, near, idle. Ties rotate.
     pub(super) fn rank_members(&self, job: &SigningJob) -> Vec<Arc<Link>> {
-        let now_ms = clock::now_ms();
         let members = job.key.package.nodes();
         let mut links = self.members(&job.key);
         links.retain(|link| !job.alarmed.contains(&link.index()));
@@ -104,7 +103,7 @@ impl Signing {
                 let rank = (
                     self.is_blamed(link.index()),
                     self.dissenters.contains(&link),
-                    link.is_deprioritised(now_ms),
+                    link.is_deprioritised(),
                     !job.plan.reserves_everywhere(link.index()),
                     link.rtt_us() > far_us,
                     link.in_flight(),

@@ -7,10 +7,7 @@ use quorate_core::id::Params;
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{Culprit, Observations, SILENT_MS, Signing, SigningFailure, reserves_nothing};
-use crate::{
-    clock,
-    links::{CallError, Link},
-};
+use crate::links::{CallError, Link};
 
 /// The hint for a request that too many nodes refuse for good.
 pub(crate) const REFUSED_HINT: &str =
@@ -61,7 +58,7 @@ impl Tally {
             | CallError::TimedOut
             | CallError::WrongKind
             | CallError::OtherVersion(_) => {
-                link.deprioritise(clock::now_ms().saturating_add(SILENT_MS));
+                link.deprioritise(SILENT_MS);
                 let failure = Failure::new(FailureCode::TimedOut, error.to_string());
                 self.refusals.insert(link.index(), failure);
             }

@@ -14,10 +14,13 @@ use quorate_policy::{
     payload::TransferIntent,
 };
 
-use crate::chains::{
-    rpc::{Endpoint, Endpoints, IdentityCheck, RpcError},
-    settings::ChainSettings,
-    tracker::{ChainTracker, HeadSource},
+use crate::{
+    chains::{
+        rpc::{Endpoint, Endpoints, IdentityCheck, RpcError},
+        settings::ChainSettings,
+        tracker::{ChainTracker, HeadSource},
+    },
+    time::MonotonicTime,
 };
 
 /// The longest time for which an account with unmined work makes no poll.
@@ -225,6 +228,12 @@ pub(crate) struct SignedTransaction {
 }
 
 impl AttemptRecord {
+    /// Returns the attempt's age by the wall clock. A date in the future counts like one in the
+    /// past, so that an attempt made while the clock was ahead does not stay new.
+    pub(crate) const fn age_ms(&self, now_ms: u64) -> u64 {
+        now_ms.abs_diff(self.created_ms)
+    }
+
     pub(crate) const fn signed(&self) -> Option<&SignedTransaction> {
         match &self.state {
             AttemptState::Signed(signed) => Some(signed),
@@ -339,7 +348,10 @@ pub(crate) struct Workload {
     pub(crate) due_cleanups: Vec<Vec<u8>>,
     /// The sources of the next consolidation, once they are read.
     pub(crate) deposit_sources: Option<Arc<DepositSources>>,
+    /// The wall time, for expiries and the dates of attempts.
     pub(crate) now_ms: u64,
+    /// The time for pauses, and for everything else that a driver remembers.
+    pub(crate) monotonic_now: MonotonicTime,
 }
 
 /// The deposit addresses whose coins a consolidation may spend.
@@ -370,7 +382,7 @@ pub(crate) struct Plan {
     /// The ids of attempts that need no rebroadcast before the next plan.
     pub(crate) skipped_broadcasts: Vec<Digest>,
     /// The latest time of the next plan. Otherwise the intervals double while nothing changes.
-    pub(crate) next_plan_ms: Option<u64>,
+    pub(crate) next_plan_at: Option<MonotonicTime>,
 }
 
 /// An attempt to sign.

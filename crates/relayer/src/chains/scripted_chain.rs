@@ -35,7 +35,7 @@ use crate::{
         tracker::ChainTracker,
     },
     fixtures,
-    time::now_ms,
+    time::{MonotonicTime, now_ms},
 };
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
@@ -170,6 +170,7 @@ pub(crate) fn workload(jobs: Vec<Job>) -> Workload {
         due_cleanups: Vec::new(),
         deposit_sources: None,
         now_ms: now_ms(),
+        monotonic_now: MonotonicTime::now(),
     }
 }
 

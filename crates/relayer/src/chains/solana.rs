@@ -31,11 +31,14 @@ use self::{
     fees::MarketPrice,
     node::{CONFIRMED, FINALIZED, Node},
 };
-use crate::chains::{
-    agreement::agreed_progress,
-    driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
-    rpc::{Endpoint, RpcError},
-    tracker::{HeadSource, PolledValue},
+use crate::{
+    chains::{
+        agreement::agreed_progress,
+        driver::{Account, Driver, DriverFactory, Job, Plan, Progress, Workload},
+        rpc::{Endpoint, RpcError},
+        tracker::{HeadSource, PolledValue},
+    },
+    time::MonotonicTime,
 };
 
 const LOG_TARGET: &str = "quorate_relayer::solana";
@@ -68,7 +71,7 @@ struct SolanaDriver {
     node: Node,
     network: Arc<NetworkState>,
     /// The time of the next check for markers to reclaim.
-    next_reclaim_ms: u64,
+    next_reclaim_at: MonotonicTime,
 }
 
 impl SolanaDriver {
@@ -80,7 +83,7 @@ impl SolanaDriver {
             sender: Address::from_bytes(key),
             node: Node::new(account.endpoints.clone()),
             network: account.tracker.shared(),
-            next_reclaim_ms: 0,
+            next_reclaim_at: MonotonicTime::START,
             account,
         })
     }

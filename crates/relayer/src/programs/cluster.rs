@@ -40,9 +40,40 @@ pub(crate) struct Cluster {
     pub(crate) metrics: Arc<Metrics>,
     policy: Mutex<(Vec<u8>, Arc<Document>)>,
     is_watcher: bool,
-    last_report_ms: AtomicU64,
+    report_dates: ReportDates,
     /// Admits attempts in order, and few at a time: a burst would make every signature time out.
     signing: Semaphore,
+}
+
+/// Dates reports. The coordinator ignores a report that is not later than the one it has, so each
+/// date follows the last accepted one, even if the clock has been set back.
+#[derive(Debug, Default)]
+struct ReportDates {
+    /// The earliest date of the next report, in Unix milliseconds.
+    earliest_ms: AtomicU64,
+}
+
+impl ReportDates {
+    fn next(&self, now_ms: u64) -> u64 {
+        self.earliest_ms.load(Ordering::Relaxed).max(now_ms)
+    }
+
+    fn on_accepted(&self, issued_ms: u64) {
+        self.earliest_ms.store(issued_ms.saturating_add(1), Ordering::Relaxed);
+    }
+
+    fn on_too_early(&self, issued_ms: u64) {
+        // The coordinator accepted the previous date only because its own clock was ahead too.
+        if self.earliest_ms.load(Ordering::Relaxed) >= issued_ms {
+            self.earliest_ms.store(0, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Returns whether the coordinator has refused a report for now, as it does one that is dated in
+/// the future. The client reports the code `NotYet` as this error.
+pub(crate) const fn is_too_early(error: &Error) -> bool {
+    matches!(error, Error::Ask(Ask::Approvals { .. }))
 }
 
 /// A cluster's refusal to sign an attempt.
@@ -142,7 +173,7 @@ impl Cluster {
             metrics,
             policy: Mutex::new((text, document)),
             is_watcher: config.watch.is_some(),
-            last_report_ms: AtomicU64::new(0),
+            report_dates: ReportDates::default(),
             signing: Semaphore::new(config.max_concurrent_attempts),
         })
     }
@@ -209,10 +240,17 @@ impl Cluster {
         balances: Vec<v1::Balance>,
         additions: &RelayerReportAdditions,
     ) -> Result<(), Error> {
-        let report = self.signed_report(transfers, balances, additions).await?;
+        let issued_ms = self.report_dates.next(now_ms());
+        let report = self.signed_report(issued_ms, transfers, balances, additions).await?;
         let mut service = self.client.transfers_api();
         let call = service.report_chain_state(report);
-        let ignored = self.client.with_extended_timeout(Duration::ZERO, call).await?.ignored.len();
+        let answer = self.client.with_extended_timeout(Duration::ZERO, call).await;
+        if answer.as_ref().is_err_and(is_too_early) {
+            self.report_dates.on_too_early(issued_ms);
+        }
+
+        let ignored = answer?.ignored.len();
+        self.report_dates.on_accepted(issued_ms);
         if ignored > 0 {
             tracing::debug!(target: LOG_TARGET, ignored, "the coordinator ignored reports");
         }
@@ -231,7 +269,9 @@ impl Cluster {
         };
         let (transfer_id, additions) =
             (blocked.transfer_id.clone(), RelayerReportAdditions::default());
-        let authorization = Some(self.signed_report(vec![blocked], Vec::new(), &additions).await?);
+        let issued_ms = self.report_dates.next(now_ms());
+        let authorization =
+            Some(self.signed_report(issued_ms, vec![blocked], Vec::new(), &additions).await?);
         let request = v1::WaiveRoundRequest { transfer_id, round, authorization };
         let mut service = self.client.transfers_api();
         match self.client.with_extended_timeout(Duration::ZERO, service.waive_round(request)).await
@@ -250,17 +290,15 @@ impl Cluster {
 
     async fn signed_report(
         &self,
+        issued_ms: u64,
         transfers: Vec<v1::ChainReport>,
         balances: Vec<v1::Balance>,
         additions: &RelayerReportAdditions,
     ) -> Result<v1::SignedRelayerReport, Error> {
-        // The coordinator ignores a report that is not later than the one it has.
-        let now = now_ms();
-        self.last_report_ms.fetch_max(now, Ordering::Relaxed);
         let mut report = v1::RelayerReport {
             cluster_id: self.client.cluster_id().to_owned(),
             relayer: self.id.clone(),
-            issued_ms: self.last_report_ms.fetch_add(1, Ordering::Relaxed),
+            issued_ms,
             transfers,
             balances,
         }
@@ -273,5 +311,29 @@ impl Cluster {
     pub(crate) async fn sign_hash(&self, hash: [u8; 32]) -> Result<[u8; 64], Error> {
         let signed = self.key.sign_message(hash).await;
         signed.map_err(|it| quorate_client::Retry::Unavailable { message: it.to_string() }.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_date_is_forgotten_and_an_accepted_one_is_followed() {
+        let dates = ReportDates::default();
+        dates.on_accepted(dates.next(1_000));
+
+        dates.on_too_early(dates.next(9_000_000));
+        assert_eq!(dates.next(2_000), 2_000);
+        assert_eq!(dates.next(500), 1_001);
+    }
+
+    #[test]
+    fn an_accepted_date_is_forgotten_once_its_successor_is_refused() {
+        let dates = ReportDates::default();
+        dates.on_accepted(9_000_000);
+
+        dates.on_too_early(dates.next(2_000));
+        assert_eq!(dates.next(3_000), 3_000);
     }
 }

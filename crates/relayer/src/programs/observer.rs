@@ -25,7 +25,7 @@ use crate::{
         service::{self, RunError},
         settings::Config,
     },
-    time::now_ms,
+    time::{MonotonicTime, now_ms},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::observer";
@@ -55,9 +55,9 @@ struct Candidate {
     /// The block at which it is proven unpaid. The observation is repeated while the round is
     /// listed, because a restored coordinator has lost it.
     proven_at: Option<u64>,
-    listed_ms: u64,
+    listed_at: MonotonicTime,
     /// The time of the next check.
-    due_ms: u64,
+    due_at: MonotonicTime,
     pause_ms: u64,
 }
 
@@ -88,8 +88,10 @@ async fn run_observer(
             for update in feed.next(&cluster).await.updates {
                 track(&mut candidates, &update);
             }
-            let since_ms = now_ms().saturating_sub(UNLISTED_MS);
-            candidates.retain(|_, rounds| rounds.iter().any(|it| it.listed_ms >= since_ms));
+            let now = MonotonicTime::now();
+            candidates.retain(|_, rounds| {
+                rounds.iter().any(|it| now.ms_since(it.listed_at) <= UNLISTED_MS)
+            });
             for candidate in candidates.values_mut().flatten() {
                 check_if_due(&cluster, &chains, candidate).await;
             }
@@ -126,9 +128,10 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
         Some(RoundEnd::Waived(_)) => false,
     });
 
+    let now = MonotonicTime::now();
     let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
         let job = job_of(update, round)?;
-        let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
+        let age_ms = job.attempts.last().map_or(STALE_MS, |attempt| attempt.age_ms(now_ms()));
         let report = update.report.as_ref().filter(|it| it.round == u32::from(round));
         let suspicion = if end.is_some() || report.is_some_and(|it| it.is(ReportOutcome::Unpaid)) {
             Suspicion::Reported
@@ -143,22 +146,14 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
             .find(|it| (it.job.round, it.job.conflict_key) == (round, job.conflict_key));
         let is_unchanged =
             |it: &&Candidate| (it.suspicion, it.job.is_stopped) == (suspicion, job.is_stopped);
-        let (due_ms, pause_ms) = match known.filter(is_unchanged) {
-            Some(known) if known.pause_ms > 0 => (known.due_ms, known.pause_ms),
-            _ if suspicion == Suspicion::None => (newest_ms.saturating_add(STALE_MS), 0),
-            _ => (0, 0),
+        let (due_at, pause_ms) = match known.filter(is_unchanged) {
+            Some(known) if known.pause_ms > 0 => (known.due_at, known.pause_ms),
+            _ if suspicion == Suspicion::None => (now.plus_ms(STALE_MS.saturating_sub(age_ms)), 0),
+            _ => (MonotonicTime::START, 0),
         };
 
         let (account, proven_at) = (update.account(), known.and_then(|it| it.proven_at));
-        Some(Candidate {
-            account,
-            job,
-            suspicion,
-            proven_at,
-            listed_ms: now_ms(),
-            due_ms,
-            pause_ms,
-        })
+        Some(Candidate { account, job, suspicion, proven_at, listed_at: now, due_at, pause_ms })
     };
 
     let current: Vec<Candidate> = rounds.filter_map(candidate).collect();
@@ -208,12 +203,12 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
 }
 
 async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candidate) {
-    if now_ms() < candidate.due_ms {
+    if MonotonicTime::now() < candidate.due_at {
         return;
     }
 
     candidate.pause_ms = candidate.pause_ms.saturating_mul(2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
-    candidate.due_ms = now_ms().saturating_add(candidate.pause_ms);
+    candidate.due_at = MonotonicTime::now().plus_ms(candidate.pause_ms);
 
     let (transfer, round) = (hex::encode(candidate.job.id), candidate.job.round);
     match check(cluster, chains, candidate).await {
@@ -305,19 +300,21 @@ mod tests {
     #[test]
     fn a_report_restarts_the_checks_and_a_proof_holds_for_one_key() {
         let (mut update, mut candidates) = (retried(), BTreeMap::new());
+        let at_once = MonotonicTime::START;
+        let later = at_once.plus_ms(9);
         track(&mut candidates, &update);
         for it in candidates.values_mut().flatten() {
-            (it.proven_at, it.due_ms, it.pause_ms) = (Some(7), 9, MAX_PAUSE_MS);
+            (it.proven_at, it.due_at, it.pause_ms) = (Some(7), later, MAX_PAUSE_MS);
         }
         let mut after = |update: &TransferUpdate| {
             track(&mut candidates, update);
-            Vec::from_iter(candidates.values().flatten().map(|it| (it.proven_at, it.due_ms)))
+            Vec::from_iter(candidates.values().flatten().map(|it| (it.proven_at, it.due_at)))
         };
         update.report =
             Some(v1::ChainReport { round: 1, outcome: "unpaid".to_owned(), ..Default::default() });
-        assert_eq!(after(&update), [(Some(7), 9), (Some(7), 0)]);
+        assert_eq!(after(&update), [(Some(7), later), (Some(7), at_once)]);
         update.attempts[0].attempt = fixtures::attempt(Vec::new(), 3);
-        assert_eq!(after(&update), [(None, 0), (Some(7), 0)]);
+        assert_eq!(after(&update), [(None, at_once), (Some(7), at_once)]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use quorate_core::{
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{Run, SignerSet, name};
-use crate::{clock, links::CallError, signing::SILENT_MS, tasks::join_all};
+use crate::{links::CallError, signing::SILENT_MS, tasks::join_all};
 
 impl Run<'_> {
     /// Collects the signers' explanations if `error` calls for them. Returns true if a signer is
@@ -46,11 +46,10 @@ impl Run<'_> {
             }
         };
 
-        let until_ms = clock::now_ms().saturating_add(SILENT_MS);
         for node in &verdict.unexplained {
             let mut links = self.links.values();
             if let Some(link) = links.find(|link| link.node() == *node) {
-                link.deprioritise(until_ms);
+                link.deprioritise(SILENT_MS);
             }
         }
         for abort in &verdict.guilty {

@@ -31,7 +31,7 @@ use crate::{
         obstacle::{Obstacle, saturating_u64},
         rpc::RpcError,
     },
-    time::to_ms,
+    time::{MonotonicTime, to_ms},
 };
 
 /// The pause before an unusable coin or a refused cancellation is tried again.
@@ -44,9 +44,9 @@ const COIN_DEPTH: u64 = 3;
 #[derive(Debug, Default)]
 pub(super) struct PlannerState {
     /// The coins that a quorum lacks or another request uses, with the time of the next try.
-    avoided: BTreeMap<OutPoint, u64>,
+    avoided: BTreeMap<OutPoint, MonotonicTime>,
     /// The time since which new transfers have waited for a batch.
-    waiting_since_ms: Option<u64>,
+    waiting_since: Option<MonotonicTime>,
     /// The transfers whose wait is over and that have no attempt yet.
     overdue: BTreeSet<Digest>,
     /// The height at which each unconfirmed attempt was first seen.
@@ -131,9 +131,8 @@ impl BitcoinDriver {
         let mut plan = Plan { finished_cancellations: finished.collect(), ..Plan::default() };
         let ready = self.ready_jobs(work);
         let batch_wait_ms = to_ms(self.account.settings.batch_wait);
-        plan.next_plan_ms =
-            self.planner.waiting_since_ms.map(|it| it.saturating_add(batch_wait_ms));
-        let unspent = self.unspent_batches(&batches, work.now_ms, &mut plan);
+        plan.next_plan_at = self.planner.waiting_since.map(|it| it.plus_ms(batch_wait_ms));
+        let unspent = self.unspent_batches(&batches, work.monotonic_now, &mut plan);
         if unspent.is_empty() && ready.is_empty() {
             return Ok(plan);
         }
@@ -145,11 +144,11 @@ impl BitcoinDriver {
             for job in ready {
                 Obstacle::new(Problem::Queued, detail).report(job, &mut plan);
             }
-            return Ok(Plan { next_plan_ms: Some(work.now_ms), ..plan });
+            return Ok(Plan { next_plan_at: Some(work.monotonic_now), ..plan });
         }
         self.planner.funding_sizes.retain(|coin, _| self.coins.get(coin).is_some());
         let rates = self.fee_rates(tip).await?;
-        let coins = self.unreserved_coins(&batches, work.now_ms).into_iter();
+        let coins = self.unreserved_coins(&batches, work.monotonic_now).into_iter();
         let (free, awaited) = coins.partition(|coin| {
             tip.confirmations_of(coin.height) >= self.coin_depth()
                 && coin.is_mature(tip)
@@ -196,13 +195,13 @@ impl BitcoinDriver {
     fn unspent_batches<'a>(
         &self,
         batches: &'a [Batch<'a>],
-        now_ms: u64,
+        now: MonotonicTime,
         plan: &mut Plan,
     ) -> Vec<&'a Batch<'a>> {
         let mut unspent = Vec::new();
         for batch in batches {
             if matches!(self.spends.state(&batch.key), Some(KeyState::Searching(_))) {
-                plan.next_plan_ms = Some(now_ms);
+                plan.next_plan_at = Some(now);
             }
             match self.is_unspent(batch) {
                 Ok(is_unspent) => unspent.extend(is_unspent.then_some(batch)),
@@ -250,10 +249,10 @@ impl BitcoinDriver {
         let mut jobs: Vec<&Job> = jobs.collect();
         let (state, settings) = (&mut self.planner, &self.account.settings);
         let new = jobs.iter().filter(|job| !state.overdue.contains(&job.id)).count();
-        let since_ms = state.waiting_since_ms.take().unwrap_or(work.now_ms);
-        let has_waited = work.now_ms.saturating_sub(since_ms) >= to_ms(settings.batch_wait);
+        let since = state.waiting_since.take().unwrap_or(work.monotonic_now);
+        let has_waited = work.monotonic_now.ms_since(since) >= to_ms(settings.batch_wait);
         if new > 0 && new < settings.max_batch && !has_waited {
-            state.waiting_since_ms = Some(since_ms);
+            state.waiting_since = Some(since);
             jobs.retain(|job| state.overdue.contains(&job.id));
         }
         state.overdue = jobs.iter().map(|job| job.id).collect();
@@ -261,15 +260,15 @@ impl BitcoinDriver {
     }
 
     /// Returns the coins that no attempt uses, largest first.
-    fn unreserved_coins(&mut self, batches: &[Batch<'_>], now_ms: u64) -> Vec<Coin> {
+    fn unreserved_coins(&mut self, batches: &[Batch<'_>], now: MonotonicTime) -> Vec<Coin> {
         let avoided = &mut self.planner.avoided;
-        avoided.retain(|_, until_ms| *until_ms > now_ms);
+        avoided.retain(|_, until| *until > now);
         let mut reserved = BTreeSet::new();
         for batch in batches {
             for (record, attempt) in &batch.attempts {
                 if record.state == (AttemptState::Refused { is_conflict: true }) {
-                    let until_ms = now_ms.saturating_add(AVOID_MS);
-                    avoided.extend(attempt.inputs.iter().map(|input| (*input, until_ms)));
+                    let until = now.plus_ms(AVOID_MS);
+                    avoided.extend(attempt.inputs.iter().map(|input| (*input, until)));
                 }
                 // Inputs stay reserved until the batch is final, because a reorg revives it.
                 reserved.extend(attempt.inputs.iter().copied());

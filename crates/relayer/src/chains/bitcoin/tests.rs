@@ -88,7 +88,7 @@ async fn a_coin_that_is_spent_in_the_mempool_is_no_lack_of_funds() {
     let node = TestNode::with_coin(3);
     node.state().is_spent_in_mempool = true;
     let mut driver = driver(&node).await;
-    assert!(step(&mut driver, &[&payout(0)]).await.next_plan_ms.is_some());
+    assert!(step(&mut driver, &[&payout(0)]).await.next_plan_at.is_some());
     assert_eq!(problems(&step(&mut driver, &[&payout(0)]).await), [Problem::AwaitingConfirmations]);
 }
 
@@ -397,7 +397,7 @@ async fn a_consolidation_and_a_transfer_that_share_a_coin_are_each_paid_once() {
     let work =
         Workload { deposit_sources: Some(Arc::clone(&sources)), ..workload(vec![job.clone()]) };
     let mut plan = main.plan(&work).await.unwrap();
-    while plan.next_plan_ms.is_some() {
+    while plan.next_plan_at.is_some() {
         plan = main.plan(&work).await.unwrap();
     }
     assert_eq!(attempt(&plan).inputs, [first, second]);

@@ -11,9 +11,12 @@ use super::{
     fees::Fees,
     transaction::{Sender, UnsignedTransaction},
 };
-use crate::chains::{
-    driver::{AttemptRecord, AttemptState, Job, Workload},
-    rpc::{ErrorClass, RpcError},
+use crate::{
+    chains::{
+        driver::{AttemptRecord, AttemptState, Job, Workload},
+        rpc::{ErrorClass, RpcError},
+    },
+    time::MonotonicTime,
 };
 
 /// The attempts that use one unmined nonce.
@@ -137,43 +140,43 @@ pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64
 #[derive(Debug, Default)]
 pub(super) struct NonceHistory {
     /// The time at which the cluster refused each nonce because another request holds it.
-    taken: BTreeMap<u64, u64>,
+    taken: BTreeMap<u64, MonotonicTime>,
     /// The nonces that the cluster has refused for another reason.
     refused: BTreeSet<u64>,
-    gaps: BTreeMap<u64, u64>,
+    gaps: BTreeMap<u64, MonotonicTime>,
     /// The number of each nonce's signed attempts, and the time at which the last was first seen.
-    signed: BTreeMap<u64, (usize, u64)>,
+    signed: BTreeMap<u64, (usize, MonotonicTime)>,
 }
 
 impl NonceHistory {
     /// Notes new signatures. An attempt's own time would include its wait for the signature.
-    pub(super) fn note_signatures(&mut self, slots: &BTreeMap<u64, Slot<'_>>, now_ms: u64) {
+    pub(super) fn note_signatures(&mut self, slots: &BTreeMap<u64, Slot<'_>>, now: MonotonicTime) {
         let counts = slots.iter().map(|(nonce, slot)| (*nonce, slot.signed().count()));
         let signed = counts.filter(|(_, count)| *count > 0).map(|(nonce, count)| {
             let known = self.signed.get(&nonce).filter(|(known, _)| *known == count);
-            (nonce, known.copied().unwrap_or((count, now_ms)))
+            (nonce, known.copied().unwrap_or((count, now)))
         });
         self.signed = signed.collect();
     }
 
     /// Returns the time of a nonce's newest signature.
-    pub(super) fn signed_ms(&self, nonce: u64) -> Option<u64> {
-        self.signed.get(&nonce).map(|(_, since_ms)| *since_ms)
+    pub(super) fn signed_at(&self, nonce: u64) -> Option<MonotonicTime> {
+        self.signed.get(&nonce).map(|(_, since)| *since)
     }
 
     /// Notes new refusals, and forgets those that are older than `memory_ms`.
     pub(super) fn note_refusals(
         &mut self,
         slots: &BTreeMap<u64, Slot<'_>>,
-        now_ms: u64,
+        now: MonotonicTime,
         memory_ms: u64,
     ) {
-        self.taken.retain(|_, since_ms| now_ms.saturating_sub(*since_ms) < memory_ms);
+        self.taken.retain(|_, since| now.ms_since(*since) < memory_ms);
         let [conflict, refusal] =
             [true, false].map(|is_conflict| AttemptState::Refused { is_conflict });
         for (nonce, slot) in slots {
             if slot.attempts.iter().any(|(record, _)| record.state == conflict) {
-                self.taken.entry(*nonce).or_insert(now_ms);
+                self.taken.entry(*nonce).or_insert(now);
                 self.refused.remove(nonce);
             } else if slot.attempts.iter().any(|(record, _)| record.state == refusal) {
                 self.refused.insert(*nonce);
@@ -203,12 +206,16 @@ impl NonceHistory {
 
     /// Returns the nonces in a range that have no signed transaction although a higher one in it has,
     /// each with the time since which that is so.
-    pub(super) fn gaps(&mut self, range: std::ops::Range<u64>, now_ms: u64) -> &BTreeMap<u64, u64> {
+    pub(super) fn gaps(
+        &mut self,
+        range: std::ops::Range<u64>,
+        now: MonotonicTime,
+    ) -> &BTreeMap<u64, MonotonicTime> {
         self.refused = self.refused.split_off(&range.start);
         let highest = self.signed.range(..range.end).next_back().map_or(0, |(nonce, _)| *nonce);
         let gaps = (range.start..highest)
             .filter(|nonce| !self.signed.contains_key(nonce))
-            .map(|nonce| (nonce, self.gaps.get(&nonce).copied().unwrap_or(now_ms)));
+            .map(|nonce| (nonce, self.gaps.get(&nonce).copied().unwrap_or(now)));
         self.gaps = gaps.collect();
         &self.gaps
     }

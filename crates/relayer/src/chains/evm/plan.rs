@@ -28,7 +28,7 @@ use crate::{
         rpc::RpcError,
         settings::ChainSettings,
     },
-    time::to_ms,
+    time::{MonotonicTime, to_ms},
 };
 
 type Slots<'a> = BTreeMap<u64, Slot<'a>>;
@@ -44,7 +44,7 @@ pub(super) struct Planner {
     longest_pause: Duration,
     simulations: HashMap<Digest, LastSimulation>,
     /// The head's height, and the time at which it was first seen.
-    head: (u64, u64),
+    head: (u64, MonotonicTime),
     /// The head's height at which each mined cancellation was first seen.
     mined_cancellations: HashMap<Digest, u64>,
 }
@@ -96,7 +96,7 @@ impl Planner {
             history: NonceHistory::default(),
             longest_pause: account.longest_pause(),
             simulations: HashMap::new(),
-            head: (0, 0),
+            head: (0, MonotonicTime::START),
             mined_cancellations: HashMap::new(),
         }
     }
@@ -109,12 +109,12 @@ impl Planner {
         work: &Workload,
     ) -> Result<Plan, RpcError> {
         if self.head.0 != head.height {
-            self.head = (head.height, work.now_ms);
+            self.head = (head.height, work.monotonic_now);
         }
         let slots = &nonces::slots(self.sender, work, head.mined);
         let memory_ms = to_ms(self.settings.cancel_after).saturating_mul(2);
-        self.history.note_refusals(slots, work.now_ms, memory_ms);
-        self.history.note_signatures(slots, work.now_ms);
+        self.history.note_refusals(slots, work.monotonic_now, memory_ms);
+        self.history.note_signatures(slots, work.monotonic_now);
         let mut step =
             Step { reader, chain, head, work, slots, budget: None, plan: Plan::default() };
         Self::note_rejections(&step);
@@ -141,10 +141,9 @@ impl Planner {
     }
 
     /// Returns whether a nonce's signed attempts have waited long enough, with blocks passing them.
-    fn is_overdue(&self, nonce: u64, now_ms: u64) -> bool {
-        self.history.signed_ms(nonce).is_none_or(|signed_ms| {
-            now_ms.saturating_sub(signed_ms) >= to_ms(self.settings.replace_after)
-                && self.head.1 > signed_ms
+    fn is_overdue(&self, nonce: u64, now: MonotonicTime) -> bool {
+        self.history.signed_at(nonce).is_none_or(|signed_at| {
+            now.ms_since(signed_at) >= to_ms(self.settings.replace_after) && self.head.1 > signed_at
         })
     }
 }

@@ -106,8 +106,8 @@ impl SolanaDriver {
     pub(super) async fn plan_attempts(&self, work: &Workload) -> Result<Plan, RpcError> {
         let mut plan = Plan::default();
         let (mut due, in_flight) = self.due_jobs(work, &mut plan).await?;
-        plan.next_plan_ms =
-            (!in_flight.is_empty()).then(|| work.now_ms.saturating_add(IN_FLIGHT_PAUSE_MS));
+        plan.next_plan_at =
+            (!in_flight.is_empty()).then(|| work.monotonic_now.plus_ms(IN_FLIGHT_PAUSE_MS));
 
         let capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
         let queued =

@@ -28,10 +28,10 @@ impl SolanaDriver {
         plan: &mut Plan,
     ) -> Result<(), RpcError> {
         let is_idle = work.due_cleanups.is_empty() && work.cancellations.is_empty();
-        if is_idle || work.now_ms < self.next_reclaim_ms {
+        if is_idle || work.monotonic_now < self.next_reclaim_at {
             return Ok(());
         }
-        self.next_reclaim_ms = work.now_ms.saturating_add(INTERVAL_MS);
+        self.next_reclaim_at = work.monotonic_now.plus_ms(INTERVAL_MS);
 
         for earlier in &work.cancellations {
             match AttemptTerms::parse(&earlier.transaction) {

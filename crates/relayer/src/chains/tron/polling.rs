@@ -62,7 +62,7 @@ impl ReceiptReads {
             return None;
         }
         let is_new = |it: &AttemptRecord| {
-            it.state == AttemptState::Signing && now_ms().abs_diff(it.created_ms) < SIGNING_MS
+            it.state == AttemptState::Signing && it.age_ms(now_ms()) < SIGNING_MS
         };
         let is_waiting = match &job.progress {
             Progress::Included(inclusion) => inclusion.block > self.heights.1,

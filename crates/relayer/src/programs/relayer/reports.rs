@@ -13,7 +13,7 @@ use quorate_proto::v1::{self, Quote, RelayerReportAdditions};
 use tokio::sync::Notify;
 
 use super::worker::{take_received, take_unpaid};
-use crate::programs::cluster::{Cluster, RETRY_PAUSE};
+use crate::programs::cluster::{Cluster, RETRY_PAUSE, is_too_early};
 
 const LOG_TARGET: &str = "quorate_relayer::reports";
 
@@ -56,7 +56,16 @@ impl ReportQueue {
     pub(crate) async fn deliver(&self, cluster: &Cluster) -> Infallible {
         loop {
             self.added.notified().await;
+            let mut is_logged = false;
             while let Err(error) = self.flush(cluster).await {
+                if is_too_early(&error) && !is_logged {
+                    is_logged = true;
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        %error,
+                        "the coordinator refused a report; check this host's clock"
+                    );
+                }
                 tracing::debug!(target: LOG_TARGET, %error, "failed to report; retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -90,8 +99,10 @@ impl ReportQueue {
             match cluster.report(entries, balances.clone(), &additions).await {
                 Ok(()) => {}
                 Err(error @ Error::Retry(_)) => return Err(error),
-                // A refused report is dropped. The next full poll shows which reports the
-                // coordinator lacks.
+                // The next try dates and signs the report again.
+                Err(error) if is_too_early(&error) => return Err(error),
+                // Any other refused report is dropped. The next full poll shows which reports
+                // the coordinator lacks.
                 Err(error) => tracing::warn!(
                     target: LOG_TARGET,
                     %error,

@@ -18,9 +18,10 @@ use super::{
     store::{
         blocks,
         outflows::{self, Finding, OutflowCounts},
+        schedule,
     },
 };
-use crate::time::{now_ms, to_ms};
+use crate::time::{now_ms, steady_ms, to_ms};
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::metrics";
 
@@ -191,11 +192,19 @@ impl Task for Housekeeper {
     }
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let (database, now_ms) = (&watcher.database, now_ms());
-        let before_ms = now_ms.saturating_sub(to_ms(watcher.settings.patience));
-        for outflow in database.transact(move |tx| outflows::overdue(tx, before_ms)).await? {
-            requests::record(watcher, outflow, Finding::Overdue).await?;
+        let database = &watcher.database;
+        database.transact(|tx| schedule::rewind(tx, now_ms())).await?;
+
+        let now_ms = now_ms();
+        let patience_ms = to_ms(watcher.settings.patience);
+        // A step of the clock can make any outflow look overdue.
+        if steady_ms() >= patience_ms {
+            let before_ms = now_ms.saturating_sub(patience_ms);
+            for outflow in database.transact(move |tx| outflows::overdue(tx, before_ms)).await? {
+                requests::record(watcher, outflow, Finding::Overdue).await?;
+            }
         }
+
         if self.pruned_at.is_none_or(|at| at.elapsed() > PRUNE_INTERVAL) {
             self.pruned_at = Some(Instant::now());
             database.transact(move |tx| outflows::prune(tx, now_ms)).await?;

@@ -39,7 +39,6 @@ const OVERLAP_MS: u64 = 2_000;
 /// The overlap of the pass that precedes an alert. It also covers the clocks of other coordinators.
 const ALERT_OVERLAP_MS: u64 = 120_000;
 const MIN_PAUSE_MS: u64 = 1_000;
-const MAX_PAUSE_MS: u64 = 600_000;
 const PAGE_SIZE: u32 = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
 
@@ -194,7 +193,8 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
 /// Postpones an undecided outflow by half its age.
 pub(super) fn postponed(outflow: &Outflow) -> Finding {
     let now_ms = now_ms();
-    let pause_ms = (now_ms.saturating_sub(outflow.seen_ms) / 2).clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
+    let pause_ms =
+        (now_ms.saturating_sub(outflow.seen_ms) / 2).clamp(MIN_PAUSE_MS, outflows::MAX_PAUSE_MS);
     Finding::Postponed(now_ms.saturating_add(pause_ms))
 }
 

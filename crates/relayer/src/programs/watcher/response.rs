@@ -9,6 +9,7 @@ use quorate_client::{
 };
 use quorate_policy::{
     chain::Chain,
+    evaluate::MAX_SKEW_MS,
     statement::{Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement, StatementHeader},
     time::format_utc,
 };
@@ -91,7 +92,10 @@ impl Responder {
     /// Freezes signing. Returns false if a freeze is already in force at enough nodes.
     async fn freeze(&mut self, watcher: &Watcher, incident: PathBuf) -> Result<bool, Error> {
         let client = &watcher.cluster.client;
-        self.undelivered.take_if(|it| it.statement().common().expires_ms <= now_ms());
+        // A freeze that has expired, or was dated by a clock that was ahead, is signed again.
+        self.undelivered.take_if(|freeze| {
+            freeze.statement().common().check_time(now_ms(), MAX_SKEW_MS).is_err()
+        });
         let statement = match &self.undelivered {
             Some(statement) => statement.clone(),
             None => {

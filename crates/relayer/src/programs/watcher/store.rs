@@ -20,6 +20,7 @@
 //! | `finality`, `pages`, `recovery` | completes rows, seals them, and takes them back |
 //! | `checks`, `passes`, `coverage`, `retries` | the state of reconciliation |
 //! | `outbox`, `stalls`, `approvals` | queued events; reported stalls; searches for allowances |
+//! | `schedule` | corrects the times that were stored while the clock was ahead |
 //! | `sql` | runs statements with named parameters |
 
 pub(crate) mod addresses;
@@ -48,6 +49,7 @@ pub(super) mod recovery;
 pub(super) mod request_index;
 pub(super) mod retries;
 pub(super) mod row_ids;
+pub(super) mod schedule;
 pub(super) mod screening;
 pub(super) mod skip;
 mod sql;

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     chains::driver::Digest,
-    time::{now_ms, to_ms},
+    time::{now_ms, steady_ms, to_ms},
 };
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::verification";
@@ -136,8 +136,9 @@ async fn verify(
         Evidence::Incomplete
     });
 
-    let (age_ms, patience_ms) =
-        (now_ms().saturating_sub(outflow.seen_ms), to_ms(watcher.settings.patience));
+    // A step of the clock must not use up the patience, because the finding can cause a freeze.
+    let age_ms = now_ms().saturating_sub(outflow.seen_ms).min(steady_ms());
+    let patience_ms = to_ms(watcher.settings.patience);
     let finding = match evidence {
         Evidence::Signed(at_ms) if at_ms < outflow.signed_after_ms => Finding::Opaque,
         Evidence::Signed(_) => Finding::Signed,

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use prost::{Message as _, bytes::Bytes};
-use quorate_policy::wallet_selector::wallet_id;
+use quorate_policy::{evaluate::MAX_SKEW_MS, wallet_selector::wallet_id};
 use quorate_proto::v1::{Quote, QuoteQuery};
 
 use super::{Database, StoreError, params, to_sql};
@@ -104,6 +104,10 @@ impl QuoteRequest {
     }
 
     const fn age_ms(&self, time_ms: u64) -> u64 {
+        // A time that was stored while the clock was ahead would otherwise stay recent.
+        if time_ms > self.now_ms.saturating_add(MAX_SKEW_MS) {
+            return u64::MAX;
+        }
         self.now_ms.saturating_sub(time_ms)
     }
 }

@@ -6,6 +6,7 @@
 //! others stand by.
 
 use prost::bytes::Bytes;
+use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_proto::{convert::protocol, v1};
 
 use super::{Database, StoreError, TransferBatch, apply, balances, params, quotes, to_sql};
@@ -89,7 +90,10 @@ impl Lease {
         let is_ours = row.take::<String>(0)? == self.instance;
         let expires_ms = row.count(1)?;
 
-        if is_ours && expires_ms > self.until_ms {
+        // Only a clock that was ahead can have granted a lease for so much longer than needed.
+        if expires_ms > self.until_ms.saturating_add(MAX_SKEW_MS) {
+            Ok(LeaseState::Claimable)
+        } else if is_ours && expires_ms > self.until_ms {
             Ok(LeaseState::Held)
         } else if !is_ours && expires_ms > self.now_ms {
             Ok(LeaseState::HeldByOther)

@@ -63,7 +63,7 @@ impl BitcoinDriver {
             sources.addresses.iter().filter_map(|(it, block)| Some((WalletKey::of(it)?, *block)));
         let keys = Vec::from_iter(keys);
         if !keys.is_empty() && !self.scan_deposits(sources, &keys).await? {
-            step.plan.next_plan_ms = Some(step.work.now_ms);
+            step.plan.next_plan_at = Some(step.work.monotonic_now);
             let detail = "an endpoint is scanning for the deposit coins, which takes minutes; wait";
             return Err(Obstacle::new(Problem::Queued, detail));
         }

@@ -30,11 +30,11 @@ impl BitcoinDriver {
         let mut is_spendable = true;
         for coin in selection.coins.iter().skip(reused) {
             if !self.chain.node.is_spendable(*coin, self.coin_depth()).await? {
-                let now_ms = step.work.now_ms;
-                self.planner.avoided.insert(coin.outpoint, now_ms.saturating_add(AVOID_MS));
+                let now = step.work.monotonic_now;
+                self.planner.avoided.insert(coin.outpoint, now.plus_ms(AVOID_MS));
                 step.free.retain(|it| it != coin);
                 step.awaited.push(*coin);
-                step.plan.next_plan_ms = Some(now_ms);
+                step.plan.next_plan_at = Some(now);
                 is_spendable = false;
             }
         }

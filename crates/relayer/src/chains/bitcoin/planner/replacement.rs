@@ -30,7 +30,7 @@ impl BitcoinDriver {
             AttemptState::Signing => true,
             // The core paces only attempts with claims.
             AttemptState::Refused { .. } => {
-                it.claims.is_empty() && step.work.now_ms.saturating_sub(it.created_ms) < AVOID_MS
+                it.claims.is_empty() && it.age_ms(step.work.now_ms) < AVOID_MS
             }
             AttemptState::Signed(_) => false,
         });
@@ -126,7 +126,7 @@ impl BitcoinDriver {
         let wait_ms = to_ms(self.account.settings.cancel_after);
         let is_due = batch.attempts.iter().all(|(record, _)| {
             record.state == (AttemptState::Refused { is_conflict: false })
-                && step.work.now_ms.saturating_sub(record.created_ms) >= wait_ms
+                && record.age_ms(step.work.now_ms) >= wait_ms
         });
         Ok(is_due && !self.chain.node.is_spent(batch.key, true).await?)
     }
@@ -166,7 +166,7 @@ impl BitcoinDriver {
     ) -> bool {
         let first_height = *self.planner.first_heights.entry(sent.id).or_insert(step.tip.height);
         let is_passed_over = step.tip.height.saturating_sub(first_height) >= TARGET_BLOCKS;
-        let age_ms = step.work.now_ms.saturating_sub(sent.created_ms);
+        let age_ms = sent.age_ms(step.work.now_ms);
         age_ms >= to_ms(self.account.settings.replace_after) && (is_outbid || is_passed_over)
     }
 

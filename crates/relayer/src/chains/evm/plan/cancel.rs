@@ -31,12 +31,12 @@ impl Planner {
         let drafts = step.plan.drafts.iter();
         let drafts = drafts.filter_map(|draft| UnsignedTransaction::decode(&draft.transaction));
         let taken: BTreeSet<u64> = drafts.map(|transaction| transaction.nonce).collect();
-        let (now_ms, wait_ms) = (step.work.now_ms, to_ms(self.settings.cancel_after));
-        let has_waited = |since_ms: u64| now_ms.saturating_sub(since_ms) >= wait_ms;
+        let now = step.work.monotonic_now;
+        let has_waited = |age_ms: u64| age_ms >= to_ms(self.settings.cancel_after);
 
         let range = step.head.mined..self.window_end(step.head);
         let window_end = range.end;
-        let mut gaps = self.history.gaps(range, now_ms).clone();
+        let mut gaps = self.history.gaps(range, now).clone();
 
         // A relearnt transfer keeps its nonce, and gets the whole wait once it may continue.
         let is_kept = |nonce: &u64| step.slots.get(nonce).is_some_and(Slot::is_on_hold);
@@ -46,11 +46,12 @@ impl Planner {
             self.history.restart_gap(*nonce);
         }
 
-        let gaps = gaps.into_iter().filter(|(nonce, since_ms)| {
+        let gaps = gaps.into_iter().filter(|(nonce, since)| {
+            let age_ms = now.ms_since(*since);
             let is_released = self.history.is_released(step.slots, *nonce)
-                && now_ms.saturating_sub(*since_ms) >= to_ms(self.settings.replace_after);
+                && age_ms >= to_ms(self.settings.replace_after);
             let is_dead = step.slots.get(nonce).is_some_and(Slot::is_dead);
-            (is_dead || is_released || has_waited(*since_ms)) && !taken.contains(nonce)
+            (is_dead || is_released || has_waited(age_ms)) && !taken.contains(nonce)
         });
         let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| nonce).collect();
 
@@ -67,16 +68,17 @@ impl Planner {
         let first_gap = nonces.iter().copied().chain(uncancelled).min();
 
         for (nonce, slot) in step.slots {
-            let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
+            let newest = slot.job.and_then(|job| job.attempts.last());
+            let age_ms = newest.map(|attempt| attempt.age_ms(step.work.now_ms));
             let is_abandoned =
                 slot.job.is_some_and(|job| job.is_abandoned || self.is_outpriced_sweep(job, step));
             // Non-signing commitments end an unsigned round without a fee, so they get some time.
-            let is_old = |ms| now_ms.saturating_sub(ms) >= to_ms(self.settings.replace_after);
+            let is_old = |age_ms: u64| age_ms >= to_ms(self.settings.replace_after);
             let is_due =
-                slot.signed_fees().is_some() || (slot.is_dead() && newest_ms.is_some_and(is_old));
+                slot.signed_fees().is_some() || (slot.is_dead() && age_ms.is_some_and(is_old));
             if slot.is_cancelled()
                 || (slot.is_stopped() && is_due)
-                || (is_abandoned && newest_ms.is_some_and(has_waited))
+                || (is_abandoned && age_ms.is_some_and(has_waited))
             {
                 nonces.push(*nonce);
             }
@@ -124,14 +126,14 @@ impl Planner {
 
     async fn cancel_nonce(&self, step: &mut Step<'_>, nonce: u64) -> Result<(), RpcError> {
         let Some(cap) = step.work.cancellation_fee_cap else { return Ok(()) };
-        let (slot, now_ms) = (step.slots.get(&nonce), step.work.now_ms);
+        let (slot, now) = (step.slots.get(&nonce), step.work.monotonic_now);
         let is_rejected = slot.and_then(Slot::rejected_tip).is_some();
         // A cancellation would displace an attempt that is only slow to be signed. A refused one is
         // tried again once `finish_cancellations` has dropped it.
         if slot.is_some_and(|slot| {
             slot.is_signing()
                 || slot.cancellations().any(|it| it.signed().is_none())
-                || (slot.is_cancelled() && !is_rejected && !self.is_overdue(nonce, now_ms))
+                || (slot.is_cancelled() && !is_rejected && !self.is_overdue(nonce, now))
         }) {
             return Ok(());
         }
@@ -187,7 +189,7 @@ impl Planner {
         let mut mined = HashMap::new();
         for record in &step.work.cancellations {
             let nonce = UnsignedTransaction::decode(&record.transaction).map(|it| it.nonce);
-            let age_ms = step.work.now_ms.saturating_sub(record.created_ms);
+            let age_ms = record.age_ms(step.work.now_ms);
             if nonce.is_none_or(|nonce| nonce < step.head.mined) {
                 let seen_at = self.mined_cancellations.get(&record.id).copied();
                 mined.insert(record.id, seen_at.unwrap_or(step.head.height));

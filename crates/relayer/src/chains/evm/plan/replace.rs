@@ -48,7 +48,7 @@ impl Planner {
             let newest = slot.attempts.iter().rfind(|(record, _)| !record.claims.is_empty());
             if let Some((job, (_, newest))) = slot.job.filter(|it| it.may_attempt).zip(newest)
                 && !slot.is_cancelled()
-                && (self.is_overdue(*nonce, step.work.now_ms) || slot.rejection().is_some())
+                && (self.is_overdue(*nonce, step.work.monotonic_now) || slot.rejection().is_some())
             {
                 match self.replacement(step, job, slot, newest).await? {
                     Ok(Some(transaction)) => {
@@ -61,9 +61,9 @@ impl Planner {
             }
         }
 
-        let signed_ms = self.history.signed_ms(step.head.mined);
-        let due_ms = signed_ms.map(|ms| ms.saturating_add(to_ms(self.settings.replace_after)));
-        step.plan.next_plan_ms = due_ms.filter(|ms| *ms > step.work.now_ms);
+        let signed_at = self.history.signed_at(step.head.mined);
+        let due_at = signed_at.map(|at| at.plus_ms(to_ms(self.settings.replace_after)));
+        step.plan.next_plan_at = due_at.filter(|at| *at > step.work.monotonic_now);
         Ok(())
     }
 
@@ -77,7 +77,7 @@ impl Planner {
     ) -> Result<Result<Option<UnsignedTransaction>, Obstacle>, RpcError> {
         let (reader, head, call) = (step.reader, step.head, &newest.call);
         let is_first = newest.nonce == head.mined;
-        let is_overdue = self.is_overdue(newest.nonce, step.work.now_ms);
+        let is_overdue = self.is_overdue(newest.nonce, step.work.monotonic_now);
         let rejection = slot.rejection().map(|(class, _)| class);
 
         let budget = step.budget().await?;
@@ -130,7 +130,7 @@ impl Planner {
     /// account do not grow with its transfers.
     pub(super) async fn skip_broadcasts(&self, step: &mut Step<'_>) -> Result<(), RpcError> {
         let wait_ms = to_ms(self.settings.poll_interval.saturating_mul(MEMPOOL_CHECK_STEPS));
-        let is_old = |ms| step.work.now_ms.saturating_sub(ms) >= wait_ms;
+        let is_old = |at| step.work.monotonic_now.ms_since(at) >= wait_ms;
         let (mut accepted, mut is_behind_rejection) = (Vec::new(), false);
         for (nonce, slot) in step.slots {
             let mut signed = slot.signed().map(|(record, _)| record);
@@ -141,7 +141,7 @@ impl Planner {
                 step.plan.skipped_broadcasts.push(newest.id);
             } else if newest.is_accepted
                 && *nonce > step.head.mined
-                && self.history.signed_ms(*nonce).is_some_and(is_old)
+                && self.history.signed_at(*nonce).is_some_and(is_old)
             {
                 accepted.push((*nonce, newest.id));
             }

@@ -10,7 +10,7 @@ use crate::{
         evm::transaction::Call,
         rpc::RpcError,
     },
-    time::to_ms,
+    time::{MonotonicTime, to_ms},
 };
 
 /// The time for which a gas limit can show that a job is still blocked, in longest pauses.
@@ -21,8 +21,8 @@ const ESTIMATE_PAUSES: u64 = 5;
 pub(super) struct LastSimulation {
     gas: Result<u64, Obstacle>,
     /// The time of the job's first simulation.
-    first_ms: u64,
-    expires_ms: u64,
+    first_at: MonotonicTime,
+    expires_at: MonotonicTime,
 }
 
 impl Planner {
@@ -33,7 +33,7 @@ impl Planner {
         let kept = jobs.iter().filter_map(|job| self.simulations.remove_entry(&job.id));
         self.simulations = kept.collect();
         // Blocked jobs take turns after the others, so that many of them hold up none.
-        jobs.sort_by_key(|job| self.simulations.get(&job.id).map(|it| it.expires_ms));
+        jobs.sort_by_key(|job| self.simulations.get(&job.id).map(|it| it.expires_at));
 
         let end = self.window_end(head);
         let free = self.history.free(step.slots, head.mined..end).len();
@@ -55,7 +55,7 @@ impl Planner {
 
         let mut ready = Vec::new();
         for (job, gas, call) in join_all(simulations).await {
-            self.note_simulation(job, gas.clone(), work.now_ms);
+            self.note_simulation(job, gas.clone(), work.monotonic_now);
             let budget = step.budget().await?;
             let terms = budget.first_terms(job);
             match gas.and_then(|gas| budget.start(&job.payment, call, gas, terms)) {
@@ -64,7 +64,7 @@ impl Planner {
             }
         }
         if has_untried && ready.len() < free {
-            step.plan.next_plan_ms = Some(work.now_ms);
+            step.plan.next_plan_at = Some(work.monotonic_now);
         }
 
         if !ready.is_empty() {
@@ -90,7 +90,7 @@ impl Planner {
         let (reader, height) = (step.reader, step.head.height);
         let (asset, jobs) = (job.payment.asset, &step.work.jobs);
         let last = self.simulations.get(&job.id);
-        let last = last.filter(|it| !has_turn || step.work.now_ms < it.expires_ms);
+        let last = last.filter(|it| !has_turn || step.work.monotonic_now < it.expires_at);
         let gas = match last.map(|it| it.gas.clone()).transpose() {
             Ok(gas) => gas,
             Err(obstacle) => return Ok(Err(obstacle)),
@@ -114,14 +114,14 @@ impl Planner {
     }
 
     /// Keeps a result. A failure is kept longer as it lasts.
-    fn note_simulation(&mut self, job: &Job, gas: Result<u64, Obstacle>, now_ms: u64) {
-        let first_ms = self.simulations.get(&job.id).map_or(now_ms, |it| it.first_ms);
+    fn note_simulation(&mut self, job: &Job, gas: Result<u64, Obstacle>, now: MonotonicTime) {
+        let first_at = self.simulations.get(&job.id).map_or(now, |it| it.first_at);
         let longest_ms = to_ms(self.longest_pause).saturating_mul(ESTIMATE_PAUSES);
         let lifetime_ms = match gas {
             Ok(_) => longest_ms,
-            Err(_) => (now_ms.saturating_sub(first_ms) / 2).min(longest_ms),
+            Err(_) => (now.ms_since(first_at) / 2).min(longest_ms),
         };
-        let expires_ms = now_ms.saturating_add(lifetime_ms);
-        self.simulations.insert(job.id, LastSimulation { gas, first_ms, expires_ms });
+        let expires_at = now.plus_ms(lifetime_ms);
+        self.simulations.insert(job.id, LastSimulation { gas, first_at, expires_at });
     }
 }

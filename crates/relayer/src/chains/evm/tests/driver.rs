@@ -13,17 +13,20 @@ use quorate_policy::{
 use serde_json::{Value, json};
 
 use super::{PAYEE, SENDER, TOKEN, event};
-use crate::chains::{
-    driver::{
-        Account, AttemptRecord, AttemptState, Draft, Driver, Job, Plan, Problem, Progress,
-        SignedTransaction, Workload,
+use crate::{
+    chains::{
+        driver::{
+            Account, AttemptRecord, AttemptState, Draft, Driver, Job, Plan, Problem, Progress,
+            SignedTransaction, Workload,
+        },
+        evm::{
+            FACTORY,
+            fees::Fees,
+            transaction::{Call, Sender, UnsignedTransaction},
+        },
+        scripted_chain::{self, MINUTE_MS},
     },
-    evm::{
-        FACTORY,
-        fees::Fees,
-        transaction::{Call, Sender, UnsignedTransaction},
-    },
-    scripted_chain::{self, MINUTE_MS},
+    time::MonotonicTime,
 };
 
 pub(super) const HASH: B256 = B256::repeat_byte(0xaa);
@@ -84,7 +87,8 @@ pub(super) fn signed() -> AttemptState {
 
 pub(super) async fn plan_after(driver: &mut dyn Driver, jobs: &[Job], elapsed_ms: u64) -> Plan {
     let now_ms = jobs[0].created_ms.saturating_add(elapsed_ms);
-    let work = Workload { now_ms, ..scripted_chain::workload(jobs.to_vec()) };
+    let monotonic_now = MonotonicTime::START.plus_ms(elapsed_ms);
+    let work = Workload { now_ms, monotonic_now, ..scripted_chain::workload(jobs.to_vec()) };
     driver.plan(&work).await.expect("a plan")
 }
 
@@ -172,6 +176,38 @@ async fn the_wait_for_a_signature_does_not_count_towards_a_replacement() {
         let plan = plan_after(&mut *driver, &jobs, minutes * MINUTE_MS).await;
         assert_eq!(plan.drafts.len(), replacements);
     }
+}
+
+#[tokio::test]
+async fn a_step_of_the_wall_clock_does_not_move_a_replacement() {
+    let mut driver = driver(growing()).await;
+    let job = attempted(Asset::Native, 0, signed());
+    for (wall_minutes, minutes, replacements) in [(180, 0, 0), (360, 0, 0), (2, 2, 1)] {
+        let work = Workload {
+            now_ms: job.created_ms + wall_minutes * MINUTE_MS,
+            monotonic_now: MonotonicTime::START.plus_ms(minutes * MINUTE_MS),
+            ..scripted_chain::workload(vec![job.clone()])
+        };
+        let plan = driver.plan(&work).await.expect("a plan");
+        assert_eq!(plan.drafts.len(), replacements, "{plan:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_cancellation_that_is_dated_in_the_future_is_dropped() {
+    let job = attempted(Asset::Native, 0, signed());
+    let cancellation = AttemptRecord {
+        id: [4; 32],
+        claims: Vec::new(),
+        created_ms: job.created_ms + 180 * MINUTE_MS,
+        state: AttemptState::Refused { is_conflict: false },
+        ..(*job.attempts[0]).clone()
+    };
+    let cancellations = vec![Arc::new(cancellation)];
+    let work = Workload { cancellations, ..scripted_chain::workload(vec![job]) };
+
+    let plan = driver(growing()).await.plan(&work).await.expect("a plan");
+    assert_eq!(plan.finished_cancellations, [[4; 32]]);
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ use super::{
     round::{CommitmentRequest, RoundId, pause_ms},
     tasks::{LOG_TARGET, TaskResult},
 };
-use crate::{chains::driver::Job, time::now_ms};
+use crate::{chains::driver::Job, time::MonotonicTime};
 
 /// The pause after a request for non-signing commitments that failed for a temporary reason.
 const COMMITMENT_PAUSE_MS: u64 = 5_000;
@@ -30,8 +30,8 @@ impl Worker {
                 continue;
             }
             let Some(round) = self.state.round_mut(job.id, job.round) else { continue };
-            let CommitmentRequest::DueAt(due_ms) = round.commitments else { continue };
-            if now_ms() < due_ms {
+            let CommitmentRequest::DueAt(due_at) = round.commitments else { continue };
+            if MonotonicTime::now() < due_at {
                 continue;
             }
 
@@ -64,17 +64,17 @@ impl Worker {
                 // A transfer has few rounds, so each one waits longer before it starts.
                 let ended_rounds = u32::from(id.number).saturating_add(1);
                 round.commitments = CommitmentRequest::Granted;
-                round.resume_ms = now_ms().saturating_add(pause_ms(ended_rounds));
+                round.resume_at = MonotonicTime::now().plus_ms(pause_ms(ended_rounds));
             }
             // The nodes do not commit, because they may have signed. They are reachable, so another
             // attempt is made at once, to learn whether they sign this round.
             Err(Error::Fix(Fix::Conflict { .. })) => {
                 round.commitments = CommitmentRequest::Refused;
-                round.resume_ms = 0;
+                round.resume_at = MonotonicTime::START;
             }
             Err(_) => {
-                let retry_ms = now_ms().saturating_add(COMMITMENT_PAUSE_MS);
-                round.commitments = CommitmentRequest::DueAt(retry_ms);
+                let retry_at = MonotonicTime::now().plus_ms(COMMITMENT_PAUSE_MS);
+                round.commitments = CommitmentRequest::DueAt(retry_at);
             }
         }
 

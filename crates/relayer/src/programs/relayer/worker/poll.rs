@@ -27,7 +27,7 @@ use crate::{
         rpc::RpcError,
     },
     programs::journal::JournalError,
-    time::now_ms,
+    time::{MonotonicTime, now_ms},
 };
 
 /// The size of a full *backlog*, which is the attempts of all accounts that wait for a signature.
@@ -124,10 +124,10 @@ impl Worker {
         let mut max_pause = None;
         match planned {
             Ok(plan) => {
-                let next_plan_ms = plan.next_plan_ms;
+                let next_plan_at = plan.next_plan_at;
                 self.failures = 0;
                 self.execute(plan).await?;
-                max_pause = next_plan_ms.map(|next_plan_ms| time_between(started, next_plan_ms));
+                max_pause = next_plan_at.map(|next_plan_at| time_between(started, next_plan_at));
             }
             Err(error) => self.on_failure(&error),
         }
@@ -165,6 +165,7 @@ impl Worker {
             due_cleanups: self.due_cleanups.clone(),
             deposit_sources: self.consolidation.sources.clone(),
             now_ms,
+            monotonic_now: MonotonicTime::now(),
         };
         self.open.driver.plan(&work).await
     }
@@ -180,7 +181,7 @@ impl Worker {
             cleanups,
             finished_cleanups,
             skipped_broadcasts,
-            next_plan_ms: _,
+            next_plan_at: _,
         } = plan;
 
         // Cleanups also become due with time, so the journal is asked now and then in any case.
@@ -225,9 +226,9 @@ fn has_attempts(job: &Job) -> bool {
     !job.attempts.is_empty() || !job.earlier_attempts.is_empty()
 }
 
-/// Returns the time from `start` until a Unix time, or until now if that time has passed.
-fn time_between(start: Instant, end_ms: u64) -> Duration {
-    let remaining = Duration::from_millis(end_ms.saturating_sub(now_ms()));
+/// Returns the time from `start` until `end`, or until now if `end` has passed.
+fn time_between(start: Instant, end: MonotonicTime) -> Duration {
+    let remaining = Duration::from_millis(end.ms_since(MonotonicTime::now()));
     remaining.saturating_add(start.elapsed())
 }
 

@@ -15,6 +15,7 @@ use crate::{
         rpc::RpcError,
     },
     programs::cluster::RefusalKind,
+    time::MonotonicTime,
 };
 
 /// The most attempts of one round that are kept, including refused ones.
@@ -46,7 +47,7 @@ pub(super) struct Round {
     /// The number of refusals since the last signature.
     refusals: u32,
     /// The time before which no attempt is made.
-    pub(super) resume_ms: u64,
+    pub(super) resume_at: MonotonicTime,
     pub(super) commitments: CommitmentRequest,
     /// Whether the nodes have refused to commit, and then refused another attempt. They are
     /// reachable, so they will neither sign this round nor end it.
@@ -57,8 +58,8 @@ pub(super) struct Round {
 /// The state of the request for the nodes' non-signing commitments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CommitmentRequest {
-    /// They may be requested from this time, in Unix milliseconds.
-    DueAt(u64),
+    /// They may be requested from this time.
+    DueAt(MonotonicTime),
     Requested,
     /// The coordinator says that the round or its transfer has ended.
     Granted,
@@ -82,8 +83,8 @@ impl Round {
             attempts: Vec::new(),
             progress: Progress::Pending,
             refusals: 0,
-            resume_ms: 0,
-            commitments: CommitmentRequest::DueAt(0),
+            resume_at: MonotonicTime::START,
+            commitments: CommitmentRequest::DueAt(MonotonicTime::START),
             is_refused_again: false,
             delivery: Delivery::NotSent,
         }
@@ -101,27 +102,27 @@ impl Round {
 
     pub(super) const fn on_signed(&mut self) {
         self.refusals = 0;
-        self.resume_ms = 0;
+        self.resume_at = MonotonicTime::START;
     }
 
     /// Pauses the round after a refusal, and sets the time from which the nodes are asked to end
     /// it.
-    pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
+    pub(super) fn on_refusal(&mut self, kind: RefusalKind, now: MonotonicTime) {
         self.refusals = self.refusals.saturating_add(1);
         self.is_refused_again = self.commitments == CommitmentRequest::Refused;
 
         // `Unavailable` comes only after minutes of retries, so its pause does not grow. A longer
         // one would outlast the outage.
         let refusals = if kind == RefusalKind::Unavailable { 1 } else { self.refusals };
-        self.resume_ms = now_ms.saturating_add(pause_ms(refusals));
+        self.resume_at = now.plus_ms(pause_ms(refusals));
 
-        let CommitmentRequest::DueAt(due_ms) = &mut self.commitments else { return };
+        let CommitmentRequest::DueAt(due_at) = &mut self.commitments else { return };
         match kind {
             // Repeating the attempt would not help.
-            RefusalKind::Conflict | RefusalKind::Denied => *due_ms = now_ms,
+            RefusalKind::Conflict | RefusalKind::Denied => *due_at = now,
             // The failure may be temporary, so the round is kept for a while after the first one.
             RefusalKind::Failed | RefusalKind::Unavailable if self.refusals == 1 => {
-                *due_ms = now_ms.saturating_add(REPEAT_MS);
+                *due_at = now.plus_ms(REPEAT_MS);
             }
             RefusalKind::Failed | RefusalKind::Unavailable => {}
         }

@@ -31,7 +31,7 @@ use crate::{
         journal::{JournalError, SignedAttempt},
         metrics::Event,
     },
-    time::now_ms,
+    time::{MonotonicTime, now_ms},
 };
 
 /// The lifetime of an attempt's request. It is short because a request holds its conflict key
@@ -71,7 +71,8 @@ impl Worker {
     /// Signs drafts as requests. After a denial by the policy, the throttle lets only a few of them
     /// start rounds, and the others are dropped.
     async fn sign_requests(&mut self, drafts: Vec<Draft>) -> Vec<SignedAttempt> {
-        let mut free_slots = self.throttle.free_slots(self.state.signing_count(), now_ms());
+        let mut free_slots =
+            self.throttle.free_slots(self.state.signing_count(), MonotonicTime::now());
         let mut attempts = Vec::new();
         for draft in drafts {
             if self.state.starts_round(&draft) {
@@ -209,7 +210,7 @@ impl Worker {
 
         let is_conflict = refusal.kind == RefusalKind::Conflict;
         self.state.set_state(id, AttemptState::Refused { is_conflict });
-        self.state.change_rounds(id, |round| round.on_refusal(refusal.kind, now_ms()));
+        self.state.change_rounds(id, |round| round.on_refusal(refusal.kind, MonotonicTime::now()));
 
         if refusal.kind != RefusalKind::Denied {
             return;
@@ -220,7 +221,7 @@ impl Worker {
             // A freeze or a deny rule is meant to halt the wallet, so it does not count.
             self.state.set_cancellation_denied(refusal.is_limit);
         } else {
-            self.throttle.on_denied(now_ms());
+            self.throttle.on_denied(MonotonicTime::now());
         }
     }
 }

@@ -36,6 +36,7 @@ use crate::{
         feed::{ListedAttempt, TransferUpdate},
         journal::StoredRound,
     },
+    time::MonotonicTime,
 };
 
 const NOW_MS: u64 = 10;
@@ -177,9 +178,9 @@ fn a_failed_signature_is_repeated_before_its_round_is_waived() {
     for (kind, is_due) in [(RefusalKind::Failed, false), (RefusalKind::Denied, true)] {
         let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
         let round = state.round_mut(transfer().digest(), 0).expect("a round");
-        round.on_refusal(kind, NOW_MS);
+        round.on_refusal(kind, MonotonicTime::START);
         assert_eq!(
-            matches!(round.commitments, CommitmentRequest::DueAt(ms) if ms <= round.resume_ms),
+            matches!(round.commitments, CommitmentRequest::DueAt(at) if at <= round.resume_at),
             is_due
         );
     }
@@ -190,22 +191,39 @@ fn the_pause_does_not_grow_during_an_outage() {
     let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
     let round = state.round_mut(transfer().digest(), 0).expect("a round");
     for _ in 0..20 {
-        round.on_refusal(RefusalKind::Unavailable, NOW_MS);
+        round.on_refusal(RefusalKind::Unavailable, MonotonicTime::START);
     }
-    assert_eq!(round.resume_ms, NOW_MS + 1_000);
+    assert_eq!(round.resume_at, MonotonicTime::START.plus_ms(1_000));
+}
+
+#[test]
+fn a_pause_after_a_refusal_ignores_the_wall_clock() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    for (pause_ms, may_attempt) in [(600_000, false), (0, true)] {
+        let round = state.round_mut(transfer().digest(), 0).expect("a round");
+        round.resume_at = MonotonicTime::now().plus_ms(pause_ms);
+        for now_ms in [0, EXPIRES_MS - 1] {
+            assert_eq!(state.jobs(now_ms)[0].may_attempt, may_attempt);
+        }
+    }
 }
 
 #[test]
 fn after_a_denial_rounds_start_one_at_a_time() {
+    let at = |elapsed_ms| MonotonicTime::START.plus_ms(elapsed_ms);
     let mut throttle = Throttle::default();
-    assert!(throttle.free_slots(64, 0) > 1_024);
-    throttle.on_denied(0);
+    assert!(throttle.free_slots(64, at(0)) > 1_024);
+    throttle.on_denied(at(0));
     assert_eq!(
-        [throttle.free_slots(0, 1), throttle.free_slots(0, 5_000), throttle.free_slots(1, 5_000)],
+        [
+            throttle.free_slots(0, at(1)),
+            throttle.free_slots(0, at(5_000)),
+            throttle.free_slots(1, at(5_000))
+        ],
         [0, 1, 0]
     );
     throttle.on_signed();
-    assert_eq!(throttle.free_slots(0, 5_000), 2);
+    assert_eq!(throttle.free_slots(0, at(5_000)), 2);
 }
 
 #[test]
@@ -239,7 +257,7 @@ fn only_a_refusal_after_refused_commitments_makes_a_round_unsignable() {
     let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
     for is_unsignable in [false, true] {
         let round = state.round_mut(transfer().digest(), 0).expect("a round");
-        round.on_refusal(RefusalKind::Failed, NOW_MS);
+        round.on_refusal(RefusalKind::Failed, MonotonicTime::now());
         round.commitments = CommitmentRequest::Refused;
         assert_eq!(state.jobs(NOW_MS)[0].is_unsignable, is_unsignable);
     }

@@ -4,6 +4,8 @@
 //! or coin. When a limit has quota left for a few of many waiting transfers, starting all of them
 //! would use up the rounds of the rest.
 
+use crate::time::MonotonicTime;
+
 /// The time in which the coordinator learns that the other transfers must wait too.
 const PAUSE_MS: u64 = 2_000;
 
@@ -13,13 +15,13 @@ pub(super) struct Throttle {
     /// The most attempts that may wait for a signature; `None` until the first denial.
     window: Option<usize>,
     /// The time before which no round starts.
-    resume_ms: u64,
+    resume_at: MonotonicTime,
 }
 
 impl Throttle {
-    pub(super) const fn on_denied(&mut self, now_ms: u64) {
+    pub(super) const fn on_denied(&mut self, now: MonotonicTime) {
         self.window = Some(1);
-        self.resume_ms = now_ms.saturating_add(PAUSE_MS);
+        self.resume_at = now.plus_ms(PAUSE_MS);
     }
 
     pub(super) fn on_signed(&mut self) {
@@ -29,8 +31,8 @@ impl Throttle {
     }
 
     /// Returns the number of attempts that may start rounds, while `signing` attempts wait.
-    pub(super) fn free_slots(&self, signing: usize, now_ms: u64) -> usize {
+    pub(super) fn free_slots(&self, signing: usize, now: MonotonicTime) -> usize {
         let Some(window) = self.window else { return usize::MAX };
-        if now_ms < self.resume_ms { 0 } else { window.saturating_sub(signing) }
+        if now < self.resume_at { 0 } else { window.saturating_sub(signing) }
     }
 }

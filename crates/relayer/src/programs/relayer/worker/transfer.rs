@@ -28,6 +28,7 @@ use crate::{
         feed::{ListedAttempt, TransferUpdate},
         journal::SignedAttempt,
     },
+    time::MonotonicTime,
 };
 
 /// A transfer that a worker sends or tracks.
@@ -186,8 +187,9 @@ impl OpenTransfer {
         })
     }
 
-    fn is_paused(&self, now_ms: u64) -> bool {
-        self.rounds.values().any(|round| now_ms < round.resume_ms)
+    fn is_paused(&self) -> bool {
+        let now = MonotonicTime::now();
+        self.rounds.values().any(|round| now < round.resume_at)
     }
 
     fn is_expired(&self, now_ms: u64) -> bool {
@@ -198,7 +200,7 @@ impl OpenTransfer {
     pub(super) fn has_work(&self, now_ms: u64) -> bool {
         let has_open_round = self.rounds.values().any(Round::is_open);
         // Forgetting a paused transfer would end its pause.
-        let is_wanted = self.active_round().is_some() || self.is_paused(now_ms);
+        let is_wanted = self.active_round().is_some() || self.is_paused();
         has_open_round || (is_wanted && !self.is_expired(now_ms))
     }
 
@@ -219,7 +221,7 @@ impl OpenTransfer {
 
         let is_signing = attempts.iter().any(|attempt| attempt.state == AttemptState::Signing);
         let is_ending = self.rounds.get(&number).is_some_and(Round::is_ending);
-        let must_wait = is_signing || is_ending || self.is_paused(now_ms);
+        let must_wait = is_signing || is_ending || self.is_paused();
         !must_wait && attempts.len() < MAX_ATTEMPTS
     }
 

@@ -15,7 +15,7 @@ use super::{
 /// The blocks before a replaced final one whose holdings are compared at once.
 const RECHECKED_BLOCKS: u64 = 10_000;
 /// The period at whose end the deferred checks of a holding become one reading.
-const DEFERRAL_MS: u64 = 600_000;
+pub(super) const DEFERRAL_MS: u64 = 600_000;
 
 /// A batch of holdings to compare.
 #[derive(Debug, PartialEq, Eq)]

@@ -28,6 +28,9 @@ use crate::{
     },
 };
 
+/// The longest time by which an undecided outflow is postponed.
+pub(crate) const MAX_PAUSE_MS: u64 = 600_000;
+
 /// The most outflows that a task takes at once.
 const BATCH: u32 = 128;
 /// The time for which a movement is kept: a week.

@@ -38,6 +38,16 @@ pub(super) fn schedule(tx: &Tx<'_>, number: i64, now_ms: u64) -> Stored<()> {
     execute(tx, update, named![number, retry_ms])
 }
 
+/// Makes the rows due whose search lies further ahead than their pause is long.
+pub(super) fn rewind(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
+    // The shift gives the pause that `schedule` chose before it raised `retries`.
+    let update = "UPDATE entry SET retry_ms = :now_ms \
+        WHERE chain IN (SELECT chain FROM follower) \
+        AND retry_ms > :now_ms AND retry_ms < :never_ms \
+        AND retry_ms - :now_ms > (:first_ms << (2 * max(retries - 1, 0)))";
+    execute(tx, update, named![now_ms, never_ms = NEVER_MS, first_ms = FIRST_RETRY_MS])
+}
+
 /// Makes the newest unexplained rows due.
 pub(crate) fn make_newest_due(tx: &Tx<'_>) -> Stored<()> {
     let update = "UPDATE entry SET retry_ms = 0 \

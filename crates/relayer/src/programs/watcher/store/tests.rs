@@ -364,6 +364,28 @@ fn the_only_endpoint_that_has_answered_cannot_plant_coins() {
 }
 
 #[test]
+fn an_outflow_seen_while_the_clock_was_ahead_is_due_once_it_is_corrected() {
+    with_journal(|journal| {
+        let tx = &journal.tx;
+        let corrected_ms = NOW_MS - 10_800_000;
+        let due = || outflows::due(tx, MovementState::New, corrected_ms).unwrap();
+        journal.add(HONEST, 1, &[&movement(MovementKind::Transaction, "early")]);
+        assert!(due().is_empty());
+
+        schedule::rewind(tx, corrected_ms).unwrap();
+        let outflow = due().pop().unwrap();
+        assert_eq!(outflow.seen_ms, corrected_ms);
+
+        for (due_ms, count) in [(corrected_ms + outflows::MAX_PAUSE_MS, 0), (NOW_MS, 1)] {
+            let finding = Finding::Postponed(due_ms);
+            outflows::record(tx, &journal.directory, &outflow, finding, corrected_ms).unwrap();
+            schedule::rewind(tx, corrected_ms).unwrap();
+            assert_eq!(due().len(), count);
+        }
+    });
+}
+
+#[test]
 fn an_undecided_outflow_is_reported_once_and_then_cleared() {
     with_journal(|journal| {
         journal.add(HONEST, 1, &[&movement(MovementKind::Transaction, "slow")]);

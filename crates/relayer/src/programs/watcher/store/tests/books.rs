@@ -138,6 +138,20 @@ fn an_unreadable_transaction_has_every_asset_of_its_addresses_reconciled() {
 }
 
 #[test]
+fn a_check_postponed_while_the_clock_was_ahead_is_due_once_it_is_corrected() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    let holding = Holding { address: CHILD, asset: Asset::Native };
+
+    for (due_ms, is_due) in [(NOW_MS + 60_000, false), (NOW_MS + 10_800_000, true)] {
+        checks::postpone(&books.tx, CHAIN, holding, 10, due_ms).unwrap();
+        schedule::rewind(&books.tx, NOW_MS).unwrap();
+        let due = checks::due(&books.tx, CHAIN, 10, NOW_MS, 10).unwrap();
+        assert_eq!(due.holdings.contains(&holding), is_due);
+    }
+}
+
+#[test]
 fn one_endpoint_gets_an_address_read_once_in_ten_minutes() {
     let mut connection = Connection::open_in_memory().unwrap();
     let books = Books::open(&mut connection, CHAIN);
