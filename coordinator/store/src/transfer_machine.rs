@@ -122,6 +122,7 @@ pub use self::{
 };
 pub(crate) use self::{
     closing_answers::non_signing_detail,
+    reports::latest_report_ms,
     rounds::ObserverRules,
     stopping::{RetryStop, stop_retry},
     text::describe_needs,

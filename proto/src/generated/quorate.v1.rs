@@ -1090,6 +1090,12 @@ pub struct Close {
     /// at most 16, in any order
     #[prost(message, repeated, tag = "2")]
     pub rounds: ::prost::alloc::vec::Vec<RoundEvidence>,
+    /// signed statements about the endings in `rounds`
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub approvals: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// with endings, for a node that holds no share of the key
+    #[prost(message, optional, tag = "4")]
+    pub key: ::core::option::Option<KeyRecord>,
 }
 /// Evidence that a round has ended without a payment.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1097,7 +1103,7 @@ pub struct RoundEvidence {
     /// from 0
     #[prost(uint32, tag = "1")]
     pub round: u32,
-    /// observations or non-signing commitments, encoded as in an attempt
+    /// observations, non-signing commitments or an ending, encoded as in an attempt
     #[prost(bytes = "bytes", tag = "2")]
     pub end: ::prost::bytes::Bytes,
 }
@@ -6367,6 +6373,9 @@ pub struct ReadinessReport {
     /// how many more nodes may fail before some key cannot sign; negative once one cannot
     #[prost(int64, tag = "2")]
     pub spare_nodes: i64,
+    /// at most 20; they do not fail the health check
+    #[prost(message, repeated, tag = "3")]
+    pub blocked_wallets: ::prost::alloc::vec::Vec<BlockedWallet>,
 }
 /// One reason why no payment can be signed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6379,6 +6388,21 @@ pub struct PaymentBlocker {
     pub message: ::prost::alloc::string::String,
     /// what to do
     #[prost(string, tag = "3")]
+    pub hint: ::prost::alloc::string::String,
+}
+/// One reason why a wallet does not pay, even if the nodes can sign.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockedWallet {
+    #[prost(string, tag = "1")]
+    pub wallet: ::prost::alloc::string::String,
+    /// limit_spent, fee_above_cap, no_funds, no_gas or reports_refused; later builds may add values
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// what is wrong
+    #[prost(string, tag = "3")]
+    pub message: ::prost::alloc::string::String,
+    /// what to do
+    #[prost(string, tag = "4")]
     pub hint: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
@@ -8067,7 +8091,7 @@ pub struct TransferStatus {
     /// only if `failed`, or if `void` and vouched by `nodes`. Treat other values as `unknown`.
     #[prost(string, tag = "2")]
     pub state: ::prost::alloc::string::String,
-    /// the source of `state`: coordinator | nodes | relayer | observers
+    /// the source of `state`: coordinator | nodes | relayer | observers | approvers
     #[prost(string, tag = "3")]
     pub vouched_by: ::prost::alloc::string::String,
     /// one sentence about the state
@@ -8135,7 +8159,7 @@ pub struct TransferStatus {
     pub report: ::core::option::Option<ChainReport>,
     #[prost(string, tag = "29")]
     pub reported_by: ::prost::alloc::string::String,
-    /// the request id of a retry that waits for approvals
+    /// the request id of a retry or an ending that waits for approvals
     #[prost(bytes = "bytes", tag = "30")]
     pub retry_id: ::prost::bytes::Bytes,
 }
@@ -10613,12 +10637,15 @@ pub struct TransferClosing {
     /// the other request that has the idempotency key, if any
     #[prost(bytes = "bytes", tag = "4")]
     pub key_holder: ::prost::bytes::Bytes,
-    /// the current round's nonce, coin or transaction id, if it has one
+    /// the nonce, coin or transaction id of `round`, if it has one
     #[prost(string, tag = "5")]
     pub conflict_key: ::prost::alloc::string::String,
     /// the non-signing commitments of all members, if they made it `void`
     #[prost(bytes = "bytes", repeated, tag = "6")]
     pub waivers: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// the current round; once it has stopped, the first that may have paid
+    #[prost(uint32, tag = "7")]
+    pub round: u32,
 }
 /// Generated client implementations.
 pub mod closings_client {

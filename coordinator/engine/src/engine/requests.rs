@@ -100,8 +100,9 @@ pub struct Requests {
     /// Bounds the forwarding of approvals, which resumes for all requests when a node connects.
     approval_calls: Semaphore,
     recalls: transfers::RecallQueue,
-    /// Set when a node connects, so that every outstanding closing is tried again.
-    has_new_node: AtomicBool,
+    /// Set when a node connects or the clock goes back, so that every outstanding closing is tried
+    /// again.
+    should_retry_closings: AtomicBool,
     links: Arc<Links>,
     signing: Arc<Signing>,
     deadlines: Arc<Deadlines>,
@@ -160,7 +161,7 @@ impl Requests {
             node_calls: transfers::NodeCallSlots::new(),
             approval_calls: Semaphore::new(approval_times::BACKGROUND_REQUESTS),
             recalls: transfers::RecallQueue::new(),
-            has_new_node: AtomicBool::new(false),
+            should_retry_closings: AtomicBool::new(false),
             links: Arc::clone(&resources.links),
             signing: Arc::clone(&resources.signing),
             deadlines: Arc::clone(&resources.deadlines),
@@ -221,7 +222,7 @@ impl Requests {
         for key in self.key_lifecycle.keys().all() {
             self.signing.refill(&key, link);
         }
-        self.has_new_node.store(true, Ordering::Relaxed);
+        self.should_retry_closings.store(true, Ordering::Relaxed);
 
         let mut waiting = Vec::new();
         for id in self.live_ids() {

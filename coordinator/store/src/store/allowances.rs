@@ -81,8 +81,10 @@ fn store(
     let (wallet, bytes) = (&report.wallet, report.encode_to_vec());
     let sql = "INSERT INTO allowance_report (wallet, issued_ms, report) VALUES (?, ?, ?) ON CONFLICT (wallet) \
         DO UPDATE SET issued_ms = excluded.issued_ms, report = excluded.report \
-        WHERE excluded.issued_ms > allowance_report.issued_ms RETURNING wallet";
-    if db.row(sql, params![wallet, to_sql(report.issued_ms)?, bytes])?.is_none() {
+        WHERE excluded.issued_ms > allowance_report.issued_ms OR allowance_report.issued_ms > ? \
+        RETURNING wallet";
+    let latest = to_sql(crate::transfer_machine::latest_report_ms(now_ms))?;
+    if db.row(sql, params![wallet, to_sql(report.issued_ms)?, bytes, latest])?.is_none() {
         return Ok(Vec::new());
     }
 

@@ -18,6 +18,12 @@ use super::{
     payment_events::MAX_REPORTED,
 };
 
+/// Returns the latest date with which a report is accepted now. A stored date beyond it comes from
+/// clocks that were ahead, so any new report replaces that one.
+pub(crate) const fn latest_report_ms(now_ms: u64) -> u64 {
+    now_ms.saturating_add(MAX_SKEW_MS)
+}
+
 /// A verified report of a relayer, with valid fields.
 #[derive(Clone, Debug, Default)]
 pub struct NewReport {
@@ -89,7 +95,7 @@ impl Transition {
         // The attempt with the reported hash determines the round, whatever the entry says.
         let entry = v1::ChainReport { round, ..entry.clone() };
         let is_repeat = transfer.progress.report.as_ref() == Some(&entry);
-        if let Err(refusal) = check_order(transfer, report.issued_ms, outcome) {
+        if let Err(refusal) = check_order(transfer, report.issued_ms, outcome, self.now_ms) {
             return if is_repeat { Ok(()) } else { Err(refusal) };
         }
 
@@ -168,11 +174,13 @@ fn check_order(
     transfer: &TransferRecord,
     issued_ms: u64,
     outcome: ReportOutcome,
+    now_ms: u64,
 ) -> Result<(), TransitionError> {
     let progress = &transfer.progress;
     let known_outcome =
         progress.report.as_ref().and_then(|known| ReportOutcome::parse(&known.outcome));
     let is_later = issued_ms > progress.reported_ms
+        || progress.reported_ms > latest_report_ms(now_ms)
         || (issued_ms == progress.reported_ms && Some(outcome) > known_outcome);
 
     if !is_later {

@@ -100,7 +100,15 @@ impl Requests {
     /// Closes transfers as they become due. Never returns.
     pub(in crate::engine::requests) async fn close_transfers(self: Arc<Self>) {
         let started_ms = clock::now_ms();
+        let mut checked_ms = started_ms;
         loop {
+            // A pause that began while the clock was ahead would last as long as the step.
+            let now_ms = clock::now_ms();
+            if core::mem::replace(&mut checked_ms, now_ms) > now_ms.saturating_add(CLOSING_GRACE_MS)
+            {
+                self.should_retry_closings.store(true, Ordering::Relaxed);
+            }
+
             let has_worked = self.close_due(started_ms).await.unwrap_or_else(|error| {
                 log::debug!(%error, "failed to read the transfers to close; will retry");
                 false
@@ -124,10 +132,10 @@ impl Requests {
 
         // A node that has connected may complete a quorum, so all scheduled tries become due. That
         // happens only while none is, so that a node that keeps reconnecting starves no transfer.
-        if self.has_new_node.swap(false, Ordering::Relaxed)
+        if self.should_retry_closings.swap(false, Ordering::Relaxed)
             && let Err(error) = self.transfers.reset_closing_back_off(clock::now_ms()).await
         {
-            self.has_new_node.store(true, Ordering::Relaxed);
+            self.should_retry_closings.store(true, Ordering::Relaxed);
             return Err(error);
         }
         Ok(false)

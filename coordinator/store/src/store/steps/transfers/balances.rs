@@ -6,7 +6,10 @@ use quorate_policy::wallet_selector::WalletSelector;
 use quorate_proto::v1;
 
 use super::{Database, Row, StoreError, exists, params, to_sql};
-use crate::{store::steps::pages::bound, transfer_machine::NewReport};
+use crate::{
+    store::steps::pages::bound,
+    transfer_machine::{NewReport, latest_report_ms},
+};
 
 /// The value of the column `child` for a wallet's main address.
 const MAIN_ADDRESS: i64 = -1;
@@ -21,7 +24,7 @@ const UPSERT: &str = "INSERT INTO balance (wallet, child, asset, amount, block, 
      VALUES (?, ?, ?, ?, ?, ?, ?) \
      ON CONFLICT (wallet, child, asset) DO UPDATE SET amount = excluded.amount, \
      block = excluded.block, relayer = excluded.relayer, issued_ms = excluded.issued_ms \
-     WHERE excluded.issued_ms > balance.issued_ms";
+     WHERE excluded.issued_ms > balance.issued_ms OR balance.issued_ms > ?";
 
 /// Selects the balances of one wallet's main address and of its funded deposit addresses.
 const OF_WALLET: &str = "SELECT wallet, child, asset, amount, block, relayer, issued_ms FROM balance \
@@ -31,7 +34,7 @@ const OF_WALLET: &str = "SELECT wallet, child, asset, amount, block, relayer, is
 const OF_MAIN_ADDRESSES: &str = "SELECT wallet, child, asset, amount, block, relayer, issued_ms \
      FROM balance WHERE child = -1 ORDER BY wallet, asset LIMIT ?";
 
-pub(super) fn store(db: &dyn Database, report: &NewReport) -> Result<(), StoreError> {
+pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Result<(), StoreError> {
     for balance in &report.balances {
         let Ok(WalletSelector { wallet, child, .. }) = WalletSelector::parse(&balance.wallet)
         else {
@@ -55,7 +58,8 @@ pub(super) fn store(db: &dyn Database, report: &NewReport) -> Result<(), StoreEr
                 balance.amount,
                 bound(balance.block),
                 report.relayer,
-                to_sql(report.issued_ms)?
+                to_sql(report.issued_ms)?,
+                to_sql(latest_report_ms(now_ms))?
             ],
         )?;
     }

@@ -12,7 +12,10 @@ use quorate_policy::{evaluate::MAX_SKEW_MS, wallet_selector::wallet_id};
 use quorate_proto::v1::{Quote, QuoteQuery};
 
 use super::{Database, StoreError, params, to_sql};
-use crate::{store::transfers::StoredQuote, transfer_machine::NewReport};
+use crate::{
+    store::transfers::StoredQuote,
+    transfer_machine::{NewReport, latest_report_ms},
+};
 
 /// The age from which a request asks the relayer for a newer quote.
 const REFRESH_MS: u64 = 1_000;
@@ -149,7 +152,7 @@ pub(in crate::store) fn wanted(
 
 /// Stores the quotes of a report that a caller has asked for, unless a later report's are stored.
 pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Result<(), StoreError> {
-    let issued = to_sql(report.issued_ms)?;
+    let (issued, latest) = (to_sql(report.issued_ms)?, to_sql(latest_report_ms(now_ms))?);
     for quote in &report.quotes {
         if !report.wallets.contains(wallet_id(&quote.wallet)) {
             continue;
@@ -158,8 +161,8 @@ pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Resul
         let encoded = Quote { reported_ms: now_ms, ..quote.clone() }.encode_to_vec();
         db.change(
             "UPDATE quote SET wanted_ms = NULL, issued_ms = ?, quote = ? \
-             WHERE account = ? AND asset = ? AND issued_ms < ?",
-            params![issued, encoded, quote.wallet, quote.asset, issued],
+             WHERE account = ? AND asset = ? AND (issued_ms < ? OR issued_ms > ?)",
+            params![issued, encoded, quote.wallet, quote.asset, issued, latest],
         )?;
     }
     Ok(())

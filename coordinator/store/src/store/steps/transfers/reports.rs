@@ -38,7 +38,7 @@ pub(in crate::store) fn store(
         }
     }
 
-    balances::store(db, report)?;
+    balances::store(db, report, now_ms)?;
     quotes::store(db, report, now_ms)?;
     db.change("DELETE FROM meta WHERE name = ?", params![refusal_row(&report.relayer)])?;
     Ok(ignored)
