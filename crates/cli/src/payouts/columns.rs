@@ -218,9 +218,13 @@ impl<'t> Columns<'t> {
         cell.strip_prefix('\'').map_or(cell, str::trim_start)
     }
 
+    pub(super) fn amount_heading(&self) -> &str {
+        self.cell(&self.heading, Column::Amount)
+    }
+
     /// Returns the unit in the heading of the amounts, or an empty string.
     pub(super) fn unit(&self) -> &str {
-        let heading = self.cell(&self.heading, Column::Amount);
+        let heading = self.amount_heading();
         unit_in(heading).unwrap_or(heading)
     }
 
@@ -251,7 +255,11 @@ impl<'t> Columns<'t> {
             let recipient = self.cell(&row, Column::Recipient);
             let is_total = first.is_some_and(|cell| is_label(cell))
                 && (recipient.is_empty() || is_label(recipient));
-            let is_footer = row.line > last && row.cells.len() == 1 && row.cell(0).contains(' ');
+            // In a list, a line such as `example.eth 7` is a payment.
+            let is_footer = !self.is_list()
+                && row.line > last
+                && row.cells.len() == 1
+                && row.cell(0).contains(' ');
             let is_text = row.line < self.heading.line || row.is_comment() || is_total || is_footer;
             if is_text && !row.may_have_address() {
                 skipped.push(row);

@@ -46,7 +46,7 @@ pub(super) struct Term {
 }
 
 impl Term {
-    fn new(text: &str, topic: Topic) -> Self {
+    pub(super) fn new(text: &str, topic: Topic) -> Self {
         Self { text: text.to_owned(), topic }
     }
 }
@@ -102,9 +102,7 @@ impl Vocabulary {
             terms.push(Term::new(name, topic));
         } else if is_code {
             terms.push(Term::new(name, Topic::Asset));
-        } else if name != "Bob"
-            && (Chain::with_full_name(name).is_some() || name.starts_with("eip155:"))
-        {
+        } else if is_network_name(name) {
             terms.push(Term::new(name, Topic::Network));
         }
         terms
@@ -117,7 +115,18 @@ impl Vocabulary {
             terms.push(Term::new(text, Topic::Address));
         }
 
-        for word in text.split(|c: char| !c.is_alphanumeric()) {
+        // "Base" is an ordinary word, but not in "paid on Base".
+        for pair in words(text).windows(2) {
+            if let [before, name] = pair
+                && is_among(before, "on via")
+                && name.starts_with(char::is_uppercase)
+                && is_network_name(name)
+            {
+                terms.push(Term::new(name, Topic::Network));
+            }
+        }
+
+        for word in words(text) {
             if may_be_address(word) {
                 terms.push(Term::new(word, Topic::Address));
                 continue;
@@ -134,6 +143,14 @@ impl Vocabulary {
         }
         terms
     }
+}
+
+pub(super) fn words(text: &str) -> Vec<&str> {
+    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
+}
+
+fn is_network_name(name: &str) -> bool {
+    name != "Bob" && (Chain::with_full_name(name).is_some() || name.starts_with("eip155:"))
 }
 
 /// Returns the first currency sign. Beside a number, a byte of another encoding is one too.

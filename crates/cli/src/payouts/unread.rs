@@ -18,7 +18,7 @@ use super::{
     assets::{self, Unit},
     columns::{Column, Columns, is_among},
     quoted,
-    terms::{Term, Topic, Vocabulary},
+    terms::{Term, Topic, Vocabulary, words},
 };
 
 /// The subject that a heading gives its cells.
@@ -95,6 +95,8 @@ impl<'a> Unread<'a> {
         vocabulary: &'a Vocabulary,
         columns: &'a Columns<'_>,
     ) -> Self {
+        // On an invoice, the quantity counts items, and the amount is their total price.
+        let may_count_items = has_word(columns.amount_heading(), "quantity 数量");
         let mut unread = Vec::new();
         for (index, heading) in columns.unread() {
             // Its amounts have their symbols, and the fee is in another.
@@ -103,6 +105,11 @@ impl<'a> Unread<'a> {
             }
             let subject = match subject_of(heading) {
                 Subject::Memo if columns.has(Column::Memo) => Subject::Unknown,
+                Subject::Unrelated | Subject::Unknown
+                    if may_count_items && has_word(heading, "price rate total 单价 总价") =>
+                {
+                    Subject::Amount
+                }
                 subject => subject,
             };
             let terms = vocabulary.in_heading(heading);
@@ -128,15 +135,23 @@ impl<'a> Unread<'a> {
 
     /// Refuses a title, comment or total that names something which no row pays.
     pub(super) fn check_text(&self, text: &str, payments: &[Paid]) -> Result<(), String> {
-        for term in self.vocabulary.in_phrase(text) {
-            if !payments.iter().any(|paid| self.agrees(&term, *paid)) {
-                return Err(format!(
-                    "the text names {}, which no row pays, and Quorate does not convert currencies; check that each amount is in its row's asset, then delete the line",
-                    quoted(&term.text)
-                ));
+        let mut terms = self.vocabulary.in_phrase(text);
+        terms.extend(labelled_term(text));
+        terms.extend(unit_of_amounts(text));
+
+        let is_paid = |term: &Term| payments.iter().any(|paid| self.agrees(term, *paid));
+        let Some(term) = terms.iter().find(|term| !is_paid(term)) else {
+            return Ok(());
+        };
+        let cause = match term.topic {
+            Topic::Network => {
+                "but no row is paid on that network; pay from a wallet on it, or only if the text is about something else, delete the line"
             }
-        }
-        Ok(())
+            _ => {
+                "which no row pays, and Quorate does not convert currencies; check that each amount is in its row's asset, then delete the line"
+            }
+        };
+        Err(format!("the text names {}, {cause}", quoted(&term.text)))
     }
 
     fn check_cell(&self, column: &UnreadColumn<'_>, cell: &str, paid: Paid) -> Result<(), String> {
@@ -213,7 +228,7 @@ impl<'a> Unread<'a> {
             Topic::Currency => format!(
                 "a currency, but the row pays {symbol}, and Quorate does not convert currencies; work out each amount in its asset, then delete the column"
             ),
-            Topic::Subunit => "a unit that the amount's heading does not; put the amounts' unit into that heading, as in `Amount (sats)`".to_owned(),
+            Topic::Subunit => "a unit that the amount's heading does not; if the column is about the amounts, put the amounts' unit into that heading, as in `Amount (sats)`; if it is about something else, such as a fee, delete it".to_owned(),
             Topic::Network => format!(
                 "but the wallet is on {chain}; pay from a wallet on that network, or only if the column is about something else, pass {flag}"
             ),
@@ -226,13 +241,42 @@ impl<'a> Unread<'a> {
     }
 }
 
+/// Returns the network or asset of a line such as `Chain ID: 8453` or `Token,PEPE`.
+fn labelled_term(text: &str) -> Option<Term> {
+    let text = text.trim_start_matches(|c: char| !c.is_alphanumeric());
+    let (label, rest) = text.split_once([':', '=', ',', ';', '|', '\t'])?;
+    let mut cells = rest.split([',', ';', '|', '\t']).map(|cell| cell.trim_matches([' ', '"']));
+    let value = cells.find(|cell| !cell.is_empty())?;
+
+    match SUBJECTS.iter().find(|(_, names)| is_among(label, names))? {
+        (Subject::Network, _) => Some(Term::new(value, Topic::Network)),
+        (Subject::Asset, _) => Some(Term::new(value.split(' ').next()?, Topic::Asset)),
+        _ => None,
+    }
+}
+
+/// Returns the unit of a line such as `All amounts are in thousands`.
+fn unit_of_amounts(text: &str) -> Option<Term> {
+    let mut words = words(text);
+    words.retain(|word| !is_among(word, "are is"));
+    words.windows(3).find_map(|phrase| match phrase {
+        [noun, word, unit] if is_among(noun, "amount amounts values") && is_among(word, "in") => {
+            Some(Term::new(unit, Topic::Asset))
+        }
+        _ => None,
+    })
+}
+
+/// Returns whether a heading has one of these words.
+fn has_word(heading: &str, names: &str) -> bool {
+    heading_words(heading).iter().any(|word| is_among(word, names))
+}
+
 fn subject_of(heading: &str) -> Subject {
     if is_among(heading, UNRELATED_HEADINGS) {
         return Subject::Unrelated;
     }
-    let words = heading_words(heading);
-    let has_word = |names: &str| words.iter().any(|word| is_among(word, names));
-    let known = SUBJECTS.iter().find(|(_, names)| has_word(names));
+    let known = SUBJECTS.iter().find(|(_, names)| has_word(heading, names));
     known.map_or(Subject::Unknown, |(subject, _)| *subject)
 }
 

@@ -56,6 +56,7 @@ const BEARING: &[Extra] = &[
     ("Via", "Base"),
     ("Via", "eip155:10"),
     ("Via", "sent on Polygon"),
+    ("Via", "paid on Base"),
     ("Standard", "TRC20"),
     ("Chain ID", "8453"),
     ("Target network", "unheard of"),
@@ -129,6 +130,32 @@ fn a_heading_may_name_the_asset_that_is_paid() {
         let file = format!("ETH payouts on Ethereum\nto,{heading},asset\n{ANN},2,ETH");
         assert_pays(&file, "", &["2 ETH"]);
     }
+}
+
+#[test]
+fn a_title_that_names_another_network_or_unit_refuses_the_file() {
+    let file = |title: &str| format!("{title}\nto,amount,asset\n{ANN},2,ETH");
+    for title in ["Payouts on Base", "Network: Base", "Chain ID,8453", "# chain=eip155:10"] {
+        assert_refused(&file(title), "", &["line 1", "no row is paid on that network"]);
+    }
+    for title in ["Token: PEPE", "Currency,RON", "All amounts are in RON", "Amounts in thousands"] {
+        assert_refused(&file(title), "", &["line 1", "which no row pays"]);
+    }
+    for title in ["Chain ID,1", "Token: ETH", "Amounts in ETH", "ACME: bonus on base salary"] {
+        assert_pays(&file(title), "", &["2 ETH"]);
+    }
+}
+
+#[test]
+fn a_quantity_beside_a_price_is_not_paid_as_an_amount() {
+    let file = |heading: &str| format!("to,{heading},Unit price\n{ANN},40,0.05");
+    assert_refused(&file("Quantity"), "--asset ETH", &["Unit price", "may give the amount"]);
+    assert_pays(&file("Amount"), "--asset ETH", &["40 ETH"]);
+}
+
+#[test]
+fn the_last_line_of_a_list_is_not_skipped_as_a_footer() {
+    assert_refused(&format!("{ANN} 5\nexample.eth 7"), "--asset ETH", &["line 2"]);
 }
 
 #[test]
