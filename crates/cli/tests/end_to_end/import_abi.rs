@@ -333,7 +333,7 @@ fn an_embedded_call_is_decoded_or_cannot_pass() {
         assert!(rules.contains(expected), "{rules}");
     }
 
-    // DSProxy, Multicall3, MultiSend, ERC-7579, ERC-725X and Sequence.
+    // DSProxy, Multicall3, MultiSend, ERC-7579, ERC-725X, Sequence, Instadapp and other layouts.
     for function in [
         "execute(address _target,bytes _data)",
         "run(address,bytes)",
@@ -342,6 +342,10 @@ fn an_embedded_call_is_decoded_or_cannot_pass() {
         "execute(bytes32 mode,bytes executionCalldata)",
         "execute(uint256 operationType,address target,uint256 value,bytes data)",
         "selfExecute((bool delegateCall,address target,uint256 value,bytes data)[] txs)",
+        "cast(address[] _targets,bytes[] _datas,address _origin)",
+        "call(address target,uint256 value,bytes data)",
+        "execute(address to,uint256 value,bytes data,uint256 mode)",
+        "execute(address to,uint256 value,bytes data,bool useDelegate)",
     ] {
         folder(function).refuses(&flags, "may hold a call or a delegate call");
     }

@@ -29,7 +29,10 @@ pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<Cal
     let leaves = signature.leaves();
     // Proxies take only a target and calldata, and may run even empty calldata as a delegate call.
     let is_proxy = leaves.iter().map(|leaf| &leaf.kind).eq(["address", "bytes"]);
-    let Some(data) = calldata.first().filter(|_| is_executor || is_proxy) else {
+    // Even with empty calldata, a call of a target can pay it or run its code.
+    let has_target =
+        leaves.iter().any(|leaf| leaf.kind == "address" && is_named(leaf, &["target", "targets"]));
+    let Some(data) = calldata.first().filter(|_| is_executor || is_proxy || has_target) else {
         return Ok(None);
     };
     let mut hooks = target.contracts.iter().filter_map(|it| family_of_address(it).contracts());
@@ -45,9 +48,11 @@ pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<Cal
     let operation = rest.get(1).filter(|leaf| leaf.kind == "uint8").map(|leaf| &leaf.path);
     let function = signature.name().to_ascii_lowercase();
     // An enum elsewhere may select a delegate call, whatever its name.
-    let has_other_mode = !operations.iter().eq(operation)
-        || (operation.is_none() && leaves.iter().any(|leaf| leaf.kind == "uint8"));
-    if calldata.len() > 1 || has_other_mode || function.contains("delegate") {
+    let is_mode =
+        |leaf: &Leaf| leaf.kind == "uint8" || is_named(leaf, &["delegate", "kind", "mode", "type"]);
+    let has_other_mode =
+        !operations.iter().eq(operation) || (operation.is_none() && leaves.iter().any(is_mode));
+    if !is_executor || calldata.len() > 1 || has_other_mode || function.contains("delegate") {
         return Err(unknown);
     }
 
@@ -73,4 +78,10 @@ pub(super) fn entry(signature: &Signature, target: &Target) -> Result<Option<Cal
         .with("data", string(data))
         .with_optional("operation", operation.map(string));
     Ok(Some(CallEntry { text: entry.inline(), paths: [to.to_owned(), data.clone()] }))
+}
+
+/// Returns whether an argument's name has one of these endings, in any case.
+fn is_named(leaf: &Leaf, endings: &[&str]) -> bool {
+    let name = leaf.path.trim_end_matches('_').to_ascii_lowercase();
+    endings.iter().any(|ending| name.ends_with(ending))
 }
