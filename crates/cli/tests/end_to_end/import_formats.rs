@@ -222,6 +222,17 @@ fn every_format_is_read_as_editors_save_it() {
 }
 
 #[test]
+fn a_passphrase_in_utf_16_without_a_mark_is_refused() {
+    let options = format!("{MNEMONIC} --passphrase-file passphrase");
+    for passphrase in ["horse", "пароль"] {
+        let wide = Vec::from_iter(passphrase.encode_utf16().flat_map(u16::to_le_bytes));
+        let wide = String::from_utf8(wide).expect("also valid UTF-8");
+        let said = dry_run(WORDS.as_bytes(), &wide, &options, 3);
+        assert!(said.contains("save it as UTF-8"), "{said}");
+    }
+}
+
+#[test]
 fn other_formats_are_named() {
     let electrum = "length crush glow begin apology simple leg tennis real genius flee tank";
     let share = "excuse deal acrobat leader dish shaft response science pants platform satisfy lair divorce shadow civil jerky surface sheriff frost oasis";

@@ -12,6 +12,7 @@ use ed25519_dalek::SigningKey;
 use ed25519_dalek::hazmat::ExpandedSecretKey;
 use quorate_core::id::{Purpose, Suite};
 use quorate_core::secret::SecretBytes;
+use quorate_proto::text::NOT_TEXT;
 use zeroize::Zeroizing;
 
 use super::address::{OldWallet, bitcoin_chain};
@@ -236,7 +237,12 @@ fn hexadecimal(text: &str) -> Option<Zeroizing<Vec<u8>>> {
 fn text(file: &Path) -> Result<Zeroizing<String>, Fail> {
     let bytes = Zeroizing::new(bounded::read_or_stdin(file, bounded::KEY_FILE)?);
     let text = quorate_client::input::text(&bytes).map(Zeroizing::new);
-    text.ok_or_else(|| Fail::invalid(format_args!("{} is not text", file.display())))
+    // UTF-16 without a mark has no zeros in Cyrillic, for example, but other control characters.
+    let is_binary = |c: char| c.is_ascii_control() && !c.is_ascii_whitespace();
+    match text {
+        Some(text) if !text.contains(is_binary) => Ok(text),
+        _ => Err(Fail::invalid(format_args!("{} is {NOT_TEXT}", file.display()))),
+    }
 }
 
 #[cfg(test)]
