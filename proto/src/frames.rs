@@ -22,7 +22,6 @@ const MAX_CLOSING: usize = 256 << 10;
 
 /// The content of a coordinator's frame.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::large_enum_variant, reason = "nearly every call is of the larger variant")]
 pub enum Call {
     /// A message of the field `body`.
     Body(coordinator_frame::Body),

@@ -54,7 +54,7 @@ pub(crate) enum TransferCommand {
     Retry(TransferRetryArgs),
     /// Ask the approvers to confirm that a cancelled or expired transfer was never paid, so that it becomes failed
     #[command(
-        after_help = "Examples:\n  quorate transfer end 5f0c… --note \"cancellation mined in block 812\"\nThe approvers are shown the nonce, coin or transaction to look up on the chain. Refund the transfer only once it is failed. On Solana only observers can end a transfer."
+        after_help = "Examples:\n  quorate transfer end 5f0c… --note \"cancellation mined in block 812\"\nThe approvers are shown the nonce, coin or transaction to look up on the chain. Refund the transfer only once it is failed. On Solana approvers can only retry."
     )]
     End(TransferRetryArgs),
     /// Pay the rows of a CSV file; running it again never pays a row twice
@@ -257,11 +257,11 @@ pub(crate) struct TransferSweepArgs {
     /// Sweep an address that holds more than this, such as "100 USDC"; repeat it for each asset
     #[arg(long, required_unless_present = "ceiling", num_args = 1.., value_name = "AMOUNT", value_parser = super::amount::typed)]
     pub(crate) over: Vec<String>,
-    /// If a wallet's main address holds more than this, move all but three quarters of it to the
-    /// wallet's vault; repeat it for each asset
+    /// If a wallet's main address holds more than this, pay the wallet's vault, so that three
+    /// quarters of this amount remain; repeat it for each asset
     #[arg(long, num_args = 1.., value_name = "AMOUNT", value_parser = super::amount::typed)]
     pub(crate) ceiling: Vec<String>,
-    /// Only this wallet; can be repeated [default: all with deposit addresses and a relayer]
+    /// Only this wallet; can be repeated [default: all with deposit addresses or a vault]
     #[arg(long)]
     pub(crate) wallet: Vec<String>,
     /// Repeat after this pause, such as 10m, until interrupted [default: one pass]

@@ -18,6 +18,11 @@ use crate::{
     status::RequestId,
 };
 
+/// The time that approvers have for an ending.
+const ENDING_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+/// The reason for the state `unknown` of a transfer that has not stopped.
+const REPORTED_UNPAID: &str = "reported_unpaid";
+
 impl Client {
     /// Asks the approvers to allow another round for a transfer in state
     /// [`Unknown`](TransferState::Unknown). They approve the request [`TransferStatus::retry_id`].
@@ -62,10 +67,12 @@ impl Client {
         key: &dyn InitiatorKey,
     ) -> Result<TransferStatus, Error> {
         let status = self.transfer(id).await?;
-        if status.retry_id.is_some() {
+        let closing = self.closing(id).await?;
+        // Until the transfer has stopped, the request that waits is a retry.
+        if status.retry_id.is_some() && closing.unknown_reason != REPORTED_UNPAID {
             return Ok(status);
         }
-        let ending = ending_of(&status, &self.closing(id).await?)?;
+        let ending = ending_of(&status, &closing)?;
         self.ask_approvers(&status, &ending, initiator, note, key).await
     }
 
@@ -80,18 +87,18 @@ impl Client {
         let payload = request.encode();
         RetryIntent::decode(&payload).map_err(malformed)?;
 
-        // A retry expires with its transfer. An ending may come later, and lives as long as that did.
         let (id, now_ms) = (status.id, now_ms());
-        let (kind, start_ms) = if request.is_ending {
-            ("ending", request.transfer.intent().created_ms)
-        } else {
-            ("retry", now_ms)
-        };
+        let kind = if request.is_ending { "ending" } else { "retry" };
         // The time allows a new request after a rejected one.
         let idempotency_key = format!("{kind}/{id}/{}/{now_ms}", request.round);
         let mut order = Order::new(&status.wallet, payload, idempotency_key, initiator);
         note.clone_into(&mut order.note);
-        order.lifetime = Duration::from_millis(status.expires_ms.saturating_sub(start_ms));
+        // A retry expires with its transfer. An ending may come after that.
+        order.lifetime = if request.is_ending {
+            ENDING_LIFETIME
+        } else {
+            Duration::from_millis(status.expires_ms.saturating_sub(now_ms))
+        };
 
         let wallet = self.reported_wallet(&status.wallet).await?;
         let prepared = order.sign_with(self.cluster_id(), &wallet, key, now_ms).await?;
@@ -143,7 +150,7 @@ fn ending_of(status: &TransferStatus, closing: &TransferClosing) -> Result<Retry
     }
     let key = RoundKey::parse(&closing.conflict_key).map_err(Error::wrong_answer)?;
     if matches!(key, RoundKey::Marker(_)) {
-        let why = "on Solana only observers can confirm that it is unpaid; it may be paid, so do not refund it";
+        let why = "on Solana a signed transaction cannot be ruled out, so approvers can only retry; do not refund it";
         return Err(refuse(why).into());
     }
 

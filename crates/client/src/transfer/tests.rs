@@ -10,8 +10,6 @@ use quorate_policy::{
 use quorate_proto::{keys::DerivationPath, v1::TransferClosing};
 use serde_json::Value;
 
-use quorate_policy::payload::{RetryIntent, RoundKey};
-
 use super::rounds::retry_of;
 use super::*;
 use crate::{Released, Retry, Status, connect::ClusterState};

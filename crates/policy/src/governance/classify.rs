@@ -68,8 +68,11 @@ use self::relayers::compare_relayers;
 use self::rules::compare_rules;
 pub use self::tightening::{UnsafeTightening, check_tightening};
 use crate::base::id::{GroupId, MachineId};
+use crate::chains::types::Address;
 use crate::rules::document::relayer::relayers;
-use crate::rules::document::{Clause, Document, Gate, Requirement, Rule};
+use crate::rules::document::{
+    Clause, Destinations, Document, Effect, Gate, Requirement, Rule, Wallet,
+};
 use crate::rules::installed::Change;
 
 /// The kind of a change, with the reasons if it is a loosening.
@@ -280,6 +283,18 @@ fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<Stri
     }
 }
 
+/// A rule that pays only vaults confines a transaction's change. That ends if it outlives one of them.
+fn unconfined_change(new: &Document, before: &Wallet, wallet: &Wallet) -> Option<String> {
+    let is_named = |vault: &&Address| {
+        let allowing = new.rules().iter().filter(|rule| rule.effect == Effect::Allow);
+        let mut recipients = allowing.map(|rule| &rule.matches.to);
+        recipients.any(|to| matches!(to, Destinations::Addresses(all) if all.contains(vault)))
+    };
+    wallet.max_change_index?;
+    let vault = before.vaults.difference(&wallet.vaults).find(is_named)?;
+    Some(format!("wallet {} loses the vault {vault}, which a rule still pays", wallet.id))
+}
+
 fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for wallet in new.wallets().values() {
         let before = old.wallets().get(&wallet.id);
@@ -313,6 +328,7 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
                 loosened.push(format!("wallet {id} may pay any amount to the new vault {vault}"));
             }
         }
+        loosened.extend(before.and_then(|before| unconfined_change(new, before, wallet)));
         if let Some(bound) = before.and_then(|before| before.max_change_index)
             && wallet.max_change_index.is_none_or(|after| after > bound)
         {

@@ -138,7 +138,7 @@ pub enum KeyOperationError {
         /// The wallet.
         wallet: WalletId,
         /// The address.
-        vault: Address,
+        vault: Box<Address>,
     },
     /// Key export is disabled, so no quorum can authorise it.
     #[error("key export is disabled: the active policy has no governance.export")]

@@ -91,7 +91,7 @@ static EVENT_TYPES: [EventType; 28] = [
 ];
 
 /// The members of an event's `data`, each with the detail of the audit entry that it comes from.
-const MEMBERS: [(&str, &str); 35] = [
+const MEMBERS: [(&str, &str); 36] = [
     ("idempotency_key", "key"),
     ("initiator", "initiator"),
     ("wallet", "wallet"),

@@ -48,7 +48,7 @@ impl Requests {
     pub(in crate::engine) async fn on_node_responsive(self: Arc<Self>, link: Arc<Link>) {
         self.refresh_node_quota_usage(&link, &self.limit_counters()).await;
         self.refund_outstanding().await;
-        self.has_new_node.store(true, Ordering::Relaxed);
+        self.should_retry_closings.store(true, Ordering::Relaxed);
     }
 
     /// Queries every connected node.

@@ -130,7 +130,13 @@ fn other_bytes_still_pass() {
 fn batches_count_in_full() {
     let entry = |amount| {
         let data = usdc_transfer(DESK, amount);
-        format!("00{}{:064x}{:064x}{}", hex::encode(USDC_BYTES), 0, 68, &data[2..])
+        format!(
+            "00{}{:064x}{:064x}{}",
+            hex::encode(USDC_BYTES),
+            0,
+            68,
+            data.trim_start_matches("0x")
+        )
     };
     let multicall = "multicall(bytes[] data)";
     let own = "{ to = '@contract', asset = 'native', amount = '0', data = 'data' }";

@@ -2,8 +2,8 @@
 
 use quorate_coordinator::address_book::entry::read_recipient;
 use quorate_policy::{
-    chain::Address,
-    document::{Destinations, Wallet},
+    chain::{Address, Asset},
+    document::{Destinations, Document, Wallet},
     id::WalletId,
 };
 
@@ -27,7 +27,10 @@ pub(in crate::verbs) async fn run(
 
     let mut notes = Vec::new();
     let edited = match command {
-        VaultCommand::Add(_) => add(&draft, wallet, vault, &mut notes)?,
+        VaultCommand::Add(_) => {
+            notes.extend(way_back_note(&draft.document, wallet, &args.vault));
+            add(&draft, wallet, vault, &mut notes)?
+        }
         VaultCommand::Remove(_) => remove(&draft, wallet, vault)?,
     };
     draft.finish(context, &args.change, edited, notes).await
@@ -54,6 +57,25 @@ async fn read_vault(
     read_recipient(&text, wallet.chain, None).map_err(|error| {
         Fail::invalid(format_args!("the vault is no wallet of the policy, and no address: {error}"))
             .hint(format_args!("the policy's wallets are: {}", listed(wallets.keys())))
+    })
+}
+
+/// Names the tokens that a wallet can move to a cold wallet of the policy, and that one cannot pay.
+fn way_back_note(document: &Document, wallet: &Wallet, cold: &str) -> Option<String> {
+    let cold = document.wallets().get(&WalletId::parse(cold).ok()?)?;
+    let pays = |payer: &Wallet, asset: Asset| {
+        grants::rules_of(document, payer).any(|rule| grants::moves(rule, payer, asset))
+    };
+    let tokens = document.assets().iter().filter(|token| token.chain == wallet.chain);
+    let stuck = tokens.filter(|token| pays(wallet, token.asset) && !pays(cold, token.asset));
+    let names = Vec::from_iter(stuck.map(|token| &token.name));
+
+    (!names.is_empty()).then(|| {
+        format!(
+            "wallet {} cannot pay {} back; allow that with `quorate wallet asset add`",
+            cold.id,
+            listed(names)
+        )
     })
 }
 

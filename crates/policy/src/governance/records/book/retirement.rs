@@ -67,7 +67,8 @@ impl RecordSet {
                 let at = |path| WalletRef { chain: wallet.chain, keys, path, context }.address();
                 let mut addresses = paths.iter().filter_map(|path| at(path).ok());
                 if let Some(vault) = addresses.find(|address| wallet.vaults.contains(address)) {
-                    return Err(KeyOperationError::KeyIsVault { wallet: wallet.id.clone(), vault });
+                    let (wallet, vault) = (wallet.id.clone(), Box::new(vault));
+                    return Err(KeyOperationError::KeyIsVault { wallet, vault });
                 }
             }
         }

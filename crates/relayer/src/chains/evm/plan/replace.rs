@@ -124,7 +124,7 @@ impl Planner {
             Err(error) => return Err(error),
         };
         // The nonce must be used even if the call now fails, so the old limit then stays.
-        let limits = limits.unwrap_or(GasLimits::exactly(newest.gas));
+        let limits = limits.unwrap_or_else(|| GasLimits::exactly(newest.gas));
         let mut gas = budget.choose_gas(call, limits, terms);
         if lacks_gas && gas <= newest.gas {
             // Either the need has fallen again and a rebroadcast succeeds, or the estimate is wrong.

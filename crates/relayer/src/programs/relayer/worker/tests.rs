@@ -212,7 +212,7 @@ fn a_pause_after_a_refusal_ignores_the_wall_clock() {
 fn a_denied_fee_bump_waits_and_leaves_its_round_open() {
     let mut state = with_attempt(signed());
     let round = state.round_mut(transfer().digest(), 0).expect("a round");
-    round.on_refusal(RefusalKind::Denied, NOW_MS);
+    round.on_refusal(RefusalKind::Denied, MonotonicTime::START.plus_ms(NOW_MS));
 
     let job = state.jobs(NOW_MS).pop().expect("a job");
     assert!(!job.may_attempt && !job.is_abandoned && !state.can_end_unsigned(&job));
@@ -224,9 +224,9 @@ fn a_denied_fee_bump_waits_and_leaves_its_round_open() {
 fn a_month_of_denied_fee_bumps_leaves_attempts() {
     const MONTH_MS: u64 = 31 * 24 * 3_600_000;
     let mut round = Round::new([1; 32]);
-    while round.resume_ms < MONTH_MS {
+    while round.resume_at < MonotonicTime::START.plus_ms(MONTH_MS) {
         round.attempts.push([2; 32]);
-        round.on_refusal(RefusalKind::Denied, round.resume_ms);
+        round.on_refusal(RefusalKind::Denied, round.resume_at);
     }
     assert!(round.attempts.len() < MAX_ATTEMPTS);
 }
