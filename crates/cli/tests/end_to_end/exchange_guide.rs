@@ -25,8 +25,10 @@ use crate::end_to_end::{
     quickstart::{GuideUser, assert_shown_output, blocks},
 };
 
-/// Fifteen up to the statement, and two for the console.
-const MAX_COMMANDS: usize = 17;
+/// Eighteen up to the statement, two for the console and two for the move to the cold wallet.
+const MAX_COMMANDS: usize = 22;
+/// The heading from which the page changes the balances that its earlier steps show.
+const COLD_STEP: &str = "## 8. Fill the cold wallet";
 const PAGE_PORT: &str = "8545";
 const PAGE_CONSOLE: &str = "--console-port 8080";
 const RECIPIENT: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -40,6 +42,13 @@ const BACKEND: &str = "--profile custody/profiles/backend.toml";
 fn page() -> String {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guides/exchange.md");
     std::fs::read_to_string(page).expect("the page")
+}
+
+/// Returns the page before the step that fills the cold wallet, and from there on.
+fn page_parts() -> [String; 2] {
+    let page = page();
+    let (first, cold) = page.split_once(COLD_STEP).expect("the step");
+    [first, cold].map(str::to_owned)
 }
 
 /// Returns the commands of a page. An indented line continues a command.
@@ -182,13 +191,14 @@ impl Exchange {
         );
     }
 
-    /// Follows the page. Returns the deposit address, and the output of `books rows` and of the
-    /// statement.
+    /// Follows the first part of the page. Returns the deposit address, and the output of
+    /// `books rows` and of the statement.
     fn follow(&mut self, anvil: &Path) -> [String; 3] {
+        let [page, _] = page_parts();
         let [mut address, mut rows, mut statement] = [const { String::new() }; 3];
         let mut outputs = Vec::new();
 
-        for command in commands_of(&page()) {
+        for command in commands_of(&page) {
             let command = command.replace(PAGE_PORT, &self.port.to_string());
             let command = command.replace("ADDRESS", &address);
             let words = Vec::from_iter(command.split_whitespace());
@@ -225,8 +235,27 @@ impl Exchange {
             }
         }
 
-        assert_shown_output(&page(), &outputs.join("\n"));
+        assert_shown_output(&page, &outputs.join("\n"));
         [address, rows, statement]
+    }
+
+    /// Follows the rest of the page, and asserts that the move to the vault stops no withdrawal.
+    fn fill_cold_wallet(&self, address: &str, main: &str) {
+        let [_, page] = page_parts();
+        let commands = commands_of(&page);
+        let [deposit, statement] = commands.as_slice() else { panic!("{commands:#?}") };
+
+        let deposit = deposit.replace(PAGE_PORT, &self.port.to_string());
+        self.user.run(&deposit.replace("ADDRESS", address), 0);
+        wait_for("the move to the vault", || self.output(statement).contains("95.9").then_some(()));
+        assert_shown_output(&page, &self.user.run(statement, 0));
+        let kept = self.balance(main);
+        assert!(kept.abs_diff(15 * ETH / 2) < ETH / 10, "three quarters of the ceiling: {kept}");
+
+        let withdrawal = format!(
+            "quorate transfer --wallet exchange --amount '1 ETH' --to {RECIPIENT} --idempotency-key withdrawal-2 --wait 120 {BACKEND}"
+        );
+        self.user.run(&withdrawal, 0);
     }
 
     /// Saves the entry of alice's passkey where a browser would.
@@ -245,7 +274,7 @@ impl Exchange {
         assert!(count("payments", "withdrawal-1") > 0);
         assert_eq!(count("payments?sweeps=show", row), 3);
 
-        assert_eq!(count("overview", "<tr id=\"limit-"), 1);
+        assert_eq!(count("overview", "<tr id=\"limit-"), 2, "one for each wallet");
         assert_eq!(count("overview", "<tr class=\"total\">"), 1);
         assert_eq!(count("overview", "<td class=\"first\"><a href=\"/console/books"), 0);
     }
@@ -270,7 +299,7 @@ impl Exchange {
 }
 
 #[test]
-fn an_exchange_takes_at_most_seventeen_commands_and_no_editor() {
+fn an_exchange_takes_at_most_twenty_two_commands_and_no_editor() {
     let commands = commands_of(&page());
     assert!(commands.len() <= MAX_COMMANDS, "{commands:#?}");
     for command in &commands {
@@ -332,5 +361,6 @@ fn the_exchange_guide_works_as_written() {
         let config = format!("custody/clients/{role}/{role}.toml");
         exchange.user.run(&format!("quorate relayer check --config {config}"), 0);
     }
+    exchange.fill_cold_wallet(&address, main_address);
     exchange.check_token_sweep(&token_code(&anvil), main_address, empty);
 }
