@@ -182,7 +182,7 @@ def test_a_refused_repetition_never_looks_unpaid(mock: Coordinator) -> None:
 
 def test_a_state_that_allows_a_refund_must_be_consistent_and_the_amount_is_the_signed_one(mock: Coordinator) -> None:
     mock.closing = {"commitments": CLOSINGS["cases"][0]["commitments"]}
-    for source, state in (("relayer", "unknown"), ("observers", "failed")):
+    for source, state in (("relayer", "unknown"), ("observers", "failed"), ("approvers", "failed")):
         mock.status = {"state": "failed", "vouched_by": source, "amount_text": "1 USDC"}
         status = mock.transfers.get(ID)
         assert (status.state, status.amount_text) == (state, "25 USDC")

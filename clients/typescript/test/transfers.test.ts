@@ -149,6 +149,7 @@ test("a state that allows a refund must be consistent, and the amount shown is t
   const get = async (status: object) => (await mocked({}, status, status, { commitments })).transfers.get(ID);
   assert.equal((await get({ state: "failed" })).state, "unknown");
   assert.equal((await get({ state: "failed", vouched_by: "observers" })).state, "failed");
+  assert.equal((await get({ state: "failed", vouched_by: "approvers" })).state, "failed");
   await assert.rejects(get({ state: "void", attempts: [{ state: "released" }] }), { code: "wrong_answer" });
   assert.equal((await get({ amount_text: "1 USDC" })).amount_text, "25 USDC");
 });

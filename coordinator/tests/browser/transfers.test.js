@@ -246,6 +246,12 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     assert.equal(await keyShownTo(bob), `${from},${Number(nonce)}`);
     await bob.inspect("retry");
     await bob.press("Approve");
+
+    // A passkey alone does not approve a retry.
+    const status = () => cluster.run(`transfer status ${id}`);
+    await until(async () => JSON.stringify(await status()).includes("all its approvals are passkeys"));
+    assert.equal(await received(), before);
+    await cluster.as("carol", `approve ${(await status()).retry_id} --yes`);
     await until(async () => (await received()) === before + 7n);
   });
 

@@ -8,7 +8,9 @@ use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::payload::{Attempt, Claim, RoundEnd, TransferIntent, round_id};
+use quorate_policy::payload::{
+    Attempt, Claim, RetryIntent, RoundEnd, RoundKey, TransferIntent, round_id,
+};
 use quorate_policy::reading::summary::Summary;
 use quorate_policy::solana::attempt::{SolanaOptions, solana_attempt};
 use quorate_policy::solana::marker::Marker;
@@ -327,11 +329,22 @@ impl Cluster {
         transfer: &SignedIntent,
         end: Option<&RoundEnd>,
     ) -> Result<Bytes, Cause> {
+        self.close_with_approvals(node, transfer, end, &[]).await
+    }
+
+    async fn close_with_approvals(
+        &self,
+        node: usize,
+        transfer: &SignedIntent,
+        end: Option<&RoundEnd>,
+        approvals: &[SignedStatement],
+    ) -> Result<Bytes, Cause> {
         let evidence = end.map(|end| RoundEvidence { round: 0, end: end.encode().into() });
         let call = Close {
             signed_transfer: transfer.encode().into(),
             rounds: evidence.into_iter().collect(),
-            ..Close::default()
+            approvals: approvals.iter().map(|approval| approval.encode().into()).collect(),
+            key: None,
         };
         let call = frames::Call::Transfer(transfer_call::Kind::Close(call));
         match answer_of(&self.engine(node), call).await.unwrap() {
@@ -506,4 +519,133 @@ async fn transfers_do_not_count_against_the_limit_for_waiting_requests() {
         assert_eq!(matches!(answer, Some(frames::Answer::Body(_))), is_admitted, "{answer:?}");
     }
     engine.close().await;
+}
+
+/// A cluster with an EVM wallet, whose retries and endings need both Alice and Bob.
+struct EvmFixture {
+    cluster: Cluster,
+    policy: String,
+}
+
+impl EvmFixture {
+    async fn new() -> Self {
+        let mut cluster = Cluster::new().await;
+        cluster.generate("eth", "ecdsa").await;
+        let rules = relayer_rules("")
+            .edit("hot", "eth")
+            .edit("allowlist", "any")
+            .edit("wallets =", "retry_approvals = [{ group = 'treasury', min = 2 }]\nwallets =");
+        let policy = cluster.document(&[&rules]).edit("schema = 1", "schema = 4");
+        cluster.install(&policy, &["erin", "frank"]).await;
+        Self { cluster, policy }
+    }
+
+    fn request(&self, raw_tx: Vec<u8>, initiator: &str, idempotency_key: &str) -> SignedIntent {
+        let intent = Intent {
+            raw_tx,
+            initiator: initiator.to_owned(),
+            idempotency_key: idempotency_key.to_owned(),
+            expires_ms: self.cluster.now() + HOUR,
+            ..self.cluster.withdrawal(0, FINNEY).intent().clone()
+        };
+        SignedIntent::sign(intent, &key(initiator)).unwrap()
+    }
+
+    /// Returns a transfer with the payment of [`Cluster::withdrawal`].
+    fn transfer(&self, idempotency_key: &str) -> SignedIntent {
+        let payment = TransferIntent {
+            asset: Asset::Native,
+            amount: Amount::from_u64(FINNEY),
+            stated_amount: String::new(),
+            recipient: Address::Ethereum([0x22; 20]),
+            memo: String::new(),
+            fee_cap: None,
+            authorization: Vec::new(),
+        };
+        self.request(payment.encode(), "svc:payout", idempotency_key)
+    }
+
+    fn summary(&self, signed: &SignedIntent) -> Summary {
+        let document = Document::parse(self.policy.as_bytes()).unwrap();
+        Summary::v2(&document, signed.intent(), &PackageKeys(&self.cluster.keys["eth"])).unwrap()
+    }
+
+    fn nonce(&self, nonce: u64) -> RoundKey {
+        let sender = self.summary(&self.transfer("any")).transaction.transfers[0].from;
+        RoundKey::Nonce { sender, nonce }
+    }
+
+    /// Returns an attempt of round 0, with nonce 3.
+    fn attempt(&self, transfer: &SignedIntent, idempotency_key: &str) -> SignedIntent {
+        let conflict_key = self.nonce(3).digest(transfer, 0).unwrap();
+        let claims = vec![Claim { transfer: transfer.clone(), conflict_key, ended: Vec::new() }];
+        let transaction = self.cluster.withdrawal(3, FINNEY).intent().raw_tx.clone();
+        self.request(Attempt { transaction, number: 0, claims }.encode(), RELAYER, idempotency_key)
+    }
+
+    fn ask(&self, request: &RetryIntent) -> SignedIntent {
+        self.request(request.encode(), "svc:payout", "ending")
+    }
+
+    /// Asks a node to close a transfer on a retry or an ending that these people have approved.
+    async fn close(
+        &self,
+        node: usize,
+        transfer: &SignedIntent,
+        request: &RetryIntent,
+        approvers: &[&str],
+    ) -> Result<Bytes, Cause> {
+        let signed = self.ask(request);
+        let hash = *PolicyHash::of(self.policy.as_bytes()).as_bytes();
+        let mut approvals = Vec::new();
+        for name in approvers {
+            let lines = self.summary(&signed).lines.all().to_vec();
+            let header = self.cluster.common(name, 3);
+            let approval = Approval::new(header, signed.intent(), hash, Decision::Approve, lines);
+            let statement = Statement::Approval(approval);
+            approvals.push(SignedStatement::sign(&statement, &key(name)).unwrap());
+        }
+
+        let end = RoundEnd::Retry(signed);
+        self.cluster.close_with_approvals(node, transfer, Some(&end), &approvals).await
+    }
+}
+
+#[tokio::test]
+async fn a_bound_round_is_closed_only_on_its_own_approved_ending() {
+    let fixture = EvmFixture::new().await;
+    let cluster = &fixture.cluster;
+    let transfer = fixture.transfer("payout");
+    for node in 0..3 {
+        cluster.announce(node, &fixture.attempt(&transfer, "first")).await.unwrap();
+    }
+
+    let open = Err(Cause::RoundOpen { round: 0 });
+    let both = ["alice", "bob"];
+    let ending = RetryIntent::ending(transfer.clone(), 0, fixture.nonce(3));
+    assert_eq!(cluster.close(0, &transfer, None).await, open);
+    for approvers in [&[][..], &["alice"], &["alice", "erin"]] {
+        assert_eq!(fixture.close(0, &transfer, &ending, approvers).await, open, "{approvers:?}");
+    }
+    for other in [
+        RetryIntent { conflict_key: Some(fixture.nonce(4)), ..ending.clone() },
+        RetryIntent { round: 1, ..ending.clone() },
+        RetryIntent { transfer: fixture.transfer("other"), ..ending.clone() },
+        RetryIntent { is_ending: false, ..ending.clone() },
+    ] {
+        assert_eq!(fixture.close(0, &transfer, &other, &both).await, open, "{other:?}");
+    }
+
+    let withdrawn = fixture.ask(&ending);
+    cluster.announce(2, &withdrawn).await.unwrap();
+    cluster.withdraw_transfer(2, &withdrawn).await.unwrap();
+    assert_eq!(fixture.close(2, &transfer, &ending, &both).await, open);
+
+    let mut commitments = Vec::new();
+    for node in 0..2 {
+        commitments.push(fixture.close(node, &transfer, &ending, &both).await.unwrap());
+        let further = fixture.attempt(&transfer, "second");
+        assert_eq!(code(cluster.announce(node, &further).await), FailureCode::Denied);
+    }
+    assert!(cluster.is_closed(&transfer, &commitments));
 }

@@ -18,6 +18,7 @@ use super::{
 use crate::state::{Event, State};
 
 mod driver;
+mod endings;
 
 const CANCEL: Step = Stop(Event::Cancel);
 const SIGNED: &[Step] = &[Announce, Attempt(1), Release];
@@ -38,8 +39,16 @@ const MESSAGES: &[Step] = &[
     Close,
     KeyTaken,
 ];
-const OTHER_STEPS: &[Step] =
-    &[Attempt(1), Attempt(2), Release, FailSigning, ApproveRetry, CancelRetry, Timeout];
+const OTHER_STEPS: &[Step] = &[
+    Attempt(1),
+    Attempt(2),
+    Release,
+    FailSigning,
+    ApproveRetry,
+    ApproveEnding(0),
+    CancelRetry,
+    Timeout,
+];
 
 fn states(driver: &Driver) -> (TransferState, State) {
     (driver.transfer.state, driver.transfer.request.state)

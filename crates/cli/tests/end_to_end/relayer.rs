@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use self::proxy::{API_KEY, Profile, Proxy};
 use crate::end_to_end::{
     chain_services::{create_observer, install_second_policy, start_chain_cluster},
-    verbs::{ok, run_json},
+    verbs::{json_of, ok, run_json},
     world::{QUORATE, WAIT_TIMEOUT, stopped_cluster},
 };
 
@@ -305,10 +305,7 @@ impl Fixture {
         self.chain.approve(retry.retry_id.expect("its request"), "alice").await.expect("approved");
         self.reaches(id, TransferState::Sent).await;
         client.cancel_transfer(id, INITIATOR, key).await.expect_err("it can still be paid");
-        let deadline = Deadline::start();
-        while !self.has_pending_cancellation().await {
-            deadline.pause("the nonce is not cancelled").await;
-        }
+        self.until_cancellation_is_pending().await;
         let next = self.send("9 USDC").await;
         self.mine(true).await;
         self.is_paid_once(next).await;
@@ -317,6 +314,47 @@ impl Fixture {
         let failed = self.reaches(id, TransferState::Failed).await;
         let balance = self.chain.anvil.tokens(&self.chain.token, &failed.recipient).await;
         assert_eq!(balance.expect("anvil").to_string(), "0");
+    }
+
+    /// The observer must not be running.
+    async fn approvers_end_a_cancelled_transfer(&mut self) {
+        let transfer = self.withdrawal("10 USDC");
+        let id = self.send_unmined(&transfer).await;
+        let cancelled = self.chain.client.cancel_transfer(id, INITIATOR, &self.chain.initiator);
+        cancelled.await.expect_err("it can still be paid");
+        self.until_cancellation_is_pending().await;
+        self.mine(true).await;
+
+        let status = self.until(id, |status| status.cancellation_hash.is_some()).await;
+        assert_eq!((status.state, status.block, status.fee), (TransferState::Unknown, None, None));
+        let mined = self.rpc("eth_getTransactionReceipt", json!([status.cancellation_hash])).await;
+        assert_eq!(mined["to"], self.hot.to_lowercase());
+        let payment = self.rpc("eth_getTransactionReceipt", json!([status.transaction_hash])).await;
+        assert_eq!(payment, Value::Null);
+
+        let layout = self.chain.cluster.layout();
+        let end = format!(
+            "transfer end {id} --initiator {INITIATOR} --initiator-key {}",
+            layout.initiator_key().display()
+        );
+        let [first, again] = [(); 2].map(|()| json_of(layout.root(), &end, 5));
+        assert_eq!(first["state"], "unknown");
+        assert_eq!(first["cancellation_hash"], mined["transactionHash"]);
+        assert_eq!(first["retry_id"], again["retry_id"]);
+
+        let ending = first["retry_id"].as_str().expect("an id").parse().expect("hex");
+        self.chain.approve(ending, "alice").await.expect("an approval");
+        let failed = self.reaches(id, TransferState::Failed).await;
+        assert!(failed.vouched_by == "approvers" && failed.is_closing_verified, "{failed:?}");
+        let balance = self.chain.anvil.tokens(&self.chain.token, &failed.recipient).await;
+        assert_eq!(balance.expect("anvil").to_string(), "0");
+    }
+
+    async fn until_cancellation_is_pending(&self) {
+        let deadline = Deadline::start();
+        while !self.has_pending_cancellation().await {
+            deadline.pause("the nonce is not cancelled").await;
+        }
     }
 
     async fn has_pending_cancellation(&self) -> bool {
@@ -402,6 +440,7 @@ async fn every_transfer_is_paid_once_or_says_why_not() {
     let Some(mut fixture) = Fixture::start().await else { return };
     fixture.a_nonce_of_a_raw_request_is_skipped_and_cancelled().await;
     fixture.a_sweep_gets_its_gas().await;
+    fixture.approvers_end_a_cancelled_transfer().await;
     fixture.an_unpaid_round_needs_approvers_or_observers().await;
     fixture.a_cancelled_transfer_frees_its_nonce_and_fails().await;
     fixture.an_expired_transfer_is_cancelled().await;

@@ -1,6 +1,7 @@
 //! Sweeps on all chains: quoted fee caps, `--amount all`, the sweeper, and the amount received.
 
 mod bitcoin;
+mod ceilings;
 mod evm;
 mod held;
 mod solana;

@@ -133,11 +133,37 @@ fn the_coordinator_cannot_change_the_recipient_or_the_fee_cap() {
 }
 
 #[test]
-fn only_observers_can_report_a_failure() {
+fn only_observers_and_approvers_can_report_a_failure() {
     let signed = transfer(5, "k");
+    assert_eq!(status(&signed, "failed", "approvers").state, TransferState::Failed);
     assert_eq!(status(&signed, "failed", "observers").state, TransferState::Failed);
     assert_eq!(status(&signed, "failed", "relayer").state, TransferState::Unknown);
     assert_eq!(status(&signed, "dropped", "relayer").state, TransferState::Unknown);
+}
+
+#[test]
+fn the_block_and_fee_of_a_cancellation_are_not_those_of_the_payment() {
+    let unpaid = |problem: &str, hash: &str| {
+        let report = v1::ChainReport {
+            outcome: "unpaid".to_owned(),
+            problem: problem.to_owned(),
+            transaction_hash: hash.to_owned(),
+            block: 7,
+            fee: "21000".to_owned(),
+            ..v1::ChainReport::default()
+        };
+        let wire = v1::TransferStatus {
+            transaction_hash: "0xaa".to_owned(),
+            report: Some(report),
+            ..wire(&transfer(5, "k"), "unknown", "relayer")
+        };
+        let status = TransferStatus::from_wire(wire, "c-01").unwrap();
+        assert_eq!(status.problem.as_deref(), Some(problem));
+        (status.block, status.fee, status.cancellation_hash)
+    };
+    assert_eq!(unpaid("cancelled", "0xcc"), (None, None, Some("0xcc".to_owned())));
+    assert_eq!(unpaid("conflict_key_used", "0xcc"), (None, None, None));
+    assert_eq!(unpaid("reverted", "0xaa"), (Some(7), Some("21000".to_owned()), None));
 }
 
 #[test]

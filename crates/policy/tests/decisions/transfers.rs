@@ -2,7 +2,9 @@
 
 mod bitcoin;
 mod budgets;
+mod endings;
 mod ethereum;
+mod fees;
 mod policies;
 mod retries;
 mod rounds;
@@ -12,6 +14,7 @@ mod solana;
 mod strict;
 #[cfg(feature = "tron")]
 mod tron;
+mod vaults;
 
 use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};

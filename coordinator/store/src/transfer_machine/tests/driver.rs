@@ -48,7 +48,11 @@ pub(super) enum Step {
     /// The non-signing commitments for this round arrive.
     Unsigned(u8),
     ApproveRetry,
+    /// Approvers end this round, and name the conflict key that is its number plus one.
+    ApproveEnding(u8),
+    /// The latest retry or ending is cancelled.
     CancelRetry,
+    ExpireRetry,
     Stop(Event),
     NodesRefuse,
     Close,
@@ -156,8 +160,15 @@ impl Driver {
             Step::Unsigned(round) => {
                 self.apply(TransferEvent::RoundUnsigned { round, commitments: &[vec![1].into()] });
             }
-            Step::ApproveRetry => self.approve_retry(),
-            Step::CancelRetry => self.cancel_retry(),
+            Step::ApproveRetry => {
+                let ending = self.ending(self.transfer.round(), 1);
+                self.approve(&RetryIntent { is_ending: false, ..ending });
+            }
+            Step::ApproveEnding(round) => {
+                self.approve(&self.ending(round, round.saturating_add(1)))
+            }
+            Step::CancelRetry => self.end_retry(Event::Cancel),
+            Step::ExpireRetry => self.end_retry(Event::Expire),
             Step::Stop(_) if self.transfer.request.state.is_final() => {}
             Step::Stop(cause) => {
                 self.apply(TransferEvent::Stopped(cause));
@@ -299,24 +310,26 @@ impl Driver {
         self.apply(TransferEvent::Observed(&signed, rules));
     }
 
-    fn approve_retry(&mut self) {
-        let key = RoundKey::Transaction { id: [1; 32], raw: Vec::new() };
-        let retry = RetryIntent::new(self.transfer.signed.clone(), self.transfer.round(), key);
-        if admission::check(Some(&self.transfer), NewLink::Retry(&retry)).is_ok() {
+    pub(super) fn ending(&self, round: u8, conflict_key: u8) -> RetryIntent {
+        let key = RoundKey::Transaction { id: [conflict_key; 32], raw: Vec::new() };
+        RetryIntent::ending(self.transfer.signed.clone(), round, key)
+    }
+
+    fn approve(&mut self, retry: &RetryIntent) {
+        if admission::check(Some(&self.transfer), NewLink::Retry(retry)).is_ok() {
             let signed_retry = sign(retry.encode()).encode().into();
-            self.transfer
-                .retries
-                .push(LinkedRequest { signed_retry, ..self.new_link(State::Announced) });
+            let link = self.new_link(State::Announced);
+            self.transfer.retries.push(LinkedRequest { round: retry.round, signed_retry, ..link });
             self.apply(TransferEvent::RequestChanged);
         }
     }
 
-    fn cancel_retry(&mut self) {
+    fn end_retry(&mut self, cause: Event) {
         let open = self.transfer.retries.last().filter(|retry| retry.state == State::Announced);
         let Some(open) = open.map(|retry| request(retry.id, retry.state)) else { return };
-        if matches!(stop_retry(&self.transfer, &open, Event::Cancel), RetryStop::Unused) {
+        if matches!(stop_retry(&self.transfer, &open, cause), RetryStop::Unused) {
             let retry = self.transfer.retries.last_mut().unwrap();
-            retry.state = State::Cancelled;
+            retry.state = State::Announced.after(cause).unwrap();
             retry.status.state = retry.state.wire().into();
             self.apply(TransferEvent::RequestChanged);
         }

@@ -1,5 +1,7 @@
 //! `relayer init` and `relayer add`, and the wallets of an exchange.
 
+mod vaults;
+
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
 use quorate_policy::{
