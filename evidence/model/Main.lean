@@ -131,6 +131,23 @@ def verdict (policy : Policy) (q : Query) : Json :=
       ("groups", toJson (missingGroups policy q))]
     | .denied codes => [("verdict", "denied"), ("codes", toJson (sortedSet (codes.map codeName)))]
 
+/-- Names the ways in which vaults bear on a request, so that the comparison can count them. -/
+def vaultEffects (policy : Policy) (q : Query) : List String :=
+  let result := evaluate policy q
+  let isPaid := q.request.transfers.any (policy.paysVault q)
+  let isReached (t : Transfer) := (policy.vaults q).any t.pays
+  let effects := [
+    ("payment approved", isPaid && result = .approved),
+    ("payment waits", isPaid && result = .needs),
+    ("payment not plain", q.request.transfers.any fun t => isReached t && !q.isPlain t),
+    ("limit spared", !result.isDenied && .limit ∈ policy.withoutVaults.denials q),
+    ("budget spared", result = .approved && charges policy q ≠ charges policy.withoutVaults q)]
+  (effects.filter (·.2)).map (·.1)
+
+/-- Returns whether the verdict would differ if rolling limits counted the request's fee cap. -/
+def dependsOnReservedFee (policy : Policy) (q : Query) : Bool :=
+  evaluate policy q ≠ evaluate policy { q with request.isTransferRequest := false }
+
 def answer (written : Case) : Json :=
   let case := { written with
     old := written.old.interpret written.chains
@@ -140,6 +157,8 @@ def answer (written : Case) : Json :=
     Json.mkObj [
       ("old", verdict case.old q),
       ("new", verdict case.new q),
+      ("vaultEffects", toJson (vaultEffects case.new q)),
+      ("dependsOnReservedFee", dependsOnReservedFee case.new q),
       ("assumptionsHold", !request.transfers.isEmpty && Assumptions case.old case.new q)]
   .mkObj [
     ("change", if case.isClassifiedTightening then "tighten" else "loosen"),

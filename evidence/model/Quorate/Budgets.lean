@@ -1,5 +1,4 @@
 import Quorate.Limits
-import Quorate.Matching
 
 /-!
 Measures a request in a budget's unit, and checks whether it fits (`evaluate/charges.rs`). Neither
@@ -53,7 +52,7 @@ def worth? (outflow : Outflow) : Option BudgetUnit → Option Nat
 
 /-- Returns whether a transfer is a plain payment to an exempt recipient past its cool-off. -/
 def isExempt (t : Transfer) (recipients : Destinations) : Bool :=
-  t.calls.all (·.isToken) && t.kind ∈ q.chains.paymentKinds && !q.request.hasData &&
+  q.isPlain t &&
     match recipients with
     | .any => false
     | .addresses named => named.any t.pays
@@ -66,9 +65,9 @@ namespace Budget
 
 variable (budget : Budget) (policy : Policy) (q : Query)
 
-/-- Returns the transfers that are not exempt and, if there are any, the rent. -/
+/-- Returns the transfers that pay no vault and are not exempt and, if there are any, the rent. -/
 def outflows : List Outflow :=
-  let paid := q.request.transfers.filter fun t =>
+  let paid := (policy.outsideVaults q).filter fun t =>
     t.leavesWallet && !budget.exceptTo.any (policy.isExempt q t)
   paid.map (·.outflow) ++
     if paid = [] ∨ q.request.rent = 0 then []

@@ -94,6 +94,10 @@ def keepsChangeBounds : Bool :=
   c.new.wallets.all fun new => (c.old.wallet? new.id).all fun old =>
     old.maxChangeIndex.all fun bound => new.maxChangeIndex.any (· ≤ bound)
 
+def addsNoVault : Bool :=
+  c.new.wallets.all fun new => new.vaults.all fun vault =>
+    (c.old.wallet? new.id).any (vault ∈ ·.vaults)
+
 def narrowsAllowlist : Bool :=
   c.new.allowlist.all fun new => c.old.allowlist.any fun old =>
     old.chain = new.chain && old.label = new.label && old.to = new.to &&
@@ -196,7 +200,7 @@ def submissionMode : Mode where
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
     c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds &&
-    c.keepsBudgets && c.keepsWorths && c.keepsSchema && c.keepsStrictTransfers
+    c.keepsBudgets && c.keepsWorths && c.keepsSchema && c.keepsStrictTransfers && c.addsNoVault
 
 /-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
 def keepsCountedAddresses : Bool :=

@@ -122,7 +122,7 @@ def transferDenials (wallet : Wallet) (t : Transfer) : List Code :=
   check (policy.denyRules.all (!·.applies policy q t)) .deniedByRule ++
   check (allow.any (·.allows policy q t))
     (if allow.any (·.allowsAfterCoolOff policy q t) then .addressCoolingOff else .noRule) ++
-  check ((allow.filter (·.applies policy q t)).all (·.limits.all (·.admits q t.to))) .limit
+  check ((allow.filter (·.applies policy q t)).all (·.limits.all (·.admits policy q t.to))) .limit
 
 /-- Returns the denials of a request with a known wallet and initiator. -/
 def requestDenials (wallet : Wallet) : List Code :=

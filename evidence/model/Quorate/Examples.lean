@@ -258,6 +258,98 @@ example : (change (rewritten 3 lax) (rewritten 3 lax (some 20000))).isTightening
     (change (rewritten 4 lax) (rewritten 4 lax (some 19999))).isTightening ∧
     ¬(change (rewritten 4 lax) (rewritten 4 lax (some 20000))).isTightening := by decide +kernel
 
+/-! ## Vaults and the fee of a transfer request -/
+
+def rolling : Limit :=
+  { scope := .wallet, windowMs := some 600, asset := some .native, max := some 100 }
+
+def single : Limit := { scope := .tx, asset := some .native, max := some 60 }
+
+def limited : Rule := { id := "limited", limits := [rolling, single] }
+
+def large : Rule where
+  id := "large"
+  assets := some [.native]
+  amountOver := some 400
+  require := [{ group := "ops", min := 1 }]
+
+/-- A policy with limits and a budget, whose wallets have these vaults. -/
+def vaulted (vaults : List Address) : Policy :=
+  let base := budgeted (daily 200 0) 10
+  { base with
+    schema := 4
+    rules := [limited, large]
+    wallets := base.wallets.map ({ · with vaults }) }
+
+def coin (to : Address) (amount : Nat) : Transfer :=
+  { kind := .transfer, asset := .native, to, amount }
+
+/-- A request with a fee of up to 5, after 50 were spent. -/
+def paying (transfers : List Transfer) (approvers : List Name := []) : Query :=
+  { query "sol" wrapped 1020 approvers with request.transfers := transfers, request.feeMax := 5 }
+
+def stored := paying [coin "shop" 300]
+def mixed := paying [coin "shop" 300, coin "payee" 45]
+
+theorem mixed_is_approved : evaluate (vaulted ["shop"]) mixed = .approved := by decide +kernel
+
+theorem removing_a_vault_tightens : Change.isTightening
+    ⟨chains, vaulted ["shop", "payee"], vaulted ["shop"]⟩ := by decide +kernel
+
+/-- Adding or replacing a vault is a loosening. -/
+example : ¬Change.isClassifiedTightening ⟨chains, vaulted [], vaulted ["shop"]⟩ ∧
+    ¬Change.isClassifiedTightening ⟨chains, vaulted ["payee"], vaulted ["shop"]⟩ := by
+  decide +kernel
+
+/-- A vault, or its token account, takes more than the limits. Other payments and the fee count. -/
+example : evaluate (vaulted []) stored = .denied [.limit] ∧
+    evaluate (vaulted ["shop"]) stored = .approved ∧
+    evaluate (vaulted ["shop"]) (paying [{ wrapped with amount := 300 }]) = .approved ∧
+    (evaluate (vaulted ["shop"]) (paying [coin "shop" 300, coin "payee" 46])).isDenied := by
+  decide +kernel
+
+/-- `amount_over` sees a payment to a vault. -/
+example : evaluate (vaulted ["shop"]) (paying [coin "shop" 500]) = .needs ∧
+    evaluate (vaulted ["shop"]) (paying [coin "shop" 500] ["ann"]) = .approved := by decide +kernel
+
+/-- With data, with a memo or through a Safe, a payment to a vault counts in full. -/
+example : evaluate (vaulted ["shop"]) { stored with request.hasData := true } = .denied [.limit] ∧
+    evaluate (vaulted ["shop"]) { stored with request.hasMemo := true } = .denied [.limit] ∧
+    evaluate (vaulted ["payee"]) (paying [{ nested with amount := 300 }]) = .denied [.limit] := by
+  decide +kernel
+
+example := vaults_change_no_other_verdict (policy := vaulted ["shop"])
+  (q := paying [coin "payee" 45]) (by decide +kernel)
+
+example := vaults_change_no_rule (policy := vaulted ["shop"]) (q := stored) (rule := large)
+  (t := coin "shop" 300)
+
+example := vault_payments_count_only_the_fee (policy := vaulted ["shop"]) (q := stored)
+  (budget := daily 200 0) (by decide +kernel)
+
+example := other_payments_fit_transaction_limits (rule := limited) (limit := single)
+  mixed_is_approved (.head _) (.tail _ (.head _)) rfl rfl rfl
+
+example := other_payments_fit_rolling_limits (rule := limited) (limit := rolling)
+  mixed_is_approved (.head _) (.head _) (by decide +kernel) (.head _) rfl rfl rfl
+  (by decide +kernel)
+
+example := tightening_adds_no_vault removing_a_vault_tightens (.head _) (.head _)
+
+example := tightening_counts_no_less (q := mixed) removing_a_vault_tightens
+
+/-- From schema 4, a rolling limit counts one base unit of a transfer request's fee cap. A limit per
+transaction counts the whole cap. -/
+example :
+    let transfer (amount : Nat) :=
+      { paying [coin "payee" amount] with request.isTransferRequest := true }
+    evaluate (vaulted []) (transfer 49) = .approved ∧
+      evaluate (vaulted []) (transfer 50) = .denied [.limit] ∧
+      evaluate { vaulted [] with schema := 3 } (transfer 49) = .denied [.limit] ∧
+      evaluate (vaulted []) { transfer 55 with facts.ledger := [] } = .approved ∧
+      evaluate (vaulted []) { transfer 56 with facts.ledger := [] } = .denied [.limit] := by
+  decide +kernel
+
 /-! ## Below schema 3, the theorems need `check_tightening` -/
 
 /-- `classify` accepts a change that drops a request's conditions; `check_tightening` refuses it. -/

@@ -1,4 +1,4 @@
-import Quorate.Request
+import Quorate.Vaults
 
 /-! Checks a request's outflow against one limit (`evaluate/limits.rs`, `ledger.rs`). -/
 
@@ -31,28 +31,29 @@ def Facts.hasRoom (facts : Facts) (weight : LedgerEntry → Nat) (asked windowMs
   usedSince weight (windowStart facts.nowMs windowMs) facts.ledger + asked ≤ facts.shareOf limit
 
 /-- Like `hasRoom`, for a weight that follows from the debits. -/
-def Query.fitsWindow (q : Query) (weight : List Debit → Nat) (windowMs limit : Nat) : Bool :=
-  q.facts.hasRoom (weight ·.debits) (weight q.debits) windowMs limit
+def Policy.fitsWindow (policy : Policy) (q : Query) (weight : List Debit → Nat)
+    (windowMs limit : Nat) : Bool :=
+  q.facts.hasRoom (weight ·.debits) (weight (policy.debits q)) windowMs limit
 
 namespace Limit
 
-variable (limit : Limit) (q : Query) (to : Address)
+variable (limit : Limit) (policy : Policy) (q : Query) (to : Address)
 
 def admitsAmount : Bool :=
   let counts := limit.scope.counts limit.asset q.request to
   limit.max.all fun max => limit.asset.all fun asset =>
     match limit.windowMs with
-    | none => q.total asset ≤ max
+    | none => policy.countedTotal q asset ≤ max
     | some windowMs =>
-      !q.debits.any counts ||
-        q.fitsWindow (fun debits => ((debits.filter counts).map (·.amount)).sum) windowMs max
+      !(policy.debits q).any counts || policy.fitsWindow q (amountOf counts) windowMs max
 
 def admitsCount : Bool :=
   let counts := limit.scope.counts limit.asset q.request to
   limit.count.all fun count => limit.windowMs.all fun windowMs =>
-    !q.debits.any counts || q.fitsWindow (fun debits => (debits.any counts).toNat) windowMs count
+    !(policy.debits q).any counts ||
+      policy.fitsWindow q (fun debits => (debits.any counts).toNat) windowMs count
 
 /-- Returns whether the request stays within a limit that applies to its payment to `to`. -/
-def admits : Bool := limit.admitsAmount q to && limit.admitsCount q to
+def admits : Bool := limit.admitsAmount policy q to && limit.admitsCount policy q to
 
 end Limit

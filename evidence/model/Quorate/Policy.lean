@@ -170,6 +170,8 @@ structure Wallet where
   hasRelayer : Bool := false
   /-- The bound on Bitcoin change. Only the classifier reads it: requests have no outputs here. -/
   maxChangeIndex : Option Nat := none
+  /-- The addresses of its own cold storage. The parser accepts them from schema 4. -/
+  vaults : List Address := []
 
 structure AddressEntry where
   label : String

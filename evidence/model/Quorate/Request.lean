@@ -45,10 +45,13 @@ structure Request where
   chain : Chain
   initiator : Name
   isByPasskey : Bool := false
+  /-- Whether it asks the relayer to build the transaction. `feeMax` is then its fee cap. -/
+  isTransferRequest : Bool := false
   feeMax : Nat := 0
   rent : Nat := 0
   /-- Whether the transaction writes data on the chain. -/
   hasData : Bool := false
+  hasMemo : Bool := false
   expiresMs : Nat
   transfers : List Transfer
 
@@ -58,6 +61,10 @@ structure Debit where
   destination : Option Address
   asset : Asset
   amount : Nat
+
+/-- Adds up the selected debits. -/
+def amountOf (counts : Debit → Bool) (debits : List Debit) : Nat :=
+  ((debits.filter counts).map (·.amount)).sum
 
 inductive Quantity
   | amounts | payments
@@ -113,15 +120,24 @@ structure Query where
 
 namespace Query
 
-/-- Returns the outflow: the counted transfers, wrapped coins again as the coin, and the fee. -/
-def debits (q : Query) : List Debit :=
-  let debit := Debit.mk q.request.wallet q.request.chain
-  let paid := (q.request.transfers.filter (·.isCounted)).map fun t => debit t.to t.asset t.amount
-  let coins := (paid.filter (·.asset ∈ q.chains.wrappedAssets)).map ({ · with asset := .native })
-  paid ++ coins ++ [debit none .native (q.request.feeMax + q.request.rent)]
+/-- Returns a debit for each of the transfers that is counted. -/
+def payments (q : Query) (transfers : List Transfer) : List Debit :=
+  (transfers.filter (·.isCounted)).map fun t =>
+    ⟨q.request.wallet, q.request.chain, t.to, t.asset, t.amount⟩
 
+/-- Returns the debit of a fee and of the request's rent. -/
+def feeDebit (q : Query) (fee : Nat) : Debit :=
+  ⟨q.request.wallet, q.request.chain, none, .native, fee + q.request.rent⟩
+
+/-- Returns an outflow: the counted transfers, wrapped coins again as the coin, and the fee. -/
+def debits (q : Query) (transfers : List Transfer) (fee : Nat) : List Debit :=
+  let paid := q.payments transfers
+  let coins := (paid.filter (·.asset ∈ q.chains.wrappedAssets)).map ({ · with asset := .native })
+  paid ++ coins ++ [q.feeDebit fee]
+
+/-- Returns the outflow that `amount_over` sees, with payments to vaults and the highest fee. -/
 def total (q : Query) (asset : Asset) : Nat :=
-  ((q.debits.filter (·.asset = asset)).map (·.amount)).sum
+  amountOf (·.asset = asset) (q.debits q.request.transfers q.request.feeMax)
 
 def seenMs (q : Query) : Nat := q.facts.firstSeenMs.getD q.facts.nowMs
 

@@ -39,7 +39,7 @@ theorem deny_rule_wins (mem : rule ∈ policy.denyRules) (paid : t ∈ q.request
 theorem approved_meets_conditions (approved : evaluate policy q = .approved)
     (mem : rule ∈ policy.allowRules) (paid : t ∈ q.request.transfers)
     (applies : rule.applies policy q t) :
-    policy.meets q rule ∧ ∀ limit ∈ rule.limits, limit.admits q t.to :=
+    policy.meets q rule ∧ ∀ limit ∈ rule.limits, limit.admits policy q t.to :=
   have ⟨⟨_, passes⟩, _⟩ := approved_iff.1 approved
   ⟨meets_of_approved approved (mem_required.2 (.inl (mem_applicable.2 ⟨mem, t, paid, applies⟩))),
     (passes.transfers t paid).limits rule mem applies⟩
@@ -168,7 +168,7 @@ theorem schema_4_tightening_bounds_change (schema : 4 ≤ oldText.schema)
     (mem : wallet ∈ new.wallets) (bitcoin : wallet.chain ∈ chains.bitcoinChains) :
     ∃ before ∈ (oldText.interpret chains).wallet? wallet.id,
       ∃ bound ∈ before.maxChangeIndex, wallet.maxChangeIndex.any (· ≤ bound) := by
-  have ⟨_, wallets, bounds⟩ := Change.checks_of_tightening tightening
+  have ⟨_, wallets, bounds, _⟩ := Change.checks_of_tightening tightening
   have ⟨before, found, narrowed⟩ :=
     (Option.any_eq_true _ _).1 (List.all_eq_true.1 wallets wallet mem)
   have chain : before.chain = wallet.chain := by simp_all
@@ -176,3 +176,79 @@ theorem schema_4_tightening_bounds_change (schema : 4 ≤ oldText.schema)
     (interpret_bound schema (List.mem_of_find?_eq_some found) (chain ▸ bitcoin))
   have kept := (Option.all_eq_true _ _).1 (List.all_eq_true.1 bounds wallet mem) before found
   exact ⟨before, found, bound, is, (Option.all_eq_true _ _).1 kept bound is⟩
+
+/-! ## Vaults -/
+
+variable {limit : Limit} {asset : Asset} {bound windowMs : Nat}
+
+/-- A request that makes no plain payment to a vault gets the verdict that it would get without
+vaults. -/
+theorem vaults_change_no_other_verdict (others : ∀ t ∈ q.request.transfers, ¬policy.paysVault q t) :
+    evaluate policy.withoutVaults q = evaluate policy q :=
+  evaluate_withoutVaults <| outsideVaults_withoutVaults.trans
+    (List.filter_eq_self.2 (by simpa using others)).symm
+
+/-- Vaults do not change which rules allow a transfer or apply to it, when a rule's approvals and
+delay are met, or when the request expires. -/
+theorem vaults_change_no_rule :
+    rule.allows policy.withoutVaults q t = rule.allows policy q t ∧
+      rule.applies policy.withoutVaults q t = rule.applies policy q t ∧
+      policy.withoutVaults.meets q rule = policy.meets q rule ∧
+      policy.withoutVaults.expiresMs q = policy.expiresMs q :=
+  ⟨rfl, rfl, rfl, rfl⟩
+
+/-- Of a request that pays only vaults, rolling limits count the fee and the rent, and budgets
+nothing. -/
+theorem vault_payments_count_only_the_fee (all : ∀ t ∈ q.request.transfers, policy.paysVault q t) :
+    policy.debits q = [q.feeDebit (policy.reservedFee q)] ∧ ¬budget.applies policy q := by
+  have empty : policy.outsideVaults q = [] := by simpa [Policy.outsideVaults] using all
+  simp [Policy.debits, Query.debits, Query.payments, Budget.applies, Budget.isMeasurable,
+    Budget.outflows, empty]
+
+/-- Whatever an approved request pays to others than vaults is within each limit per transaction of
+each rule that applies. -/
+theorem other_payments_fit_transaction_limits (approved : evaluate policy q = .approved)
+    (mem : rule ∈ policy.applicable q) (own : limit ∈ rule.limits) (single : limit.windowMs = none)
+    (isAsset : limit.asset = some asset) (isMax : limit.max = some bound) :
+    amountOf (·.asset = asset) (q.payments (policy.outsideVaults q)) ≤ bound := by
+  have ⟨known, t, paid, applies⟩ := mem_applicable.1 mem
+  have admits := (approved_meets_conditions approved known paid applies).2 limit own
+  have fits := (Bool.and_eq_true_iff.1 admits).1
+  simp only [Limit.admitsAmount, single, isAsset, isMax, Option.all_some, decide_eq_true_eq] at fits
+  exact Nat.le_trans (amountOf_le (Query.payments_sublist _) _) fits
+
+/-- Whatever an approved request pays to others than vaults, in the scope of a rolling limit of a
+rule that applies, fits the party's share together with the spending in the window. -/
+theorem other_payments_fit_rolling_limits (approved : evaluate policy q = .approved)
+    (mem : rule ∈ policy.allowRules) (paid : t ∈ q.request.transfers)
+    (applies : rule.applies policy q t) (own : limit ∈ rule.limits)
+    (rolling : limit.windowMs = some windowMs) (isAsset : limit.asset = some asset)
+    (isMax : limit.max = some bound) :
+    let counts := limit.scope.counts asset q.request t.to
+    let others := q.payments (policy.outsideVaults q)
+    others.any counts →
+      q.facts.hasRoom (amountOf counts ·.debits) (amountOf counts others) windowMs bound := by
+  intro counts others spent
+  have within : others.Sublist (policy.debits q) := Query.payments_sublist _
+  have ⟨debit, listed, counted⟩ := List.any_eq_true.1 spent
+  have spends := List.any_eq_true.2 ⟨debit, within.subset listed, counted⟩
+  have admits := (approved_meets_conditions approved mem paid applies).2 limit own
+  have fits := (Bool.and_eq_true_iff.1 admits).1
+  simp only [Limit.admitsAmount, rolling, isAsset, isMax, Option.all_some] at fits
+  rw [spends] at fits
+  exact Facts.hasRoom_of_le (amountOf_le within _) fits
+
+/-- After a tightening, each vault of a wallet was one of that wallet before. -/
+theorem tightening_adds_no_vault {vault : Address}
+    (tightening : Change.isTightening ⟨chains, old, new⟩) (mem : wallet ∈ new.wallets)
+    (named : vault ∈ wallet.vaults) : ∃ before ∈ old.wallet? wallet.id, vault ∈ before.vaults := by
+  have ⟨_, _, _, vaults⟩ := Change.checks_of_tightening tightening
+  simpa [Option.any_eq_true] using
+    List.all_eq_true.1 (List.all_eq_true.1 vaults wallet mem) vault named
+
+/-- A tightening counts every debit of a request that the old policy counts. So no spending escapes
+an old limit, however many requests follow. -/
+theorem tightening_counts_no_less (tightening : Change.isTightening ⟨chains, old, new⟩) :
+    (old.debits q).Sublist (new.debits q) :=
+  have ⟨schema, _, _, vaults⟩ := Change.checks_of_tightening tightening
+  (FewerVaults.of vaults schema).debits

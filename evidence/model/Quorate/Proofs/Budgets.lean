@@ -9,10 +9,6 @@ namespace Quorate
 
 variable {c : Change} {q : Query} {old new : Budget} {outflow : Outflow}
 
-theorem sum_le_of_sublist {α} {few many : List α} {low high : α → Nat} (h : few.Sublist many)
-    (each : ∀ it ∈ few, low it ≤ high it) : (few.map low).sum ≤ (many.map high).sum := by
-  induction h <;> grind
-
 theorem all_of_isBoundKept {new old : Option Nat} {less more : Nat} (kept : isBoundKept new old)
     (asked : less ≤ more) (h : new.all (more ≤ ·)) : old.all (less ≤ ·) := by
   cases new <;> cases old <;> simp_all [isBoundKept] <;> omega
@@ -40,6 +36,7 @@ structure KeptBudget (c : Change) (q : Query) (old new : Budget) : Prop where
   parsed : old.IsParsed
   worths : c.keepsWorths
   allowlist : c.narrowsAllowlist
+  vaults : FewerVaults c.old c.new q
   covers : new.senders.matchesSender q
   id : new.id = old.id
   unit : new.unit = old.unit
@@ -78,12 +75,11 @@ theorem exempt {t : Transfer} (is : new.exceptTo.any (c.new.isExempt q t)) :
     simp [Destinations.includes, Policy.isExempt] at named includes exempt ⊢ <;> grind
 
 theorem outflows : (old.outflows c.old q).Sublist (new.outflows c.new q) := by
-  have paid {narrow wide : Transfer → Bool} (each : ∀ t, narrow t → wide t) (all : List Transfer) :
-      (all.filter narrow).Sublist (all.filter wide) := by
-    induction all <;> grind
-  have paid := paid (narrow := fun t => t.leavesWallet && !old.exceptTo.any (c.old.isExempt q t))
+  have unexempt := filter_sublist_of_imp
+    (narrow := fun t => t.leavesWallet && !old.exceptTo.any (c.old.isExempt q t))
     (wide := fun t => t.leavesWallet && !new.exceptTo.any (c.new.isExempt q t))
-    (fun t => by have := h.exempt (t := t); grind) q.request.transfers
+    (fun t => by have := h.exempt (t := t); grind) (c.new.outsideVaults q)
+  have paid := (h.vaults.outsideVaults.filter _).trans unexempt
   refine (paid.map _).append ?_
   split
   · exact List.nil_sublist _

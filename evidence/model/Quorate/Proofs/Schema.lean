@@ -27,6 +27,6 @@ theorem interpret_bound {wallet : Wallet} (schema : 4 ≤ text.schema)
   grind [Wallet.inSchema4]
 
 theorem Change.checks_of_tightening (tightening : c.isTightening) :
-    c.keepsSchema ∧ c.narrowsWallets ∧ c.keepsChangeBounds := by
+    c.keepsSchema ∧ c.narrowsWallets ∧ c.keepsChangeBounds ∧ c.addsNoVault := by
   have classified := (Bool.and_eq_true_iff.1 tightening).1
   simp_all [Change.isClassifiedTightening]

@@ -24,6 +24,8 @@ variable {c : Change} {q : Query} {wallet : Wallet} {t : Transfer} {old : Rule} 
   (h : TightenedRequest c q wallet)
 include h
 
+theorem fewerVaults : FewerVaults c.old c.new q := .of h.vaults h.schema
+
 theorem transfer_passes {before : Wallet} (kinds : ∀ kind ∈ wallet.kinds, kind ∈ before.kinds)
     (paid : t ∈ q.request.transfers) : TransferPasses c.old q before t where
   kind := (h.passes.transfers t paid).kind.imp (kinds _) fun ⟨kind, new, mem, m⟩ =>
@@ -38,7 +40,7 @@ theorem transfer_passes {before : Wallet} (kinds : ∀ kind ∈ wallet.kinds, ki
   limits old mem m limit own := by
     have ⟨rules, kept, apply⟩ := h.imposed paid mem m
     simp only [Policy.imposes, Bool.and_eq_true, List.all_eq_true, and_assoc] at kept
-    refine Limit.admits_of_implied (kept.1 limit own) fun new mem => ?_
+    refine h.fewerVaults.admits (Limit.admits_of_implied (kept.1 limit own) fun new mem => ?_)
     have ⟨rule, covering, own⟩ := List.mem_flatMap.1 mem
     have ⟨known, applies⟩ := apply rule covering
     exact (h.passes.transfers t paid).limits rule known applies new own
@@ -72,6 +74,7 @@ theorem budget (mem : before ∈ c.old.budgets) (applies : before.applies c.old 
     ⟨Filter.has_of_includes wallets sender.1, Filter.has_of_includes initiators sender.2⟩
   have := h.assumptions.2.2.1 before mem
   have := h.worths
+  have := h.fewerVaults
   have := h.allowlist
   exact ⟨after, known, by constructor <;> assumption⟩
 

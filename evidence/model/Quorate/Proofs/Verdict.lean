@@ -43,7 +43,7 @@ structure TransferPasses (policy : Policy) (q : Query) (wallet : Wallet) (t : Tr
   undenied : ∀ rule ∈ policy.denyRules, ¬rule.applies policy q t
   allowed : ∃ rule ∈ policy.allowRules, rule.allows policy q t
   limits : ∀ rule ∈ policy.allowRules, rule.applies policy q t →
-    ∀ limit ∈ rule.limits, limit.admits q t.to
+    ∀ limit ∈ rule.limits, limit.admits policy q t.to
 
 /-- A request passes every check that could deny it. -/
 structure Passes (policy : Policy) (q : Query) (wallet : Wallet) : Prop where
