@@ -15,3 +15,4 @@ mod request;
 mod rule;
 mod tally;
 mod tightening;
+mod vaults;

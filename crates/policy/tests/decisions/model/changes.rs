@@ -24,6 +24,7 @@ impl Generator<'_> {
         let mut new = old.clone();
         while new == *old || self.random.percent(15) {
             match self.random.below(12) {
+                _ if self.uses_vaults(40) => self.change_vaults(&mut new),
                 _ if self.uses_schema_4(8) => new.schema = if old.schema == 4 { 3 } else { 4 },
                 _ if self.uses_schema_4(6) => new.accepts_majority ^= true,
                 _ if self.uses_schema_4(12) => {

@@ -10,6 +10,7 @@ use super::driver::ModelDriver;
 use super::fixture::{Features, Fixture};
 use super::outcome::ChangeClass;
 use super::tally::Tally;
+use super::vaults;
 use crate::decisions::support::{installed, parse};
 
 /// The reasons for a denial that the model has.
@@ -28,6 +29,10 @@ const DENIALS: [&str; 13] = [
     "rejected",
     "unknown_wallet",
 ];
+
+/// The ways in which vaults bear on a request, as the model's driver names them.
+const VAULT_EFFECTS: [&str; 5] =
+    ["payment approved", "payment waits", "payment not plain", "limit spared", "budget spared"];
 
 #[test]
 #[ignore = "slow: parses thousands of policies"]
@@ -71,6 +76,21 @@ fn schema_4_classifications_agree() {
 }
 
 #[test]
+#[ignore = "slow: parses thousands of policies"]
+fn vault_classifications_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_classifications(&fixtures, Features::Vaults, 0..100) else {
+        return;
+    };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "vault added", &["loosen"]);
+        tally.require(fixture, "vault removed", &["tighten"]);
+        tally.require(fixture, "vaults kept", &["tighten", "loosen"]);
+    }
+}
+
+#[test]
 #[ignore = "slow: evaluates thousands of signed requests"]
 fn verdicts_agree() {
     let fixtures = Fixture::all();
@@ -109,6 +129,19 @@ fn schema_4_verdicts_agree() {
     }
 }
 
+#[test]
+#[ignore = "slow: evaluates thousands of signed requests"]
+fn vault_verdicts_agree() {
+    let fixtures = Fixture::all();
+    let Some(tally) = compare_verdicts(&fixtures, Features::Vaults, 0..120) else { return };
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "vault", &VAULT_EFFECTS);
+        tally.require(fixture, "transfer request", &["fee cap spared"]);
+        tally.require(fixture, "denied", &["limit"]);
+    }
+}
+
 /// Returns `None` if there is no driver.
 fn compare_classifications(
     fixtures: &[Fixture],
@@ -130,6 +163,7 @@ fn compare_classifications(
             );
             let section = match features {
                 Features::Schema4 => format!("schema {} to {}", case.old.schema, new.schema),
+                Features::Vaults => vaults::describe_change(&case.old, &new).to_owned(),
                 _ => "change".to_owned(),
             };
             tally.add(case.generator.fixture, &section, code.name());
@@ -157,6 +191,12 @@ fn compare_verdicts(fixtures: &[Fixture], features: Features, seeds: Range<u64>)
                 inputs()
             );
             tally.add_outcome(generator.fixture, &code, scenario.labels());
+            for effect in &verdicts.vault_effects {
+                tally.add(generator.fixture, "vault", effect);
+            }
+            if verdicts.depends_on_reserved_fee {
+                tally.add(generator.fixture, "transfer request", "fee cap spared");
+            }
         }
     }
     Some(tally)

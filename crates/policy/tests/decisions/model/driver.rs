@@ -45,6 +45,10 @@ pub(super) struct ModelVerdicts {
     pub(super) new: Outcome,
     /// Whether the inputs satisfy the hypotheses of the tightening theorem.
     pub(super) assumptions_hold: bool,
+    /// The ways in which the new policy's vaults bear on the request.
+    pub(super) vault_effects: Vec<String>,
+    /// Whether the verdict would differ if rolling limits counted a transfer request's fee cap.
+    pub(super) depends_on_reserved_fee: bool,
 }
 
 impl ModelDriver {

@@ -17,6 +17,8 @@ pub(super) enum Features {
     Budgets,
     /// Those of `Budgets`, mostly under schema 4, and changes between schemas 3 and 4.
     Schema4,
+    /// Those of `Schema4`, with vaults, memos, and more limits and transfer requests.
+    Vaults,
     /// Those of `Modelled`, and typed data, defined functions, creations, the risk gate and
     /// changing fee allowances.
     Extended,
@@ -24,7 +26,11 @@ pub(super) enum Features {
 
 impl Features {
     pub(super) const fn has_budgets(self) -> bool {
-        matches!(self, Self::Budgets | Self::Schema4)
+        matches!(self, Self::Budgets | Self::Schema4 | Self::Vaults)
+    }
+
+    pub(super) const fn has_schema_4(self) -> bool {
+        matches!(self, Self::Schema4 | Self::Vaults)
     }
 }
 
@@ -65,6 +71,8 @@ pub(super) struct Fixture {
     pub(super) functions: Vec<Function>,
     pub(super) extended_targets: Vec<ExtendedTarget>,
     pub(super) has_fee_allowance: bool,
+    /// Whether a transfer request may have a memo.
+    pub(super) has_memos: bool,
     /// The rent that a transfer request of the native coin reserves.
     pub(super) transfer_rent: u64,
     pub(super) keys: Box<dyn WalletKeys>,
@@ -109,7 +117,12 @@ impl Generator<'_> {
 
     /// Decides whether to use one of the features that [`Features::Schema4`] adds.
     pub(super) fn uses_schema_4(&self, probability: u64) -> bool {
-        self.features == Features::Schema4 && self.random.percent(probability)
+        self.features.has_schema_4() && self.random.percent(probability)
+    }
+
+    /// Decides whether to use one of the features that [`Features::Vaults`] adds.
+    pub(super) fn uses_vaults(&self, probability: u64) -> bool {
+        self.features == Features::Vaults && self.random.percent(probability)
     }
 
     /// Decides whether to use a feature that the model does not have.

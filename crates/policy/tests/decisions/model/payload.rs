@@ -26,9 +26,11 @@ pub(super) struct Payload {
     /// The transaction's own expiration.
     #[serde(skip)]
     pub(super) expires_ms: Option<u64>,
+    is_transfer_request: bool,
     fee_max: u64,
     rent: u64,
     has_data: bool,
+    has_memo: bool,
     transfers: Vec<TransferSpec>,
 }
 
@@ -107,20 +109,23 @@ impl Generator<'_> {
     /// Returns a payment for the relayer to build.
     pub(super) fn transfer_request(&self) -> Payload {
         let (to, amount, fee_max) = (&self.fixture.addresses[0], self.amount(4), self.fee());
+        let has_memo = self.fixture.has_memos && self.uses_vaults(20);
         let intent = TransferIntent {
             asset: Asset::Native,
             amount: Amount::from_u64(amount),
             stated_amount: String::new(),
             recipient: Address::parse(to).unwrap(),
-            memo: String::new(),
+            memo: if has_memo { "invoice".to_owned() } else { String::new() },
             fee_cap: Some(Amount::from_u64(fee_max)),
             authorization: Vec::new(),
         };
         Payload {
             raw: intent.encode(),
             labels: vec!["transfer request"],
+            is_transfer_request: true,
             fee_max,
             rent: self.fixture.transfer_rent,
+            has_memo,
             transfers: vec![TransferSpec::new("transfer", NATIVE, to, amount)],
             ..Payload::default()
         }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::budget::{BudgetSpec, PriceSpec, unify_currency};
-use super::fixture::{Features, Generator, NATIVE};
+use super::fixture::{Generator, NATIVE};
 use super::rule::{
     ConditionSpec, DestinationSpec, Names, RuleSpec, add_implied_kinds, written_kinds,
 };
@@ -78,6 +78,7 @@ pub(super) struct WalletSpec {
     pub(super) has_children: bool,
     pub(super) has_relayer: bool,
     pub(super) max_change_index: Option<u32>,
+    pub(super) vaults: BTreeSet<String>,
     #[serde(skip)]
     pub(super) fee_allowance: Option<u64>,
 }
@@ -124,6 +125,7 @@ impl Generator<'_> {
             }
             rules.push(rule);
         }
+        self.add_vault_rules(&mut rules);
         // The classifier has a special case for policies that pay only to the allow-list.
         let is_listed_only = random.percent(25);
         for (number, rule) in rules.iter_mut().enumerate() {
@@ -200,16 +202,18 @@ impl Generator<'_> {
             has_children: id == "hot" && random.percent(40),
             has_relayer: id == "hot" && random.percent(60),
             max_change_index: self.max_change_index(),
+            vaults: self.vaults(),
             fee_allowance: fixture.has_fee_allowance.then_some(fixture.unit),
         }
     }
 
     /// No payload has change above these bounds, because the model has no outputs.
     pub(super) fn max_change_index(&self) -> Option<u32> {
-        let bounds = match self.features {
+        let bounds = if self.features.has_schema_4() {
             // The default of schema 4, and the next index.
-            Features::Schema4 => [19_999, 20_000],
-            _ => [500_000, 999_999],
+            [19_999, 20_000]
+        } else {
+            [500_000, 999_999]
         };
         let is_stated = self.fixture.family == "bitcoin" && self.random.percent(60);
         is_stated.then(|| self.random.pick(&bounds))
@@ -284,6 +288,9 @@ impl PolicySpec {
         self.gate.take_if(|gate| !narrow(&mut gate.wallets, &wallets));
         for wallet in &mut self.wallets {
             wallet.max_change_index.take_if(|_| self.schema < 3);
+            if self.schema < 4 {
+                wallet.vaults.clear();
+            }
         }
         self.accepts_majority &= self.schema == 4;
         self.has_decoding_syntax = self.schema > 1
@@ -360,6 +367,9 @@ impl fmt::Display for WalletSpec {
         }
         if let Some(index) = self.max_change_index {
             writeln!(f, "max_change_index = {index}")?;
+        }
+        if !self.vaults.is_empty() {
+            writeln!(f, "vaults = {}", json!(self.vaults))?;
         }
         if self.has_children {
             writeln!(f, "children = 'm/0/0-99'")?;

@@ -92,7 +92,7 @@ impl Generator<'_> {
         let wallet = &policy.wallets[usize::from(random.percent(25))];
         let id = if random.percent(1) { "unknown" } else { wallet.id };
         let (mut selector, mut is_by_passkey) = (id.to_owned(), false);
-        let mut payload = if wallet.has_relayer && random.percent(25) {
+        let mut payload = if wallet.has_relayer && (random.percent(25) || self.uses_vaults(35)) {
             is_by_passkey = random.percent(60);
             self.transfer_request()
         } else if wallet.has_children && fixture.family == "evm" && random.percent(15) {

@@ -43,6 +43,7 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         functions: Vec::new(),
         extended_targets: Vec::new(),
         has_fee_allowance: false,
+        has_memos: false,
         transfer_rent: 0,
         keys: Box::new(keys()),
         payload,

@@ -94,6 +94,7 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
             target(format!("code_hash = '{}'", keccak256(INIT_CODE)), None),
         ],
         has_fee_allowance: false,
+        has_memos: false,
         transfer_rent: 0,
         keys: Box::new(Local::new(Scheme::Ecdsa, 7)),
         payload,

@@ -41,6 +41,7 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         functions: Vec::new(),
         extended_targets: Vec::new(),
         has_fee_allowance: false,
+        has_memos: true,
         transfer_rent: 890_880,
         keys: Box::new(root(wallet_key())),
         payload,

@@ -38,6 +38,7 @@ pub(in crate::decisions::model) fn fixture() -> Fixture {
         functions: [ROUTER, ROUTER, TOKEN].map(|it| function(name(it), PAY)).into(),
         extended_targets: vec![definition(&name(ROUTER), &token())],
         has_fee_allowance: true,
+        has_memos: true,
         transfer_rent: 0,
         keys: Box::new(Local::new(Scheme::Ecdsa, 7)),
         payload,
