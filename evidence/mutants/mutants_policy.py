@@ -20,6 +20,7 @@ LIST, CRATE = "evidence/mutants/mutants_policy.toml", "crates/policy"
 # The mutants whose feature the model does not have are left to the tightening property.
 UNMODELLED = "Unmodelled"
 SCHEMA_4 = "Schema4"
+VAULT = "Vault"
 # No case is generated for governance, so its mutants are left to the example tests in one module.
 GOVERNANCE = "Governance"
 EXAMPLES = "safe_schema"
@@ -91,6 +92,9 @@ def test_for(mutant: Mutant) -> str:
     if mutant.rule.startswith(SCHEMA_4):
         compared = "verdicts" if "/evaluate/" in mutant.file else "classifications"
         return f"comparison::schema_4_{compared}_agree"
+    if mutant.rule.startswith(VAULT):
+        compared = "classifications" if "/classify" in mutant.file else "verdicts"
+        return f"comparison::vault_{compared}_agree"
     return "comparison::classifications_agree" if "/classify" in mutant.file else "comparison::verdicts_agree"
 
 
