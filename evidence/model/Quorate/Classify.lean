@@ -98,6 +98,16 @@ def addsNoVault : Bool :=
   c.new.wallets.all fun new => new.vaults.all fun vault =>
     (c.old.wallet? new.id).any (vault ∈ ·.vaults)
 
+/-- Returns whether no wallet with change loses a vault that an allow rule still names. That rule
+would no longer confine the change (`unconfined_change`). -/
+def keepsChangeConfined : Bool :=
+  c.new.wallets.all fun new => new.maxChangeIndex.isNone ||
+    (c.old.wallet? new.id).all fun old => old.vaults.all fun vault =>
+      vault ∈ new.vaults || c.new.allowRules.all fun rule =>
+        match rule.to with
+        | .addresses named => vault ∉ named
+        | _ => true
+
 def narrowsAllowlist : Bool :=
   c.new.allowlist.all fun new => c.old.allowlist.any fun old =>
     old.chain = new.chain && old.label = new.label && old.to = new.to &&
@@ -200,7 +210,8 @@ def submissionMode : Mode where
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
     c.narrowsAllowlist && c.narrowsRules c.stableMode && c.keepsChangeBounds &&
-    c.keepsBudgets && c.keepsWorths && c.keepsSchema && c.keepsStrictTransfers && c.addsNoVault
+    c.keepsBudgets && c.keepsWorths && c.keepsSchema && c.keepsStrictTransfers && c.addsNoVault &&
+    c.keepsChangeConfined
 
 /-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
 def keepsCountedAddresses : Bool :=

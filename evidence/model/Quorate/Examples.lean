@@ -301,6 +301,14 @@ example : ¬Change.isClassifiedTightening ⟨chains, vaulted [], vaulted ["shop"
     ¬Change.isClassifiedTightening ⟨chains, vaulted ["payee"], vaulted ["shop"]⟩ := by
   decide +kernel
 
+/-- A Bitcoin wallet cannot lose a vault in a tightening while a rule still names it. -/
+example :
+    let text (vaults : List Address) (to : Destinations) : Policy :=
+      let base := rewritten 4 (policy [{ id := "store", to }])
+      { base with wallets := base.wallets.map ({ · with vaults }) }
+    ¬(change (text ["shop"] (.addresses ["shop"])) (text [] (.addresses ["shop"]))).isTightening ∧
+      (change (text ["shop"] .any) (text [] .any)).isTightening := by decide +kernel
+
 /-- A vault, or its token account, takes more than the limits. Other payments and the fee count. -/
 example : evaluate (vaulted []) stored = .denied [.limit] ∧
     evaluate (vaulted ["shop"]) stored = .approved ∧

@@ -47,7 +47,7 @@ theorem of {old new : Policy} (tightening : Change.isTightening ⟨q.chains, old
     Bool.and_eq_true, List.all_eq_true] at rules
   simp only [Change.isClassifiedTightening, Bool.and_eq_true, and_assoc] at classified
   have ⟨⟨_, _⟩, _⟩ := rules.1
-  have ⟨_, _, _, _, _, _, _, _, _, _, _, _⟩ := classified
+  have ⟨_, _, _, _, _, _, _, _, _, _, _, _, _⟩ := classified
   constructor <;> first | assumption | rfl
 
 variable (h : TightenedRequest c q wallet)
