@@ -243,7 +243,7 @@ impl Exchange {
     fn fill_cold_wallet(&self, address: &str, main: &str) {
         let [_, page] = page_parts();
         let commands = commands_of(&page);
-        let [deposit, statement] = commands.as_slice() else { panic!("{commands:#?}") };
+        let [deposit, statement] = <&[_; 2]>::try_from(commands.as_slice()).expect("two commands");
 
         let deposit = deposit.replace(PAGE_PORT, &self.port.to_string());
         self.user.run(&deposit.replace("ADDRESS", address), 0);

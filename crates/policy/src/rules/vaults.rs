@@ -27,7 +27,7 @@ pub(crate) fn mark(wallet: &Wallet, transaction: &mut Transaction, remarks: &mut
             reach.is_to_one(&wallet.vaults, transfer)
         }
     };
-    // Whatever reaches a deposit address counts, because a customer may be credited with it.
+    // A payment that names a deposit address counts, because a customer may be credited with it.
     let is_own = |index: &usize| transaction.caveats.deposit.sweeps.contains_key(index);
     let payments = transaction.transfers.iter().enumerate().filter(|(index, transfer)| {
         is_payment(transfer.kind)
