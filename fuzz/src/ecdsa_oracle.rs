@@ -15,7 +15,7 @@ use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
 use quorate_core::id::NodeId;
 use quorate_core::roster::Roster;
 use secp256k1::ecdsa::Signature;
-use secp256k1::{Message, PublicKey, Secp256k1};
+use secp256k1::{Message, PublicKey};
 
 pub use self::fields::offset;
 pub(crate) use self::fields::{Change, EXTENSION, MULTIPLICATION, compare};
@@ -87,5 +87,5 @@ pub fn assert_signature_verifies(request: &SigningRequest, signature: &EcdsaSign
     let key = PublicKey::from_slice(&request.public_key()).expect("a public key");
     let signature = Signature::from_compact(&signature.to_bytes()).expect("two scalars");
     let message = Message::from_digest(*request.digest());
-    assert_eq!(Secp256k1::verification_only().verify_ecdsa(message, &signature, &key), Ok(()));
+    assert_eq!(signature.verify(message, &key), Ok(()));
 }

@@ -1,16 +1,13 @@
 //! Checks Schnorr keys and signatures with third-party libraries: ed25519-dalek and libsecp256k1.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
 use quorate_core::frost::{self, Package, Signature, SigningRequest, Tweak};
 use quorate_core::id::Purpose;
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
 use quorate_core::testing::rng;
-use secp256k1::{PublicKey, Secp256k1, VerifyOnly, XOnlyPublicKey};
+use secp256k1::{PublicKey, XOnlyPublicKey};
 use sha2::{Digest as _, Sha256};
-
-static SECP256K1: LazyLock<Secp256k1<VerifyOnly>> = LazyLock::new(Secp256k1::verification_only);
 
 /// Checks a signature for a request without a derivation path.
 ///
@@ -31,20 +28,20 @@ pub fn assert_valid(key: &PublicKeyPackage, request: &SigningRequest, signature:
         Tweak::None | Tweak::PlainBip340 => internal,
     };
     let signature = secp256k1::schnorr::Signature::from_byte_array(*signature.as_bytes());
-    SECP256K1.verify_schnorr(&signature, request.message(), &key).expect("a valid signature");
+    signature.verify(request.message(), &key).expect("a valid signature");
 }
 
 /// Computes the output key of BIP 341.
 fn taproot_output_key(internal: XOnlyPublicKey, merkle_root: Option<[u8; 32]>) -> XOnlyPublicKey {
     let tag = Sha256::digest("TapTweak");
     let mut hash = Sha256::new().chain_update(tag).chain_update(tag);
-    hash.update(internal.serialize());
+    hash.update(internal.to_byte_array());
     if let Some(root) = merkle_root {
         hash.update(root);
     }
 
     let tweak = secp256k1::Scalar::from_be_bytes(hash.finalize().into()).expect("a scalar");
-    internal.add_tweak(&SECP256K1, &tweak).expect("an output key").0
+    internal.add_tweak(&tweak).expect("an output key").0
 }
 
 /// Checks that these shares together sign for `key`, which may be of an earlier sharing.

@@ -7,7 +7,7 @@ use quorate_core::id::Purpose;
 use quorate_core::local::Committee;
 use quorate_core::testing::rng;
 use quorate_core::{Error, Misuse};
-use secp256k1::{Message, PublicKey, Secp256k1, ecdsa::Signature};
+use secp256k1::{Message, PublicKey, ecdsa::Signature};
 
 #[test]
 fn an_ecdsa_key_signs_after_its_committee_has_grown_and_shrunk() {
@@ -23,8 +23,7 @@ fn an_ecdsa_key_signs_after_its_committee_has_grown_and_shrunk() {
         let (path, payload) = (DerivationPath::default(), Payload::RawDigest([3; 32]));
         let signature = committee.sign_ecdsa(ahead, &path, &payload, rng).unwrap();
         let signature = Signature::from_compact(&signature.to_bytes()).unwrap();
-        let verdict =
-            Secp256k1::new().verify_ecdsa(Message::from_digest([3; 32]), &signature, &key);
+        let verdict = signature.verify(Message::from_digest([3; 32]), &key);
         assert_eq!(verdict, Ok(()));
     }
 }

@@ -59,7 +59,7 @@ impl<S: StateMachine<Msg: Serialize>> StateMachine for Counted<S> {
     fn proceed(&mut self) -> ProceedResult<S::Output, S::Msg> {
         let result = self.inner.proceed();
         if let ProceedResult::SendMsg(message) = &result {
-            let size = postcard::to_allocvec(&message.msg).expect("a message").len();
+            let size = postcard::to_vec(&message.msg).expect("a message").len();
             let times = if message.recipient.is_p2p() { 1 } else { self.receivers };
             self.sent.set(self.sent.get() + size * times);
         }
@@ -180,7 +180,7 @@ impl Peer for Cggmp {
 
             let sent: usize = partial
                 .iter()
-                .map(|partial| postcard::to_allocvec(partial).expect("a message").len())
+                .map(|partial| postcard::to_vec(partial).expect("a message").len())
                 .sum();
             sent * usize::from(self.threshold - 1)
         }))

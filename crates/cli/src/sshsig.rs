@@ -3,7 +3,10 @@
 use std::{fs::File, io::Read as _, path::Path};
 
 use sha2::{Digest, Sha256, Sha512};
-use ssh_key::{HashAlg, SshSig, encoding::Decode as _};
+use ssh_key::{
+    HashAlg, SshSig,
+    encoding::{Decode as _, Decoder},
+};
 
 use crate::fail::Fail;
 
@@ -21,7 +24,7 @@ pub(crate) struct SshSignedData {
 impl SshSignedData {
     /// Returns the fields of a message that is exactly their encoding.
     pub(crate) fn of_message(message: &[u8]) -> Option<Self> {
-        let rest = &mut message.strip_prefix(MAGIC)?;
+        let rest = &mut Decoder::from_bytes(message.strip_prefix(MAGIC)?).ok()?;
         let namespace = String::decode(rest).ok()?;
         let _reserved = Vec::<u8>::decode(rest).ok()?;
         let algorithm = HashAlg::decode(rest).ok()?;

@@ -17,7 +17,7 @@ use quorate_core::party::channel::Decline;
 use quorate_core::party::wallet::{CopySecret, GuardianKey, RecoveryProgress, WalletCard};
 use quorate_testkit::archives;
 use secp256k1::ecdsa::Signature;
-use secp256k1::{Message, PublicKey, Secp256k1};
+use secp256k1::{Message, PublicKey};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -141,7 +141,7 @@ impl ArchivedServer {
 
         let signature = Signature::from_compact(&signature).unwrap();
         let public = PublicKey::from_slice(&public).unwrap();
-        Secp256k1::new().verify_ecdsa(digest, &signature, &public).unwrap();
+        signature.verify(digest, &public).unwrap();
         Ok(())
     }
 }

@@ -21,7 +21,6 @@ use quorate_testkit::archives;
 use quorate_wallet_server::{
     Database, HttpClient, ServerConfig, ServerSecret, Storage, WalletServer,
 };
-use secp256k1::Secp256k1;
 use sha3::{Digest as _, Keccak256};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -165,7 +164,7 @@ fn verify(wallet: &Wallet, item: &Item, signed: &Signed) {
         let public = secp256k1::PublicKey::from_slice(&public).unwrap();
         let message = secp256k1::Message::from_digest(Keccak256::digest(&item.preimage).into());
         let signature = secp256k1::ecdsa::Signature::from_compact(&signed.to_bytes()).unwrap();
-        Secp256k1::new().verify_ecdsa(message, &signature, &public).unwrap();
+        signature.verify(message, &public).unwrap();
     }
 }
 
@@ -309,8 +308,8 @@ async fn archived_exit_kits_give_the_private_keys() {
             let secret = curve25519_dalek::Scalar::from_bytes_mod_order(secret);
             curve25519_dalek::EdwardsPoint::mul_base(&secret).compress().as_bytes().to_vec()
         } else {
-            let secret = secp256k1::SecretKey::from_byte_array(secret).unwrap();
-            secret.public_key(&Secp256k1::new()).serialize().to_vec()
+            let secret = secp256k1::SecretKey::from_secret_bytes(secret).unwrap();
+            secret.public_key().serialize().to_vec()
         };
         assert_eq!(wallet.public().public_key(), public);
     }

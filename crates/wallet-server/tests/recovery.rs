@@ -169,7 +169,7 @@ async fn a_recovered_taproot_wallet_signs_for_its_old_output_key() {
         let tag = Sha256::digest(tag);
         Sha256::digest([&tag[..], &tag[..], data].concat()).into()
     };
-    let (cluster, secp) = (Cluster::sqlite().await, secp256k1::Secp256k1::new());
+    let cluster = Cluster::sqlite().await;
     // BIP 340 negates a key with an odd y, so a full run continues until it has had both parities.
     let mut parities = BTreeSet::new();
     for name in (0..64).map(|number| format!("w{number}")) {
@@ -183,12 +183,13 @@ async fn a_recovered_taproot_wallet_signs_for_its_old_output_key() {
                 .map(|scheme| Item::new(scheme, path.parse().unwrap(), "1"));
             let child = wallet.public().derive(&items[0].path).unwrap().public_key;
             let internal = secp256k1::PublicKey::from_slice(&child).unwrap().x_only_public_key().0;
-            let tweak = secp256k1::Scalar::from_be_bytes(tagged("TapTweak", &internal.serialize()));
-            let output = internal.add_tweak(&secp, &tweak.unwrap()).unwrap().0;
+            let tweak =
+                secp256k1::Scalar::from_be_bytes(tagged("TapTweak", &internal.to_byte_array()));
+            let output = internal.add_tweak(&tweak.unwrap()).unwrap().0;
             let signed = channel.sign(path, &items).await.unwrap();
             for (signed, key) in [(signed[0], internal), (signed[1], output)] {
                 let signature = secp256k1::schnorr::Signature::from_byte_array(signed.to_bytes());
-                secp.verify_schnorr(&signature, &tagged("TapSighash", b"1"), &key).unwrap();
+                signature.verify(&tagged("TapSighash", b"1"), &key).unwrap();
             }
         }
         parities.insert(wallet.public().public_key()[0]);

@@ -152,7 +152,9 @@ async fn the_client_requires_and_verifies_tls() {
     let [own, other] =
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
     let key = own.signing_key.serialize_der().try_into().unwrap();
-    let tls = rustls::ServerConfig::builder().with_no_client_auth();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let tls = rustls::ServerConfig::builder_with_provider(provider.clone());
+    let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let tls = tls.with_single_cert(vec![own.cert.der().clone()], key).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}", listener.local_addr().unwrap());
@@ -160,8 +162,9 @@ async fn the_client_requires_and_verifies_tls() {
     for (trusted, is_accepted) in [(own, true), (other, false)] {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(trusted.cert.der().clone()).unwrap();
-        let tls =
-            rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let tls = rustls::ClientConfig::builder_with_provider(provider.clone());
+        let tls = tls.with_safe_default_protocol_versions().unwrap();
+        let tls = tls.with_root_certificates(roots).with_no_client_auth();
         let client = HttpClient::with_tls(&url, Arc::new(tls)).unwrap();
         let mut party = device.party_over(client.with_bearer_token("alice").unwrap()).await;
         assert_eq!(party.connect("alice", device.peer()).await.is_ok(), is_accepted);

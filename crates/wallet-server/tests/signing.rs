@@ -124,7 +124,7 @@ async fn ecdsa_signs_despite_faults_and_blocks_after_three_failed_checks(cluster
         device.take_requests();
         for signed in channel.sign(key, &items).await.unwrap() {
             let signature = secp256k1::ecdsa::Signature::from_compact(&signed.to_bytes()).unwrap();
-            secp256k1::Secp256k1::new().verify_ecdsa(message, &signature, &public).unwrap();
+            signature.verify(message, &public).unwrap();
             assert!(nonces.insert(signed.to_bytes()[..32].to_vec()));
         }
         let mut requests = device.take_requests();

@@ -24,7 +24,7 @@ pub(crate) fn verify(request: &SigningRequest, signature: &EcdsaSignature) {
     let message = secp256k1::Message::from_digest(*request.digest());
     let theirs = secp256k1::ecdsa::Signature::from_compact(&signature.to_bytes()).unwrap();
     let key = secp256k1::PublicKey::from_slice(&request.public_key()).unwrap();
-    secp256k1::Secp256k1::verification_only().verify_ecdsa(message, &theirs, &key).unwrap();
+    theirs.verify(message, &key).unwrap();
 }
 
 fn subsets(parties: u16, size: u16) -> impl Iterator<Item = Vec<u16>> {

@@ -313,7 +313,6 @@ pub(super) async fn sign(
         let request = SigningRequest::new(key.purpose(), message.to_vec(), tweak);
         request.unwrap().with_path(path.clone())
     };
-    let secp = secp256k1::Secp256k1::verification_only();
     match key.purpose() {
         Purpose::Ed25519 => {
             let signature = party.sign(name, signers, &request(Tweak::None)).await?;
@@ -326,7 +325,7 @@ pub(super) async fn sign(
             let signature = *party.sign(name, signers, &request).await?.as_bytes();
             let signature = secp256k1::schnorr::Signature::from_byte_array(signature);
             let child = secp256k1::PublicKey::from_slice(&child).unwrap().into();
-            secp.verify_schnorr(&signature, &message, &child).unwrap();
+            signature.verify(&message, &child).unwrap();
         }
         Purpose::Ecdsa | Purpose::EcdsaRaw => {
             let (payload, digest) = match key.purpose() {
@@ -340,7 +339,7 @@ pub(super) async fn sign(
             let signature = secp256k1::ecdsa::Signature::from_compact(&signature.to_bytes());
             let child = secp256k1::PublicKey::from_slice(&child).unwrap();
             let digest = secp256k1::Message::from_digest(digest);
-            secp.verify_ecdsa(digest, &signature.unwrap(), &child).unwrap();
+            signature.unwrap().verify(digest, &child).unwrap();
         }
     }
     Ok(())

@@ -5,7 +5,7 @@ use quorate_core::Error;
 use quorate_core::id::Purpose;
 use quorate_core::party::PartyError;
 use quorate_core::party::channel::{Item, Scheme, Signed};
-use secp256k1::{Message, PublicKey, Secp256k1, ecdsa, schnorr};
+use secp256k1::{Message, PublicKey, ecdsa, schnorr};
 use serde_json::json;
 use sha3::{Digest as _, Keccak256};
 
@@ -31,7 +31,7 @@ fn an_ecdsa_item_verifies_in_der_form() {
     let signature = ecdsa::Signature::from_der(&signature.to_der()).unwrap();
     let digest = Message::from_digest(Keccak256::digest("hello").into());
     let key = PublicKey::from_slice(&key).unwrap();
-    Secp256k1::new().verify_ecdsa(digest, &signature, &key).unwrap();
+    signature.verify(digest, &key).unwrap();
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn schnorr_items_verify() {
     let key = PublicKey::from_slice(&key).unwrap().into();
     let signature = schnorr::Signature::from_byte_array(signed.to_bytes());
     let sighash = bitcoin::TapSighash::hash(b"hello").to_byte_array();
-    Secp256k1::new().verify_schnorr(&signature, &sighash, &key).unwrap();
+    signature.verify(&sighash, &key).unwrap();
 }
 
 #[test]

@@ -13,7 +13,7 @@ use quorate_core::party::channel::{
 use quorate_core::party::{PartyError, RecordStore as _, ReshareSpec};
 use quorate_core::transcript::{self, Tag};
 use quorate_core::{Error, Misuse};
-use secp256k1::{Message, PublicKey, Secp256k1, ecdsa, schnorr};
+use secp256k1::{Message, PublicKey, ecdsa, schnorr};
 use sha3::{Digest as _, Keccak256};
 
 use super::cluster::{Cluster, Crash, KEY, TestParty, now, sign};
@@ -49,13 +49,13 @@ fn verify(key: &PublicKeyPackage, items: &[Item], signatures: &[Signed]) {
                 let child = PublicKey::from_slice(&child).unwrap().into();
                 let sighash = bitcoin::TapSighash::hash(&item.preimage).to_byte_array();
                 let signature = schnorr::Signature::from_byte_array(bytes);
-                Secp256k1::new().verify_schnorr(&signature, &sighash, &child).unwrap();
+                signature.verify(&sighash, &child).unwrap();
             }
             _ => {
                 let child = PublicKey::from_slice(&child).unwrap();
                 let digest = Message::from_digest(Keccak256::digest(&item.preimage).into());
                 let signature = ecdsa::Signature::from_compact(&bytes).unwrap();
-                Secp256k1::new().verify_ecdsa(digest, &signature, &child).unwrap();
+                signature.verify(digest, &child).unwrap();
             }
         }
     }

@@ -246,9 +246,7 @@ fn a_taproot_key_signs_for_the_output_key_that_it_had() {
     let output_key = hex::decode(output_key).unwrap();
     let output_key = secp256k1::XOnlyPublicKey::from_byte_array(output_key.try_into().unwrap());
     let signature = secp256k1::schnorr::Signature::from_byte_array(*signature.as_bytes());
-    secp256k1::Secp256k1::verification_only()
-        .verify_schnorr(&signature, &[7; 32], &output_key.unwrap())
-        .unwrap();
+    signature.verify(&[7; 32], &output_key.unwrap()).unwrap();
 }
 
 #[test]

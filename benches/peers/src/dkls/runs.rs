@@ -11,7 +11,7 @@ use rand::RngCore;
 use serde::Serialize;
 
 pub(crate) fn size(value: &impl Serialize) -> usize {
-    postcard::to_allocvec(value).expect("a message").len()
+    postcard::to_vec(value).expect("a message").len()
 }
 
 pub(crate) fn index(number: u8) -> PartyIndex {

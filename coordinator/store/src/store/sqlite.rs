@@ -15,7 +15,7 @@ use rusqlite::{
     Connection, OpenFlags, ToSql, TransactionBehavior,
     config::DbConfig,
     params_from_iter,
-    types::{ToSqlOutput, ValueRef},
+    types::{Assign, ValueRef},
 };
 
 use super::{
@@ -116,13 +116,13 @@ fn lost(file: &LostFile) -> StoreError {
 }
 
 impl ToSql for Param<'_> {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
-            Self::Null => ValueRef::Null,
-            Self::Number(number) => ValueRef::Integer(*number),
-            Self::Text(text) => ValueRef::Text(text.as_bytes()),
-            Self::Bytes(bytes) => ValueRef::Blob(bytes),
-        }))
+    fn to_sql(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        match self {
+            Self::Null => ValueRef::Null.to_sql(target),
+            Self::Number(number) => number.to_sql(target),
+            Self::Text(text) => text.to_sql(target),
+            Self::Bytes(bytes) => bytes.to_sql(target),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use quorate_file_guard::SqliteGuard;
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::ValueRef;
 use rusqlite::{Connection, ErrorCode, OpenFlags, params_from_iter};
 
 use super::{Column, Parameter, Row, SqlConnection, failure};
@@ -122,8 +122,8 @@ fn query(connection: &Connection, sql: &str, parameters: &[Parameter<'_>]) -> Re
     let mut statement = connection.prepare_cached(&sql).map_err(failure)?;
     let count = statement.column_count();
     let parameters = parameters.iter().map(|parameter| match *parameter {
-        Parameter::Int(value) => ToSqlOutput::from(value),
-        Parameter::Bytes(bytes) => ToSqlOutput::from(bytes),
+        Parameter::Int(value) => ValueRef::Integer(value),
+        Parameter::Bytes(bytes) => ValueRef::Blob(bytes),
     });
     let rows = statement.query_map(params_from_iter(parameters), |row| {
         let columns = (0..count).map(|index| match row.get_ref(index)? {

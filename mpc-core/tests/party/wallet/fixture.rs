@@ -234,7 +234,7 @@ impl Fixture {
             let digest = secp256k1::Message::from_digest(digest.into());
             let signature = secp256k1::ecdsa::Signature::from_compact(&signature).unwrap();
             let child = secp256k1::PublicKey::from_slice(&child).unwrap();
-            secp256k1::Secp256k1::new().verify_ecdsa(digest, &signature, &child).unwrap();
+            signature.verify(digest, &child).unwrap();
         } else {
             let child = ed25519_dalek::VerifyingKey::try_from(&child[..]).unwrap();
             child.verify_strict(b"payment", &(&signature).into()).unwrap();

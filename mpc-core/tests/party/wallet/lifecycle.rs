@@ -38,8 +38,8 @@ fn an_ecdsa_wallet_is_created_in_three_requests_recovers_and_exits() {
 
     let kit = now(fixture.cluster.open(PHONE).exit_kit(KEY)).unwrap().unwrap();
     let secret = *kit.open(&exit_key).unwrap().expose_secret();
-    let secret = secp256k1::SecretKey::from_byte_array(secret).unwrap();
-    let public = secret.public_key(&secp256k1::Secp256k1::new()).serialize();
+    let secret = secp256k1::SecretKey::from_secret_bytes(secret).unwrap();
+    let public = secret.public_key().serialize();
     assert_eq!(wallet.public().public_key(), public);
 }
 

@@ -295,7 +295,7 @@ fn a_key_is_not_retired_while_one_of_its_addresses_is_a_vault() {
     };
     let refusal = |path: &[u32]| {
         let wallet = WalletId::parse("hot").unwrap();
-        Err(KeyOperationError::KeyIsVault { wallet, vault: at(account(path)) })
+        Err(KeyOperationError::KeyIsVault { wallet, vault: Box::new(at(account(path))) })
     };
     let text = ethereum::text(&format!(
         "[[wallet]]\nid = 'cold'\nkey_id = '{}'\npath = 'm/5'\nchain = 'ethereum:1'\n\

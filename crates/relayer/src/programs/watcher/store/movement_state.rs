@@ -1,6 +1,6 @@
 //! The values of the column `movement.state` that Rust code reads or writes.
 
-use rusqlite::{ToSql, types::ToSqlOutput};
+use rusqlite::{ToSql, types::Assign};
 
 /// The state of a deposit or an outflow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +62,8 @@ impl MovementState {
 }
 
 impl ToSql for MovementState {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(self.as_str().into())
+    fn to_sql(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        self.as_str().to_sql(target)
     }
 }
 

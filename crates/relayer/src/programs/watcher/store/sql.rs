@@ -3,7 +3,7 @@
 use quorate_policy::chain::Chain;
 use rusqlite::{
     CachedStatement, OptionalExtension as _, Row, ToSql,
-    types::{FromSql, Null, ToSqlOutput},
+    types::{Assign, FromSql, Null},
 };
 
 use super::{MovementState, Stored, Tx};
@@ -11,40 +11,40 @@ use crate::{chains::driver::Digest, programs::journal::integer};
 
 /// A value that a parameter can have. Unlike [`ToSql`], it covers chains, `u64` and `usize`.
 pub(super) trait SqlValue {
-    fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>>;
+    fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()>;
 }
 
 impl SqlValue for Chain {
-    fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(self.to_string().into())
+    fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        self.to_string().to_sql(target)
     }
 }
 
 /// SQLite's integers are signed, so a larger height or time becomes the largest of them.
 impl SqlValue for u64 {
-    fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(integer(*self).into())
+    fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        integer(*self).to_sql(target)
     }
 }
 
 impl SqlValue for usize {
-    fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(i64::try_from(*self).unwrap_or(i64::MAX).into())
+    fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        i64::try_from(*self).unwrap_or(i64::MAX).to_sql(target)
     }
 }
 
 impl<T: SqlValue> SqlValue for Option<T> {
-    fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
+    fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()> {
         match self {
-            Some(value) => value.encode(),
-            None => Ok(Null.into()),
+            Some(value) => value.encode(target),
+            None => Null.to_sql(target),
         }
     }
 }
 
 impl<T: SqlValue + ?Sized> SqlValue for &T {
-    fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        T::encode(self)
+    fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        T::encode(self, target)
     }
 }
 
@@ -52,8 +52,8 @@ impl<T: SqlValue + ?Sized> SqlValue for &T {
 macro_rules! encode_by_to_sql {
     ($($type:ty),+) => {$(
         impl SqlValue for $type {
-            fn encode(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-                self.to_sql()
+            fn encode(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+                self.to_sql(target)
             }
         }
     )+};
@@ -62,8 +62,8 @@ encode_by_to_sql!(bool, u32, i64, str, String, [u8], [u8; 20], Digest, Vec<u8>, 
 
 /// Lets `rusqlite` bind any [`SqlValue`].
 impl ToSql for dyn SqlValue + '_ {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        self.encode()
+    fn to_sql(&self, target: Assign<'_>) -> rusqlite::Result<()> {
+        self.encode(target)
     }
 }
 
