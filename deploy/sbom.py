@@ -79,7 +79,7 @@ def standard_texts(name: str, expression: str) -> list[str]:
     return [read(STANDARD_TEXTS[licence]) for licence in licences]
 
 
-def bundled_library(crate: Component, folder: Path, features: list[str]) -> Component:
+def bundled_library(crate: Component, folder: Path) -> Component:
     """Returns the C library that a crate compiles."""
     licence = crate.licence
     match crate.name:
@@ -87,7 +87,7 @@ def bundled_library(crate: Component, folder: Path, features: list[str]) -> Comp
             name, folder = "aws-lc", folder / "aws-lc"
             version = search(r'AWSLC_VERSION_NUMBER_STRING "(.+?)"', folder / "include/openssl/base.h")
         case "libmimalloc-sys":
-            name, folder = "mimalloc", folder / "c_src/mimalloc" / ("v2" if "v2" in features else "v3")
+            name, folder = "mimalloc", folder / "mimalloc"
             number = int(search(r"#define MI_MALLOC_VERSION (\d+)", folder / "include/mimalloc.h"))
             version = f"{number // 10_000}.{number // 100 % 100}.{number % 100}"
         case "libsqlite3-sys":
@@ -117,11 +117,11 @@ def linked_crates(target: str, *selection: str, rustflags: str = "") -> dict[str
     locked = tomllib.loads(read(SOURCE / "Cargo.lock"))["package"]
     checksums = {purl("cargo", it["name"], it["version"]): it.get("checksum") for it in locked}
     options = ["--locked", f"--target={target}", "--edges=normal,no-proc-macro", "--prefix=depth", "--color=never"]
-    tree = run("cargo", "tree", *options, *selection, "--format= {p} [{f}]", rustflags=rustflags)
+    tree = run("cargo", "tree", *options, *selection, "--format= {p}", rustflags=rustflags)
 
     components: dict[str, Component] = {}
     parents: list[Component] = []
-    for depth, name, version, features in re.findall(r"^(\d+) (\S+) v(\S+) .*\[(.*)\]", tree, re.MULTILINE):
+    for depth, name, version in re.findall(r"^(\d+) (\S+) v(\S+)", tree, re.MULTILINE):
         key = purl("cargo", name, version)
         if key not in components:
             package = packages[key]
@@ -132,7 +132,7 @@ def linked_crates(target: str, *selection: str, rustflags: str = "") -> dict[str
             texts = [] if is_ours else licence_files(folder) or standard_texts(name, licence)
             crate = components[key] = Component(name, version, key, licence, texts, package["authors"], checksums[key])
             if package["id"] in compiles_c:
-                library = bundled_library(crate, folder, features.split(","))
+                library = bundled_library(crate, folder)
                 components[library.purl] = library
                 crate.depends_on.add(library.purl)
         del parents[int(depth) :]

@@ -34,10 +34,10 @@ fn third_party_crates(package: &str, edges: &str) -> BTreeSet<String> {
 #[test]
 fn the_libraries_stay_within_their_bounds() {
     for (package, edges, bound) in [
-        ("quorate-core", COMPILED, 58),
-        ("quorate-client", LINKED, 133),
+        ("quorate-core", COMPILED, 59),
+        ("quorate-client", LINKED, 134),
         ("quorate-client", COMPILED, 167),
-        ("quorate-node-cli", LINKED, 234),
+        ("quorate-node-cli", LINKED, 235),
     ] {
         let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

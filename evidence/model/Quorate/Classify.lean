@@ -98,14 +98,14 @@ def addsNoVault : Bool :=
   c.new.wallets.all fun new => new.vaults.all fun vault =>
     (c.old.wallet? new.id).any (vault ∈ ·.vaults)
 
-/-- Returns whether no wallet with change loses a vault that an allow rule still names. That rule
-would no longer confine the change (`unconfined_change`). -/
+/-- Returns whether no wallet with change loses a vault that one of its allow rules still names. That
+rule would no longer confine the change (`unconfined_change`). -/
 def keepsChangeConfined : Bool :=
   c.new.wallets.all fun new => new.maxChangeIndex.isNone ||
     (c.old.wallet? new.id).all fun old => old.vaults.all fun vault =>
       vault ∈ new.vaults || c.new.allowRules.all fun rule =>
         match rule.to with
-        | .addresses named => vault ∉ named
+        | .addresses named => !rule.wallets.has new.id || vault ∉ named
         | _ => true
 
 def narrowsAllowlist : Bool :=

@@ -36,6 +36,10 @@ fn describe_problem(problem: &str) -> Explanation {
             "Read the relayer's reason, and check the top-up rule and the main address's balance",
         ),
         "fee_above_cap" => ("the network fee is above the fee cap", "Wait until fees fall"),
+        "limit_spent" => (
+            "a rolling limit has no room for its fee",
+            "Wait until the limit has room, or fees fall",
+        ),
         "would_revert" => ("the transaction would revert", "Check the token and the recipient"),
         "rpc_unavailable" => ("its RPC endpoints are unavailable", "Check the relayer's endpoints"),
         "rpc_disagree" => ("its RPC endpoints disagree", "Check the relayer's endpoints"),

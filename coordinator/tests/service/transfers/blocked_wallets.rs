@@ -134,6 +134,25 @@ async fn a_spent_limit_blocks_its_wallet_until_it_is_raised() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fee_bump_that_a_limit_denies_blocks_its_wallet() {
+    let (cluster, running) = start("");
+    let hash = cluster.install(&running, policy(&cluster), 1).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let client = Client::new(&cluster, &running, hash).await;
+
+    client.spend_limit().await;
+    let transfer = client.send(client.intent(1, 900_000)).await.expect("accepted");
+    let transfer = client.until(&transfer, "approved", "coordinator").await;
+    let transfer = client.sign(&transfer, 0).await;
+    client.stays_unblocked().await;
+
+    let entry = v1::ChainReport { problem: "limit_spent".into(), ..outcome(&transfer, "blocked") };
+    let report = report("relayer", vec![entry], Vec::new());
+    client.transfers().report_chain_state(report).await.expect("accepted");
+    client.until_blocked(&["limit_spent"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fees_block_a_wallet_unless_the_cap_is_a_single_transfers_own() {
     let (cluster, running) = start("");
     let hash = cluster.install(&running, policy(&cluster), 1).await;

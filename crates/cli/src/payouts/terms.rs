@@ -115,13 +115,16 @@ impl Vocabulary {
             terms.push(Term::new(text, Topic::Address));
         }
 
-        // "Base" is an ordinary word, but not in "paid on Base".
-        for pair in words(text).windows(2) {
-            if let [before, name] = pair
-                && is_among(before, "on via")
-                && name.starts_with(char::is_uppercase)
-                && is_network_name(name)
-            {
+        // "Base" is an ordinary word, but not in "paid on Base" or "Base network".
+        for [first, second] in words(text).array_windows() {
+            let name = if is_among(first, "on via") {
+                second
+            } else if is_among(second, "network chain mainnet") {
+                first
+            } else {
+                continue;
+            };
+            if name.starts_with(char::is_uppercase) && is_network_name(name) {
                 terms.push(Term::new(name, Topic::Network));
             }
         }

@@ -56,6 +56,9 @@ const SUBJECTS: [(Subject, &str); 5] = [
 /// The headings that have a word of another subject, but are unrelated.
 const UNRELATED_HEADINGS: &str = "businessunit orgunit organizationalunit unitprice valuedate";
 
+/// The words of a heading that make a quantity beside it a number of items.
+const PRICE_WORDS: &str = "price rate cost total subtotal sum charge 单价 总价 小计";
+
 /// The columns of a results file that are about a transfer's outcome.
 const OUTCOME_HEADINGS: &str = "fee detail";
 
@@ -106,7 +109,7 @@ impl<'a> Unread<'a> {
             let subject = match subject_of(heading) {
                 Subject::Memo if columns.has(Column::Memo) => Subject::Unknown,
                 Subject::Unrelated | Subject::Unknown
-                    if may_count_items && has_word(heading, "price rate total 单价 总价") =>
+                    if may_count_items && has_word(heading, PRICE_WORDS) =>
                 {
                     Subject::Amount
                 }
@@ -136,7 +139,7 @@ impl<'a> Unread<'a> {
     /// Refuses a title, comment or total that names something which no row pays.
     pub(super) fn check_text(&self, text: &str, payments: &[Paid]) -> Result<(), String> {
         let mut terms = self.vocabulary.in_phrase(text);
-        terms.extend(labelled_term(text));
+        terms.extend(labelled_terms(text));
         terms.extend(unit_of_amounts(text));
 
         let is_paid = |term: &Term| payments.iter().any(|paid| self.agrees(term, *paid));
@@ -241,30 +244,40 @@ impl<'a> Unread<'a> {
     }
 }
 
-/// Returns the network or asset of a line such as `Chain ID: 8453` or `Token,PEPE`.
-fn labelled_term(text: &str) -> Option<Term> {
-    let text = text.trim_start_matches(|c: char| !c.is_alphanumeric());
-    let (label, rest) = text.split_once([':', '=', ',', ';', '|', '\t'])?;
-    let mut cells = rest.split([',', ';', '|', '\t']).map(|cell| cell.trim_matches([' ', '"']));
-    let value = cells.find(|cell| !cell.is_empty())?;
+/// Returns the networks and assets of a line such as `Batch: 7, Chain ID: 8453` or `Token,PEPE`.
+fn labelled_terms(text: &str) -> Vec<Term> {
+    let cells = text.split([',', ';', '|', '\t']).map(|cell| cell.trim_matches([' ', '"']));
+    let mut cells = cells.filter(|cell| !cell.is_empty()).peekable();
 
+    let mut terms = Vec::new();
+    while let Some(cell) = cells.next() {
+        let (label, value) = match cell.split_once([':', '=']) {
+            Some((label, value)) if !value.is_empty() => (label, value.trim_start()),
+            _ => (cell, cells.peek().copied().unwrap_or_default()),
+        };
+        terms.extend(labelled_term(label.trim_matches(|c: char| !c.is_alphanumeric()), value));
+    }
+    terms
+}
+
+fn labelled_term(label: &str, value: &str) -> Option<Term> {
+    let first_word = value.split_whitespace().next()?;
     match SUBJECTS.iter().find(|(_, names)| is_among(label, names))? {
         (Subject::Network, _) => Some(Term::new(value, Topic::Network)),
-        (Subject::Asset, _) => Some(Term::new(value.split(' ').next()?, Topic::Asset)),
+        (Subject::Asset, _) => Some(Term::new(first_word, Topic::Asset)),
         _ => None,
     }
 }
 
-/// Returns the unit of a line such as `All amounts are in thousands`.
+/// Returns the unit of a line such as `All amounts are in RON` or `Payouts (in thousands)`.
 fn unit_of_amounts(text: &str) -> Option<Term> {
     let mut words = words(text);
     words.retain(|word| !is_among(word, "are is"));
-    words.windows(3).find_map(|phrase| match phrase {
-        [noun, word, unit] if is_among(noun, "amount amounts values") && is_among(word, "in") => {
-            Some(Term::new(unit, Topic::Asset))
-        }
-        _ => None,
-    })
+    let named = words.array_windows().find_map(|[noun, word, unit]| {
+        (is_among(noun, "amount amounts values figures") && is_among(word, "in")).then_some(unit)
+    });
+    let scale = words.iter().find(|word| is_among(word, "hundreds thousands millions 000s"));
+    named.or(scale).map(|unit| Term::new(unit, Topic::Asset))
 }
 
 /// Returns whether a heading has one of these words.

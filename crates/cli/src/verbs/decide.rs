@@ -17,7 +17,7 @@ use quorate_policy::{
 use serde_json::json;
 
 use self::{names::Names, opaque::ExpectedFile};
-use super::request;
+use super::{request, transfer::report};
 use crate::{
     args::{DecideArgs, opaque::ApproveArgs},
     context::Context,
@@ -187,7 +187,9 @@ pub(super) async fn send(
         None => None,
     };
     let state = match transfer {
-        Some(transfer) if transfer.retry_id == Some(id) => "the retry is still pending".to_owned(),
+        Some(transfer) if transfer.retry_id == Some(id) => {
+            format!("the {} is still pending", report::settlement_name(&transfer))
+        }
         Some(transfer) => format!("the transfer's state is {}", transfer.state),
         None if status.state == State::Announced => "the request is still pending".to_owned(),
         None => format!("the request is now {}", status.state),

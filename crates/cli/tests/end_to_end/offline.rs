@@ -51,6 +51,7 @@ fn every_subcommand_that_signs_has_out() {
         "request explain",
         "request status",
         "transfer cancel",
+        "transfer end",
         "transfer retry",
         "transfer sweep",
         "wallet allowance revoke",

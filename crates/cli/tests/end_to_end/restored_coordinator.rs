@@ -56,7 +56,7 @@ fn lose_journal(backend: &mut Backend) {
 async fn forgotten_transfers_continue_to_their_true_end() {
     let Some(mut backend) = Backend::start().await else { return };
     let (copied, later, large, cancelled) =
-        (("1_USDC", 1), ("2_USDC", 2), ("15,000_USDC", 3), ("16,000_USDC", 4));
+        (("1_USDC", 1), ("2_USDC", 2), ("15000_USDC", 3), ("16000_USDC", 4));
     backend.chain.relayer.crash().expect("the process was running");
     pay(&backend, copied, 0, 5);
     backend.copy_coordinator();

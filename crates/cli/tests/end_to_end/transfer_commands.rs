@@ -268,7 +268,7 @@ async fn single_transfers(backend: &Backend) {
     let to_token =
         format!("transfer --wallet eth-hot --amount 1_USDC --to {}", backend.chain.token);
     assert!(backend.run(&to_token, 3).to_string().contains("a token's own address"));
-    let waiting = backend.run(&format!("{} --wait 0", send("20,000_USDC", 1)), 5);
+    let waiting = backend.run(&format!("{} --wait 0", send("20000_USDC", 1)), 5);
     let cancel = format!("transfer cancel {}", text(&waiting["transfer_id"]));
     assert_eq!(backend.run(&cancel, 0)["state"], "void");
 
@@ -278,7 +278,7 @@ async fn single_transfers(backend: &Backend) {
 }
 
 async fn approvals_and_receipts(backend: &Backend) {
-    let waiting = backend.run(&format!("{} --wait 0", send("15,000_USDC", 2)), 5);
+    let waiting = backend.run(&format!("{} --wait 0", send("15000_USDC", 2)), 5);
     let id = text(&waiting["transfer_id"]);
     backend.run(&format!("receipt get {id} --out r.json"), 5);
     for person in ["alice", "bob"] {
@@ -448,7 +448,7 @@ fn unverified_closings(backend: &Backend) {
         assert_eq!(found, [id, "unknown", "closing_unverified"]);
         assert!(text(&status["next_step"]).starts_with("Do not refund"), "{status}");
     }
-    let waiting = signed(&format!("{} --wait 0", send("21,000_USDC", 1)), 5);
+    let waiting = signed(&format!("{} --wait 0", send("21000_USDC", 1)), 5);
     signed(&format!("transfer cancel {}", text(&waiting["transfer_id"])), 5);
     let resent = import(format!("{},7 USDC,inv-7", ChainCluster::customer(4)), 0);
     assert_eq!(resent["idempotency_key"], "inv-7#2");

@@ -42,7 +42,13 @@ impl Client {
     ) -> Result<TransferStatus, Error> {
         let status = self.transfer(id).await?;
         if status.retry_id.is_some() {
-            return Ok(status);
+            if status.unknown_reason.as_deref().is_none_or(|reason| reason == REPORTED_UNPAID) {
+                return Ok(status);
+            }
+            let message = format!(
+                "transfer {id} cannot be retried: it has stopped, and its ending waits for approval"
+            );
+            return Err(Fix::Conflict { message }.into());
         }
         let retry = retry_of(&status, &self.closing(id).await?.conflict_key, now_ms())?;
         self.ask_approvers(&status, &retry, initiator, note, key).await

@@ -286,7 +286,10 @@ fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<Stri
 /// A rule that pays only vaults confines a transaction's change. That ends if it outlives one of them.
 fn unconfined_change(new: &Document, before: &Wallet, wallet: &Wallet) -> Option<String> {
     let is_named = |vault: &&Address| {
-        let allowing = new.rules().iter().filter(|rule| rule.effect == Effect::Allow);
+        let allowing = new.rules().iter().filter(|rule| {
+            rule.effect == Effect::Allow
+                && rule.matches.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id))
+        });
         let mut recipients = allowing.map(|rule| &rule.matches.to);
         recipients.any(|to| matches!(to, Destinations::Addresses(all) if all.contains(vault)))
     };

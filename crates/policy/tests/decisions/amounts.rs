@@ -89,9 +89,9 @@ fn ambiguous_amounts_are_refused_with_the_cause() {
     for (cause, texts) in [
         ("comma that does not", &["1,5 SOL", "1,50 SOL", "0,500 SOL", "1.000,5 SOL"][..]),
         ("comma that does not", &["1,00,000 SOL", "1000,000 SOL", "1,0000 SOL"]),
-        ("write \"1\" or \"1,000\"", &["1.000 SOL"]),
-        ("write \"100\" or \"100,000\"", &["100.000 SOL"]),
-        ("write \"12.5\" or \"12,500\"", &["12.500 SOL"]),
+        ("write \"1\" or \"1000\"", &["1.000 SOL"]),
+        ("write \"100\" or \"100000\"", &["100.000 SOL"]),
+        ("write \"12.5\" or \"12500\"", &["12.500 SOL"]),
         ("no unit", &["0.5", "80,000"]),
         ("9 decimals", &["0.0000000001 SOL"]),
         ("leading zero", &["05 SOL", "00.5 SOL", "007"]),

@@ -149,6 +149,7 @@ fn every_section_and_key_has_an_english_name() {
     let full = full.edit_first("schema     = 4", "schema = 3") + &bitcoin + SPENDING_CONTROLS;
     // Schema 3 chooses the acknowledgements in a rule, and schema 4 in `[ledger]`.
     let strict = "acknowledgements = \"strict\"";
+    let full = full.edit("vaults        =", "# vaults =");
     let full = full.edit(strict, "").edit("expires = \"3d\"", &format!("expires = '3d'\n{strict}"));
     let mut all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     all.extend(describe(&parse(&FULL.edit(strict, "acknowledgements = 'majority'"))));

@@ -279,6 +279,8 @@ pub(crate) enum Problem {
     NoGas,
     NoFunds,
     FeeAboveCap,
+    /// A rolling limit has no room for the fee of the next attempt.
+    LimitSpent,
     WouldRevert,
     NonceGap,
     /// A relearnt transfer that is on hold has an earlier nonce, its batch or the coins.
@@ -317,6 +319,7 @@ impl Problem {
             Self::NoGas => "no_gas",
             Self::NoFunds => "no_funds",
             Self::FeeAboveCap => "fee_above_cap",
+            Self::LimitSpent => "limit_spent",
             Self::WouldRevert => "would_revert",
             Self::NonceGap => "nonce_gap",
             Self::BehindRelearnt => "behind_relearnt",

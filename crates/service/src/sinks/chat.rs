@@ -32,13 +32,15 @@ const LINES: [(&str, &str); 19] = [
     ("Next step", "next_step"),
     ("Transaction", "transaction_hash"),
     ("ID", "id"),
-    ("Retry to approve", "retry_id"),
+    ("Retry or ending to approve", "retry_id"),
 ];
 
 /// Builds the message for an event. Its only link is the console's, which comes from the settings.
 pub(super) fn message(kind: &EventType, data: &Map<String, Value>) -> Value {
     let is_retry = data.contains_key("retry_id");
-    let warning = is_retry.then(|| "This is a retry. The transfer may already be paid.".to_owned());
+    let warning = is_retry.then(|| {
+        "This allows a second payment or a refund. The transfer may already be paid.".to_owned()
+    });
     let lines = LINES.iter().filter_map(|(label, member)| {
         let text = match data.get(*member)? {
             Value::Array(items) => {

@@ -161,7 +161,8 @@ async fn the_chat_message_for_a_retry_warns_and_names_the_request_to_approve() {
     host.log.flush().await.unwrap();
     caught_up(&host.hook(&server, &format!("format = 'slack'\n{CONSOLE}"))).await;
     let message = bodies(&server)[0]["text"].to_string();
-    let (id, link) = (format!("Retry to approve: {retry}"), format!("/requests/{retry}|"));
+    let (id, link) =
+        (format!("Retry or ending to approve: {retry}"), format!("/requests/{retry}|"));
     for part in ["may already be paid", &id, &link] {
         assert!(message.contains(part), "no {part} in {message}");
     }

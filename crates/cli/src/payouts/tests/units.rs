@@ -135,10 +135,25 @@ fn a_heading_may_name_the_asset_that_is_paid() {
 #[test]
 fn a_title_that_names_another_network_or_unit_refuses_the_file() {
     let file = |title: &str| format!("{title}\nto,amount,asset\n{ANN},2,ETH");
-    for title in ["Payouts on Base", "Network: Base", "Chain ID,8453", "# chain=eip155:10"] {
+    for title in [
+        "Payouts on Base",
+        "Network: Base",
+        "Chain ID,8453",
+        "# chain=eip155:10",
+        "Base network",
+        "Batch: 7, Network: Base",
+        "Batch,7,Network,Base",
+    ] {
         assert_refused(&file(title), "", &["line 1", "no row is paid on that network"]);
     }
-    for title in ["Token: PEPE", "Currency,RON", "All amounts are in RON", "Amounts in thousands"] {
+    for title in [
+        "Token: PEPE",
+        "Currency,RON",
+        "All amounts are in RON",
+        "Amounts in thousands",
+        "Payouts (in thousands)",
+        "All figures in RON",
+    ] {
         assert_refused(&file(title), "", &["line 1", "which no row pays"]);
     }
     for title in ["Chain ID,1", "Token: ETH", "Amounts in ETH", "ACME: bonus on base salary"] {
@@ -150,6 +165,10 @@ fn a_title_that_names_another_network_or_unit_refuses_the_file() {
 fn a_quantity_beside_a_price_is_not_paid_as_an_amount() {
     let file = |heading: &str| format!("to,{heading},Unit price\n{ANN},40,0.05");
     assert_refused(&file("Quantity"), "--asset ETH", &["Unit price", "may give the amount"]);
+    for price in ["Cost", "Subtotal"] {
+        let file = file("Quantity").replace("Unit price", price);
+        assert_refused(&file, "--asset ETH", &[price, "may give the amount"]);
+    }
     assert_pays(&file("Amount"), "--asset ETH", &["40 ETH"]);
 }
 

@@ -106,13 +106,17 @@ pub(in crate::verbs) async fn text(
     }
     row("next", &status.next_step);
     if let Some(retry) = status.retry_id {
-        let is_stopped = status.unknown_reason.as_deref() == Some("attempt_payable");
-        row(
-            if is_stopped { "ending" } else { "retry" },
-            &format!("waits for approval: quorate approve {retry}"),
-        );
+        row(settlement_name(status), &format!("waits for approval: quorate approve {retry}"));
     }
     rows.join("\n")
+}
+
+/// Names the request in `retry_id`. It is an ending once the transfer has stopped.
+pub(in crate::verbs) fn settlement_name(status: &TransferStatus) -> &'static str {
+    match status.unknown_reason.as_deref() {
+        None | Some("reported_unpaid") => "retry",
+        Some(_) => "ending",
+    }
 }
 
 /// Formats the fee that the relayer reports, or returns an empty string.

@@ -461,7 +461,7 @@ fn a_carried_file_keeps_its_fingerprint_and_a_damaged_one_is_named() {
         (without_crl.as_bytes(), "expected a PEM revocation list"),
         (requests.as_bytes(), "is not a founding file"),
         (b"", "is not a founding file"),
-        (b"\x89PNG\xff\xff\x80", "not UTF-8"),
+        (b"\x89PNG\xff\xff\x80", "save it as UTF-8"),
         (oversized.as_bytes(), "larger than"),
     ] {
         let said = expect_exit(&review(damaged), INVALID);

@@ -70,7 +70,7 @@ impl fmt::Debug for BitcoinAddress {
 
 /// Names the type of a Bitcoin payment instruction that cannot be paid.
 #[cfg(not(quorate_node_only))]
-pub(in crate::chains) fn unsupported_type(text: &str) -> Option<&'static str> {
+pub(crate) fn unsupported_type(text: &str) -> Option<&'static str> {
     let text = text.to_ascii_lowercase();
     let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| text.starts_with(prefix));
     if starts(&["sp1q", "tsp1q", "sprt1q"]) {

@@ -153,7 +153,13 @@ fn a_payment_to_a_vault_is_charged_to_no_budget() {
 
 #[test]
 fn an_allowance_or_a_call_that_names_a_vault_counts() {
-    let text = ethereum::text(&limited(&[Asset::Native, USDC], LIMIT));
+    let rule = limited(&[Asset::Native, USDC], LIMIT);
+    let call_rule = format!(
+        "[[rule]]\nid = 'call'\neffect = 'allow'\nmatch = {{ contract = '{}', selector = '0x01020304' }}\n{}",
+        at(DESK),
+        rule.strip_prefix(ANYWHERE).unwrap()
+    );
+    let text = ethereum::text(&(rule + &call_rule));
     let text = with_vault(&text.edit("'message'", "'contract_call'"), at(DESK));
     let party = Party::new(&text, ethereum::keys());
     let amount = number(5 * LIMIT);
@@ -284,6 +290,24 @@ fn a_new_vault_loosens_and_its_removal_tightens() {
         assert!(found.change == Change::Loosen && found.loosened.contains(&reason), "{reason}");
     }
     assert_eq!(classify(&desk, &without).change, Change::Tighten);
+}
+
+#[test]
+fn removing_a_bitcoin_vault_loosens_only_while_a_rule_of_its_wallet_names_it() {
+    let vault = bitcoin_address(1);
+    let other = format!(
+        "[[wallet]]\nid = 'other'\nkey_id = '{}'\nchain = 'bitcoin:regtest'\n\
+         kinds = ['transfer']\nmax_fee = '50000'\nmax_change_index = 9\n",
+        "ab".repeat(32)
+    );
+    for (wallet, change) in [("hot", Change::Loosen), ("other", Change::Tighten)] {
+        let rule = format!(
+            "[[rule]]\nid = 'cold'\neffect = 'allow'\nmatch = {{ wallet = '{wallet}', to = ['{vault}'] }}\n"
+        );
+        let text = bitcoin::text(&format!("{other}{rule}"));
+        let [with, without] = [with_vault(&text, vault), with_schema(4, &text)];
+        assert_eq!(classify(&parse(&with), &parse(&without)).change, change, "{wallet}");
+    }
 }
 
 #[test]

@@ -75,6 +75,7 @@ fn hold_of(document: &Document, transfer: &TransferRecord) -> Option<Hold> {
                 && transfer.state != TransferState::Approved;
             Some(hold(Cause::FeeAboveCap, has_wallets_cap || has_nonce))
         }
+        "limit_spent" => Some(hold(Cause::LimitSpent, false)),
         "no_gas" if asset != Asset::Native => Some(hold(Cause::NoGas, true)),
         // A transfer of the coin also lacks gas if it only asks for too much.
         "no_gas" | "no_funds" => Some(hold(Cause::NoFunds, false)),

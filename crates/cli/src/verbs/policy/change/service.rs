@@ -269,6 +269,9 @@ fn add_relayer(
             "add the wallet first; `quorate wallet add --draft FILE` and the same --draft here make one change",
         ));
     } else {
+        notes.push(format!(
+            "a stolen key of {id} can spend a wallet's max_fee on each of {DAILY_CANCELLATIONS} cancellations in {DAY}, even when the wallet's limits are spent"
+        ));
         // A retry can pay twice, so it takes the quorum that could also loosen the policy.
         let retry_approvals = document.authority().loosen.quorum.iter().map(|one| {
             NewTable::default().with("group", string(&one.group)).with("min", one.min).inline()
@@ -442,6 +445,17 @@ fn has_rule(document: &Document, wallet: &Wallet, machine: &MachineId, asset: As
 pub(super) fn transaction_allowance(wallet: &Wallet) -> Amount {
     let margin = MARGINS.iter().find(|(of, _)| *of == family(wallet)).map_or(0, |it| it.1);
     wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(margin.into())
+}
+
+/// Returns whether a rule needs no approval, and its limit on each transaction leaves room for a
+/// fee, but not for a payment.
+pub(super) fn allows_only_fees(rule: &Rule, wallet: &Wallet) -> bool {
+    let is_for_fee = |limit: &Limit| {
+        let is_coin = limit.asset == Some(Asset::Native);
+        let most = if is_coin { transaction_allowance(wallet) } else { Amount::ZERO };
+        limit.scope == Scope::Tx && limit.max.is_some_and(|max| max <= most)
+    };
+    rule.approvals.is_empty() && rule.limits.iter().any(is_for_fee)
 }
 
 /// The rolling limits on the coins that a service spends from one wallet.

@@ -102,9 +102,17 @@ fn add(
         ));
     }
     for sweeper in grants::sweepers_of(document, wallet) {
+        let own = || grants::rules_of(document, wallet).filter(|rule| grants::names(rule, sweeper));
+        // The rule of a machine that pays one partner also names a single address.
+        if !own().all(|rule| service::allows_only_fees(rule, wallet)) {
+            notes.push(format!(
+                "machine {sweeper} gets no rule for this vault; if it is a sweeper, repeat its `quorate relayer add`"
+            ));
+            continue;
+        }
+
         // The new rules keep any bound on the number of its requests.
-        let own = grants::rules_of(document, wallet).filter(|rule| grants::names(rule, sweeper));
-        let count = own.flat_map(|rule| &rule.limits).filter_map(|limit| limit.count).min();
+        let count = own().flat_map(|rule| &rule.limits).filter_map(|limit| limit.count).min();
         let rules = service::vault_rules(document, sweeper, (wallet, vault), count, notes)?;
         edited = service::append(edited, "rule", &rules)?;
     }

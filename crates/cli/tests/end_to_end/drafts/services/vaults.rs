@@ -8,7 +8,7 @@ use quorate_policy::{
     id::WalletId,
 };
 
-use super::{ETH, TOKEN, TWO_FEES, add_sweeper, add_token, add_wallet, exchange};
+use super::{ETH, TOKEN, TWO_FEES, add_machine, add_sweeper, add_token, add_wallet, exchange};
 use crate::end_to_end::{
     drafts::{
         maxima,
@@ -53,6 +53,18 @@ fn a_vault_comes_and_goes_with_the_rules_of_its_sweeper() {
     assert!(!draft.text().contains(VAULT));
     assert_eq!(draft.document().rules().len(), rule_count);
     draft.refuses(&remove, 8, "is not a vault of wallet shop");
+}
+
+#[test]
+fn a_machine_that_pays_one_partner_gets_no_rule_for_a_vault() {
+    let draft = exchange();
+    let limit = "{ scope = 'wallet', window = '1d', asset = 'native', max = '9 ETH' }";
+    add_machine(&draft, ("payer", 9), &format!("['{TOKEN}']"), limit);
+    let rule_count = draft.document().rules().len();
+
+    let added = draft.change(&format!("wallet vault add {VAULT} --wallet shop"));
+    assert_eq!(draft.document().rules().len(), rule_count);
+    assert!(added["notes"].to_string().contains("machine payer gets no rule"), "{added}");
 }
 
 #[test]

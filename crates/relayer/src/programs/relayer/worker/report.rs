@@ -138,6 +138,13 @@ pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) 
     }
 }
 
+/// Returns the problem of a round whose last attempt a limit has denied, unless it needs no other.
+pub(super) fn limited(job: &Job) -> Option<Blocked> {
+    let detail = "a limit has denied its last attempt".to_owned();
+    let blocked = Blocked { id: job.id, problem: Problem::LimitSpent, detail };
+    (job.progress == Progress::Pending).then_some(blocked)
+}
+
 fn rejected(job: &Job, error: &RpcError) -> Blocked {
     let detail = format!("{}: {error}", describe_rejection(error.class()));
     Blocked { id: job.id, problem: Problem::Rejected, detail }

@@ -58,6 +58,8 @@ pub(super) struct Round {
     /// Whether the nodes have refused to commit, and then refused another attempt. They are
     /// reachable, so they will neither sign this round nor end it.
     pub(super) is_refused_again: bool,
+    /// Whether a limit has denied its last attempt.
+    pub(super) is_limited: bool,
     pub(super) delivery: Delivery,
 }
 
@@ -92,6 +94,7 @@ impl Round {
             resume_at: MonotonicTime::START,
             commitments: CommitmentRequest::DueAt(MonotonicTime::START),
             is_refused_again: false,
+            is_limited: false,
             delivery: Delivery::NotSent,
         }
     }
@@ -108,6 +111,7 @@ impl Round {
 
     pub(super) const fn on_signed(&mut self) {
         self.refusals = 0;
+        self.is_limited = false;
         self.resume_at = MonotonicTime::START;
     }
 

@@ -210,7 +210,10 @@ impl Worker {
 
         let is_conflict = refusal.kind == RefusalKind::Conflict;
         self.state.set_state(id, AttemptState::Refused { is_conflict });
-        self.state.change_rounds(id, |round| round.on_refusal(refusal.kind, MonotonicTime::now()));
+        self.state.change_rounds(id, |round| {
+            round.on_refusal(refusal.kind, MonotonicTime::now());
+            round.is_limited = refusal.is_limit;
+        });
 
         if refusal.kind != RefusalKind::Denied {
             return;

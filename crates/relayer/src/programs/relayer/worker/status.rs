@@ -80,6 +80,7 @@ impl Worker {
             let Some(transfer) = self.state.transfers.get(&job.id) else { continue };
             let delivery = transfer.delivery(job.round);
             let obstacle = report::obstacle(&job, delivery, blocked.get(&job.id))
+                .or_else(|| report::limited(&job).filter(|_| transfer.is_limited(job.round)))
                 .or_else(|| self.wait_reason(&job, stalled_at));
             let problem = obstacle.as_ref().map(|obstacle| obstacle.problem);
 

@@ -159,6 +159,10 @@ impl OpenTransfer {
         self.rounds.get(&number).map_or(&Delivery::NotSent, |round| &round.delivery)
     }
 
+    pub(super) fn is_limited(&self, number: u8) -> bool {
+        self.rounds.get(&number).is_some_and(|round| round.is_limited)
+    }
+
     /// Returns the round to work on: the oldest open one, or else the current one if it may start.
     /// A round never starts while an earlier one can still pay, even if approvers have allowed it.
     pub(super) fn active_round(&self) -> Option<u8> {
