@@ -9,7 +9,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 venv=$(realpath "${2:-$work/venv}")
 if [ ! -d "$venv" ]; then python3 -m venv "$venv"; fi
-"$venv/bin/pip" install --quiet --disable-pip-version-check "uv==0.13.15"
+"$venv/bin/pip" install --quiet --disable-pip-version-check "uv==0.14.1"
 VIRTUAL_ENV=$venv UV_SYSTEM_CERTS=1 "$venv/bin/uv" pip install --quiet "schemathesis==4.32.5" "cryptography==51.0.1"
 cd "$work"
 cp "$connection" connection.toml

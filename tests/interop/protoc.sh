@@ -9,7 +9,7 @@ python=${1:?name a Python virtual environment}/bin/python
 generated=$(mktemp -d)
 trap 'rm -rf "$generated"' EXIT
 
-"$python" -m pip install --quiet --disable-pip-version-check "grpcio-tools==1.86.0"
+"$python" -m pip install --quiet --disable-pip-version-check "grpcio-tools==1.86.1"
 "$python" -m grpc_tools.protoc --proto_path=proto/proto --python_out="$generated" --grpc_python_out="$generated" \
   proto/proto/quorate/v1/*.proto
 PYTHONPATH=$generated "$python" tests/interop/protoc_client.py
