@@ -12,7 +12,7 @@ cd "$(dirname "$0")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-npm install --silent --no-fund --no-audit --ignore-scripts --prefix "$work" solc@0.8.28
+npm install --silent --no-fund --no-audit --ignore-scripts --prefix "$work" solc@0.8.39
 # Only the compiled contracts are needed, not the packages' dependencies.
 for package in @safe-global/safe-contracts@1.4.1 @openzeppelin/contracts@4.9.6 @uniswap/v2-periphery@1.1.0-beta.0 \
   @account-abstraction/contracts@0.8.0; do

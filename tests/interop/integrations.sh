@@ -3,7 +3,7 @@
 #
 #   tests/interop/integrations.sh QUORATE CONNECTION_FILE   against `quorate demo --chain --keep-running`
 #
-# Nothing else may pay from the demo's Ethereum wallet meanwhile. Needs Node 20 and Python 3.11.
+# Nothing else may pay from the demo's Ethereum wallet meanwhile. Needs Node 26 and Python 3.11.
 set -euo pipefail
 quorate=$(realpath -e "${1:?name the quorate binary}")
 connection=$(realpath -e "${2:?name the connection file of a running demo}")
@@ -11,10 +11,10 @@ work=$(mktemp -d)
 trap 'jobs -p | xargs -r kill 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 cp -r "$(dirname "$0")/integrations/." "$work"
 cd "$work"
-export NO_COLOR=1 UV_SYSTEM_CERTS=1 QUORATE_PROFILE=none HARDHAT_DISABLE_TELEMETRY_PROMPT=true
+export NO_COLOR=1 UV_SYSTEM_CERTS=1 QUORATE_PROFILE=none HARDHAT_DISABLE_TELEMETRY=true
 field() { sed -n "s/^$1 = \"\(.*\)\"$/\1/p" "$connection" | grep .; }
 
-(python3 -m venv venv && venv/bin/pip install --quiet --disable-pip-version-check "uv==0.13.15" &&
+(python3 -m venv venv && venv/bin/pip install --quiet --disable-pip-version-check "uv==0.14.1" &&
   venv/bin/uv pip install --quiet --python venv "web3==8.0.0") &
 python=$!
 npm install --silent --no-fund --no-audit --ignore-scripts --prefer-offline
@@ -52,7 +52,7 @@ pays() {
 pays "cast send" 0 11 cast send --rpc-url "$RPC_URL" --unlocked --from "$FROM" "$TOKEN" 'transfer(address,uint256)' "$PAYEE" 11
 pays "forge script" 21 44 forge script script/Pay.s.sol --use "$work/solc.cjs" --offline \
   --rpc-url "$RPC_URL" --unlocked --sender "$FROM" --broadcast
-pays Hardhat 31 0 node_modules/.bin/hardhat run --no-compile --network quorate hardhat-pay.cjs
+pays Hardhat 31 0 node_modules/.bin/hardhat run --no-compile --network quorate hardhat-pay.js
 pays viem 15 42 node viem.mjs
 pays ethers 51 52 node ethers.mjs
 wait "$python"

@@ -1,1 +1,0 @@
-module.exports = { networks: { quorate: { url: process.env.RPC_URL, accounts: "remote" } } };
