@@ -151,7 +151,7 @@ test("a worker that has a global dispatcher sends its requests through it", asyn
   const script = `
     import ${JSON.stringify(import.meta.resolve("quorate-wallet/worker"))};
     new Headers(); // Loads undici.
-    const key = Symbol.for("undici.globalDispatcher.1");
+    const key = Symbol.for("undici.globalDispatcher.2");
     const headers = { authorization: "Bearer test" };
     globalThis[key] = globalThis[key].compose((next) => (request, handler) => next({ ...request, headers }, handler));`;
   const worker = () => new Worker(new URL(`data:text/javascript,${encodeURIComponent(script)}`), { execArgv: [] });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { findWalletError, type Item, type Wallet } from "quorate-wallet";
 import { toViemAccount } from "quorate-wallet/viem";
 import * as viem from "viem";

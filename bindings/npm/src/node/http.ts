@@ -17,7 +17,7 @@ export function httpClient(url: string): HttpClient {
   const symbols = Object.getOwnPropertySymbols(globalThis);
   const hasDispatcher = symbols.some((it) => it.description?.startsWith("undici.globalDispatcher"));
   // Deno and Bun emulate `node:http`, and have a native `fetch`.
-  const isNative = "getBuiltinModule" in process && !("Deno" in globalThis || "Bun" in globalThis);
+  const isNative = !("Deno" in globalThis || "Bun" in globalThis);
   return isNative && !hasDispatcher ? new NodeClient(url) : new FetchClient(url, undefined);
 }
 
@@ -35,7 +35,7 @@ export class NodeClient implements HttpClient {
     this.#host = url.host;
     this.#basePath = text.slice(url.origin.length);
     this.#options = { method: "POST", protocol, hostname, port };
-    // From Node 22, an `import` of `node:http` loads undici.
+    // An `import` of `node:http` loads undici.
     this.#request = process.getBuiltinModule(protocol === "https:" ? "node:https" : "node:http").request;
   }
 

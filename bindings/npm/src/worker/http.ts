@@ -21,7 +21,6 @@ export class FetchClient implements HttpClient {
     const timer = setTimeout(() => controller.abort(new Error("timed out")), timeoutMs);
     try {
       const options = { method: "POST", body, headers: this.headers, signal: controller.signal };
-      // With "error", Node 20 can lose the abort signal while it reads the body.
       const response = await fetch(this.url + path, { ...options, credentials: this.credentials, redirect: "manual" });
       const reader = response.body?.getReader();
       let [bytes, length] = [new Uint8Array(), 0];
