@@ -20,7 +20,7 @@ export async function stellarSigner(
 ): Promise<StellarSigner> {
   const { chain, publicKey } = await client.wallet(walletId);
   if (chain !== "opaque:ed25519") throw new Error(`wallet ${walletId} is on ${chain}; use one on opaque:ed25519`);
-  const address = StrKey.encodeEd25519PublicKey(Buffer.from(publicKey));
+  const address = StrKey.encodeEd25519PublicKey(publicKey);
 
   return {
     publicKey: address,
@@ -32,10 +32,10 @@ export async function stellarSigner(
       if ((asked.address ?? address) !== address) throw new Error(`cannot sign for ${asked.address}; use ${address}`);
       if (asked.submit) throw new Error("this signer cannot submit; remove `submit` and send the signed transaction");
 
-      const transaction = TransactionBuilder.fromXDR(xdr, networkPassphrase);
+      const transaction = TransactionBuilder.fromXdr(xdr, networkPassphrase);
       const signature = await signOpaque(client, walletId, transaction.hash(), options);
       transaction.addSignature(address, Buffer.from(signature).toString("base64"));
-      return { signedTxXdr: transaction.toXDR(), signerAddress: address };
+      return { signedTxXdr: transaction.toXdr(), signerAddress: address };
     },
   };
 }

@@ -3,7 +3,7 @@
 #
 #   tests/deploy/release.sh FOLDER
 #
-# Needs Node.js 20, Python 3.11, dpkg and ssh-keygen, and downloads the packages' dependencies.
+# Needs Node.js 26, Python 3.11, dpkg and ssh-keygen, and downloads the packages' dependencies.
 set -euo pipefail
 export npm_config_{audit,fund,update_notifier}=false PIP_DISABLE_PIP_VERSION_CHECK=1
 folder=$(realpath -e "${1:?give the folder of a release}")
@@ -88,8 +88,8 @@ pay_with_typescript() (
   cp "$source"/examples/typescript/{package.json,withdrawal.ts} .
   without_rust npm pkg set "dependencies.quorate-client=file:$folder/quorate-client-$version.tgz"
   without_rust npm install --ignore-scripts
-  without_rust npm run --silent build
-  without_rust node dist/withdrawal.js "$connection" typescript
+  without_rust npm run --silent check
+  without_rust node withdrawal.ts "$connection" typescript
 )
 
 pay_with_python() {

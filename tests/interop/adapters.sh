@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks examples/adapters: types, lints, and a payment for each chain that a cluster of its own signs. Needs Node.js 20 and npm.
+# Checks examples/adapters: types, lints, and a payment for each chain that a cluster of its own signs. Needs Node.js 26 and npm.
 #
 #   tests/interop/adapters.sh PATH_TO_QUORATE   works in a copy of the tree
 set -euo pipefail

@@ -3,7 +3,7 @@
 # Also rebuilds the receipt page's bundle and compares it with the committed one.
 #   tests/interop/clients.sh CONNECTION_FILE   checks, against `quorate demo --chain --console --keep-running`; works in a copy of the tree
 #   tests/interop/clients.sh --generate        regenerates the types from docs/openapi.json, the bundle and the root package.json
-# Needs Node 20, Python 3.11, flock, jq and openssl. With a demo that has no chain, it skips what needs one.
+# Needs Node 26, Python 3.11, flock, jq and openssl. With a demo that has no chain, it skips what needs one.
 set -euo pipefail
 mode=${1:?give the connection file of a running demo, or --generate}
 if [ "$mode" != --generate ]; then QUORATE_DEMO=$(realpath -e "$mode"); fi
@@ -104,15 +104,15 @@ check_typescript() {
   npm test --silent
   cd "$work/examples/typescript"
   npm install --ignore-scripts
-  npm run --silent build
-  pays_once node dist/withdrawal.js
+  npm run --silent check
+  pays_once node withdrawal.ts
   # The remaining checks reuse the packages that are already installed.
   ln -s "$work/clients/typescript/node_modules/ethers" node_modules/
   check_commonjs
   cd "$work/examples/exchange"
   ln -s ../typescript/node_modules .
-  npm run --silent build
-  run_exchange node dist/exchange.js
+  npm run --silent check
+  run_exchange node exchange.ts
   check_git_install
 }
 
@@ -121,7 +121,7 @@ check_python() {
   cd "$work/clients/python"
   python3 -m venv "$work/venv"
   export VIRTUAL_ENV=$work/venv PATH=$work/venv/bin:$PATH
-  pip install --quiet --disable-pip-version-check "uv==0.13.15"
+  pip install --quiet --disable-pip-version-check "uv==0.14.1"
   uv pip install --quiet --requirements requirements-dev.txt
   datamodel-codegen
   generated clients/python/src/quorate_client/schema.py

@@ -138,7 +138,7 @@ export async function verifyAdditions(
   }
   const verified: VerifiedAddition[] = [];
   const earlier = records.earlier_policies.values();
-  for (let text = policyText; ; ) {
+  for (let text = policyText; ;) {
     const [policy, hash] = [parseToml("a policy", text) as Policy, hashOf(text)];
     for (const addition of byPolicy.get(hash) ?? []) verified.push(await verifyAddition(addition, policy, signedMs));
     byPolicy.delete(hash);

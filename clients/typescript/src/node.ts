@@ -33,7 +33,7 @@ export function fetchWithTls(tls: AgentOptions): Fetch {
       request(url, { agent, method, headers, signal }, resolve).on("error", reject).end(body);
     });
     try {
-      const said = Object.entries(answer.headers).map(([name, value]) => [name, `${value}`]);
+      const said = Object.entries(answer.headers).map(([name, value]): [string, string] => [name, `${value}`]);
       return new Response(Readable.toWeb(answer), { status: answer.statusCode, headers: said });
     } catch (error) {
       answer.destroy();

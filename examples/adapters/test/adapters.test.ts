@@ -13,12 +13,12 @@ import { blake2b } from "@noble/hashes/blake2.js";
 import { Account, Asset, Keypair, Networks, Operation, TransactionBuilder } from "@stellar/stellar-sdk";
 import { AskError, type Client, type OpaqueOptions, signOpaque } from "quorate-client";
 import { decode, deriveAddress, encode, encodeForSigning, hashes, type Payment, verifySignature, Wallet } from "xrpl";
-import { verifyReceipt } from "../../../clients/typescript/receipt-page/receipt.js";
-import { cosmosSigner } from "../cosmos.js";
-import { stellarSigner } from "../stellar.js";
-import { suiSigner } from "../sui.js";
-import { xrpSigner } from "../xrp.js";
-import { approve, receiptOf, startCluster, stopCluster } from "./cluster.js";
+import { verifyReceipt } from "../../../clients/typescript/dist/receipt-page/receipt.js";
+import { cosmosSigner } from "../cosmos.ts";
+import { stellarSigner } from "../stellar.ts";
+import { suiSigner } from "../sui.ts";
+import { xrpSigner } from "../xrp.ts";
+import { approve, receiptOf, startCluster, stopCluster } from "./cluster.ts";
 
 const note = 'Invoice 7, "Prüfung"';
 
@@ -100,16 +100,16 @@ test("Stellar: the SDK verifies a signed payment", async () => {
     .addOperation(Operation.payment({ destination: Keypair.random().publicKey(), asset: Asset.native(), amount: "25" }))
     .setTimeout(3_600)
     .build()
-    .toXDR();
-  const hash = TransactionBuilder.fromXDR(xdr, networkPassphrase).hash();
+    .toXdr();
+  const hash = TransactionBuilder.fromXdr(xdr, networkPassphrase).hash();
   const { signed } = await signApproved(hash, async (options) =>
     (await stellarSigner(client, "stellar", networkPassphrase, options)).signTransaction(xdr, { networkPassphrase }),
   );
 
-  const transaction = TransactionBuilder.fromXDR(signed.signedTxXdr, networkPassphrase);
+  const transaction = TransactionBuilder.fromXdr(signed.signedTxXdr, networkPassphrase);
   const [signature = assert.fail("the transaction has no signature")] = transaction.signatures;
   assert.deepEqual(transaction.hash(), hash);
-  assert.ok(Keypair.fromPublicKey(reader.publicKey).verify(hash, signature.signature()));
+  assert.ok(Keypair.fromPublicKey(reader.publicKey).verify(hash, signature.signature.toBytes()));
   for (const asked of [{ networkPassphrase: Networks.PUBLIC }, { address: Keypair.random().publicKey() }]) {
     await assert.rejects(reader.signTransaction(xdr, asked), /cannot sign for/);
   }
