@@ -48,16 +48,16 @@ python_packages() {
     solders==0.29.0 eth-account==0.14.0 bip-utils==2.12.3 embit==0.8.0 'tronpy[offline]==0.6.2' 'standardwebhooks[asymmetric]==1.4.2'
 }
 
-# Puts Node.js 20.19 or later on the PATH. Debian 12 has version 18.
+# Puts Node.js 26 or later on the PATH. Debian 12 has version 18.
 node_js() {
-  if [ "$( (node --version 2>/dev/null && echo v20.19.3) | sort -V | head -1)" = v20.19.3 ]; then return; fi
-  if ! conda node nodejs=20; then echo "Node.js 20.19 was not found; install it or micromamba" >&2 && exit 1; fi
+  if [ "$( (node --version 2>/dev/null && echo v26.0.0) | sort -V | head -1)" = v26.0.0 ]; then return; fi
+  if ! conda node nodejs=26; then echo "Node.js 26 was not found; install it or micromamba" >&2 && exit 1; fi
   PATH=$tools/node/bin:$PATH
 }
 
 # foundry anvil|cast: sets QUORATE_ANVIL or QUORATE_CAST. Foundry publishes each binary inside an npm package.
 foundry() {
-  debian npm:npm
+  node_js
   installing npm install --silent --no-fund --no-audit --prefer-offline --prefix "$tools/$1" "@foundry-rs/$1@1.7.1"
   export "QUORATE_${1^^}=$(find "$tools/$1" -path "*/bin/$1" -type f -print -quit)"
 }

@@ -44,9 +44,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
-      - run: cargo +1.95 test --locked -p quorate-core -p quorate-core-tests
-      - run: cargo +1.95 build --locked -p quorate
+      - run: rustup toolchain install 1.100 --profile minimal --no-self-update
+      - run: cargo +1.100 test --locked -p quorate-core -p quorate-core-tests
+      - run: cargo +1.100 build --locked -p quorate
       - run: target/debug/quorate --version
 
   windows:
@@ -58,9 +58,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
+      - run: rustup toolchain install 1.100 --profile minimal --no-self-update
       # The examples use the module `io`, which needs Unix.
-      - run: cargo +1.95 test --locked -p quorate-core -p quorate-core-tests --lib --test protocols
+      - run: cargo +1.100 test --locked -p quorate-core -p quorate-core-tests --lib --test protocols
 
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

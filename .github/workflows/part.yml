@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     container:
       # The recorded API releases are in the rustdoc format of this compiler.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The package test boots systemd in a nested container.
       options: --privileged --init
     defaults:

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 240
     container:
       # The programs need a C library at least as new as this image's.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For buildah.
       options: --privileged --init
     env:
@@ -40,7 +40,7 @@ jobs:
           apt-get update
           apt-get install --yes --no-install-recommends buildah gcc-aarch64-linux-gnu jq libc6-dev-arm64-cross python3-venv
           rustup target add aarch64-unknown-linux-gnu wasm32-unknown-unknown
-          micromamba create --yes --prefix /opt/tools --channel conda-forge kubernetes-helm=4 nodejs=20
+          micromamba create --yes --prefix /opt/tools --channel conda-forge kubernetes-helm=4 nodejs=26
       - run: PATH=$PATH:/opt/tools/bin deploy/release.sh --arch amd64 --arch arm64 ${BASE_IMAGE:+--base "$BASE_IMAGE"}
       - uses: actions/upload-artifact@v6
         with:
@@ -61,7 +61,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"

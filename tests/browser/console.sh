@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the console in Chromium with virtual authenticators, against clusters of the given binary. Needs Node.js 20, npm and chromium (on the
+# Tests the console in Chromium with virtual authenticators, against clusters of the given binary. Needs Node.js 26, npm and chromium (on the
 # PATH, or in $CHROMIUM), and for transfers anvil (on the PATH, or in $QUORATE_ANVIL).
 #
 #   tests/browser/console.sh PATH_TO_QUORATE [--screenshots DIR]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the receipt page in Chromium, from file:// and in a network namespace that has no network. Needs Node.js 20, npm, unshare and chromium
+# Tests the receipt page in Chromium, from file:// and in a network namespace that has no network. Needs Node.js 26, npm, unshare and chromium
 # (on the PATH, or in $CHROMIUM).
 #
 #   tests/browser/receipt_page.sh PATH_TO_QUORATE [--screenshots DIR]

@@ -3,7 +3,7 @@
 #
 #   tests/interop/bindings.sh [PART...]    the parts are: build lints package example kotlin vectors bench; the others need build
 #
-# Needs Node 20, chromium, clang, openssl, and Debian's libjna-java and libbcprov-java. Kotlin, ktlint and Rust for wasm32 come from
+# Needs Node 26, chromium, clang, openssl, and Debian's libjna-java and libbcprov-java. Kotlin, ktlint and Rust for wasm32 come from
 # conda-forge if they are missing. With $SCREENSHOTS, the example's screens are saved in that folder. The parts package and example build
 # the ready server, unless $QUORATE_WALLET_SERVER has the absolute path of one.
 # shellcheck disable=SC2317 # the parts are called indirectly

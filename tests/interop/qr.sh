@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks `quorate request qr` against third-party libraries for Uniform Resources and QR codes. Needs Node.js 20 and npm.
+# Checks `quorate request qr` against third-party libraries for Uniform Resources and QR codes. Needs Node.js 26 and npm.
 #
 #   tests/interop/qr.sh PATH_TO_QUORATE CONNECTION_FILE   against `quorate demo --keep-running`
 set -euo pipefail
