@@ -123,7 +123,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
 
   await t.test("one prompt approves several payments, and only those shown; an initiator cannot approve", async () => {
     await alice.page.goto("/console/transfer");
-    await fillIn("11,000");
+    await fillIn("11,000.00");
     await alice.press("Review");
     await alice.open("Send with", "button");
     await alice.sees("0 of 2 approvals");
@@ -287,7 +287,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     assert.match(await alice.page.getByRole("row").filter({ hasText: "gas-top-ups" }).innerText(), /deposits\s+.* in 1 day/);
     await alice.page.getByRole("img", { name: /The highest bar is [\d,]+ USDC/ }).waitFor();
     await Promise.all([alice.page.waitForEvent("load"), alice.page.getByRole("row").filter({ hasText: "100 ETH in 1 day" }).getByRole("link").click()]);
-    await alice.page.getByRole("img", { name: /The highest bar is [\d.]+ ETH/ }).waitFor();
+    await alice.page.getByRole("img", { name: /The highest bar is (≈\s)?[\d.]+ ETH/ }).waitFor();
     assert.equal(await alice.page.locator(".chart").count(), 1);
   });
 
