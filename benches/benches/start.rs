@@ -201,10 +201,10 @@ fn pay(folder: &Path, owner: &Owner, numbers: std::ops::Range<u64>, (from, to): 
 fn name(what: u8, number: u64) -> [u8; 32] {
     use std::hash::{DefaultHasher, Hash as _, Hasher as _};
     let mut name = [what; 32];
-    for (part, place) in name.chunks_exact_mut(8).zip(0_u8..) {
+    for (part, place) in name.as_chunks_mut::<8>().0.iter_mut().zip(0_u8..) {
         let mut hasher = DefaultHasher::new();
         (what, number, place).hash(&mut hasher);
-        part.copy_from_slice(&hasher.finish().to_be_bytes());
+        *part = hasher.finish().to_be_bytes();
     }
     name
 }

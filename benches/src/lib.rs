@@ -10,6 +10,9 @@ use core::hint::black_box;
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
+// Only benches use these. Cargo has no optional development dependencies, and would call them unused.
+#[cfg(feature = "service")]
+use {quorate_coordinator as _, quorate_signer_node as _};
 
 /// Measurement duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

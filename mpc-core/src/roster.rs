@@ -124,13 +124,11 @@ impl Roster {
     }
 
     /// The node ids in ascending order.
-    #[must_use]
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + Clone {
         self.members.keys().copied()
     }
 
     /// Indices and node ids in ascending order of index.
-    #[must_use]
     pub fn by_index(&self) -> impl ExactSizeIterator<Item = (PartyIndex, NodeId)> + Clone {
         self.by_index.iter().map(|(index, node)| (*index, *node))
     }

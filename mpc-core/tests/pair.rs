@@ -462,7 +462,7 @@ proptest! {
         prop_assert_eq!(pair.second(&first, 1).map(drop), Err(CheckFailed));
         let mut second = bytes(seed, vole::Multiplication::BYTES);
         // Canonical scalars, so that the check is reached.
-        second.chunks_exact_mut(32).for_each(|scalar| scalar[0] &= 0x7F);
+        second.as_chunks_mut::<32>().0.iter_mut().for_each(|scalar| scalar[0] &= 0x7F);
         let outcome = pair.third(pair.first(1).0, &second).map(drop);
         prop_assert_eq!(outcome, Err(VoleError::CheckFailed));
     }

@@ -182,7 +182,7 @@ impl Bench {
             let (entries, name) = self.entries();
             self.finish(entries, &name);
         };
-        timed(whole).1 / self.set.len().try_into().expect("few signers")
+        timed(whole).1 / u32::try_from(self.set.len()).expect("few signers")
     }
 }
 
@@ -278,7 +278,7 @@ fn for_each_stage(
     let mut life = Life::new(Purpose::Ecdsa, threshold, parties);
     for (kind, pairs) in [("kept", Pairs::Kept), ("fresh", Pairs::Fresh)] {
         let name = format!("ecdsa {threshold} of {parties}: refresh, {kind} pairs");
-        let run = || timed(|| life.refresh(pairs)).1 / parties.into();
+        let run = || timed(|| life.refresh(pairs)).1 / u32::from(parties);
         measure(name, vec![("quorate", Box::new(run))]);
         let (higher, more) = (threshold + 1, parties + 2);
         let name =

@@ -189,7 +189,6 @@ fn write(path: &Path, mark: &ClockCheckpoint) -> io::Result<()> {
 }
 
 /// Saves the checkpoint periodically and at shutdown.
-#[must_use]
 pub fn save_periodically(store: PathBuf, stopping: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         loop {

@@ -116,7 +116,10 @@ async fn with_one_node_away_half_passes_and_the_refusal_says_so() {
             most + FEE
         )
     );
-    assert_eq!(reason.remedy, "ask for at most 0.01 SOL, or wait until node 3 is back");
+    assert_eq!(
+        reason.remedy,
+        "ask for at most 0.01 SOL, fee included, or wait until node 3 is back"
+    );
     let paid = pay(&cluster, &running, &policy, &cluster.intent(2, LIMIT / 2 - FEE)).await;
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
 }
@@ -205,7 +208,11 @@ async fn a_request_over_the_limit_fails_and_names_the_amount_that_would_pass() {
         failure.message,
         "1d limit of wallet hot for native has 0.002 SOL left; this asks 0.003005 SOL"
     );
-    assert!(failure.hint.starts_with("ask for at most 0.002 SOL"), "{}", failure.hint);
+    assert!(
+        failure.hint.starts_with("ask for at most 0.002 SOL, fee included"),
+        "{}",
+        failure.hint
+    );
     let mut client = cluster.client(&running).await;
     until(&mut client, &failed, "it is given back", |status| status.booked_until_ms == 0).await;
     let paid = pay(&cluster, &running, &policy, &cluster.intent(2, 1_900_000)).await;

@@ -84,7 +84,6 @@ use quorate_node_cli::{help, process};
 use crate::{output::Output, profile::apply::ParseError};
 
 /// Runs the command line of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     let (line, profile_signer) = match profile::apply::parse(std::env::args_os().collect()) {
         Ok(parsed) => parsed,

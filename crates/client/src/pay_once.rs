@@ -36,7 +36,6 @@ impl From<KeyConflict> for Error {
 ///
 /// # Errors
 /// The other errors of [`Client::submit`].
-#[must_use]
 pub fn submit<'a>(
     client: &'a Client,
     prepared: &'a Prepared,

@@ -20,13 +20,11 @@ use crate::{
 };
 
 /// Runs the node until it is asked to stop.
-#[must_use]
 pub fn run(args: RunArgs) -> Running {
     Box::pin(async move { run::run(&args).await })
 }
 
 /// Runs `init`, `seal`, `share` or `recover`. `cluster` is the path of the cluster file.
-#[must_use]
 pub fn store(output: Output, cluster: PathBuf, command: StoreCommand) -> Running {
     Box::pin(async move {
         match command {
@@ -39,13 +37,11 @@ pub fn store(output: Output, cluster: PathBuf, command: StoreCommand) -> Running
 }
 
 /// Runs `clock`, with `spinner` shown while the node is waited for.
-#[must_use]
 pub fn clock(output: Output, args: ClockArgs, spinner: Spinner) -> Running {
     Box::pin(async move { clock::run(output, &args, spinner).await })
 }
 
 /// Runs `backup`. `cluster` is the path of the cluster file.
-#[must_use]
 pub fn backup(
     output: Output,
     cluster: PathBuf,

@@ -70,7 +70,6 @@ pub type Running = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 
 /// Runs the command line of this process.
 #[doc(hidden)]
-#[must_use]
 pub fn main() -> ExitCode {
     let matches = args::command().try_get_matches();
     let line = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {

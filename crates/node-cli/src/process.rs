@@ -25,7 +25,6 @@ pub enum SignalHandling {
 }
 
 /// Runs a subcommand, prints its outcome and returns the exit code.
-#[must_use]
 pub fn execute(output: Output, signals: SignalHandling, command: Running) -> ExitCode {
     let outcome =
         runtime().and_then(|runtime| runtime.block_on(until_interrupted(output, signals, command)));
@@ -34,7 +33,6 @@ pub fn execute(output: Output, signals: SignalHandling, command: Running) -> Exi
 }
 
 /// Prints a usage error, or the requested help, and returns the exit code.
-#[must_use]
 pub fn report_parse_error(error: &clap::Error) -> ExitCode {
     // Parsing may have stopped before it reached `--json`.
     let wants_json = std::env::args_os().any(|argument| argument == "--json");

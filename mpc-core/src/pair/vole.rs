@@ -97,7 +97,7 @@ impl<'a> Multiplication<'a> {
     /// Checks that every scalar is canonical. Anyone can run this check.
     pub(crate) fn check_scalars(&self) -> Result<(), DecodeError> {
         Scalar::decode("v", &self.factors)?;
-        for bytes in self.corrections.chunks_exact(Scalar::BYTES) {
+        for bytes in self.corrections.as_chunks::<{ Scalar::BYTES }>().0 {
             Scalar::decode("Q", bytes)?;
         }
         Ok(())

@@ -241,7 +241,6 @@ impl Signers {
         held.release(write.stored())
     }
 
-    #[expect(clippy::result_large_err, reason = "a test looks at every part of it")]
     /// Signs with the entries of honest signers; `openings` and `responses` may change the relayed
     /// messages.
     ///

@@ -70,7 +70,7 @@ fn every_share_is_verified_under_the_child() {
             let request = request.clone().with_path(path("m/3/1"));
             let (nonces, commitments) = committee.commit(&[1, 3], seed);
             let (package, shares) = committee.respond(nonces, &commitments, &request).unwrap();
-            let parent = request.clone().with_path(path("m/3"));
+            let parent = request.with_path(path("m/3"));
             let (nonces, _) = committee.commit(&[1, 3], seed);
             let (other, of_the_parent) = committee.respond(nonces, &commitments, &parent).unwrap();
             for (index, share) in &shares {

@@ -578,7 +578,7 @@ impl Coordinator {
                 calls.push(SignCall {
                     intent: other.intent.clone(),
                     approvals: other.approvals.clone(),
-                    ..call.clone()
+                    ..call
                 });
                 if context.dice.chance(500) {
                     calls.reverse();

@@ -138,7 +138,6 @@ impl Calls {
         self.run_address_work(move || work(&book, &Moment::of_wall(clock::now_ms()))).await
     }
 
-    #[must_use]
     pub fn address_entries(&self, query: EntryQuery) -> BoxFuture<'_, Result<EntryPage, Failure>> {
         Box::pin(async move {
             if query.search.len() > MAX_SEARCH {
@@ -150,7 +149,6 @@ impl Calls {
     }
 
     /// Drafts the additions for the entries that a list lacks. Stores nothing.
-    #[must_use]
     pub fn draft_additions(
         &self,
         list: ListId,
@@ -174,7 +172,6 @@ impl Calls {
 
     /// Finds the entries that resemble another entry, a wallet or an address that was paid.
     /// Lookalike addresses come first.
-    #[must_use]
     pub fn address_warnings(
         &self,
         entries: Vec<AddressListEntry>,

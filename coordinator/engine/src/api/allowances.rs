@@ -74,7 +74,6 @@ fn verify(
 
 impl Calls {
     /// Returns the latest report of each wallet.
-    #[must_use]
     pub fn allowances(&self) -> BoxFuture<'_, Result<Vec<WalletAllowances>, Failure>> {
         Box::pin(async move {
             self.api
@@ -88,7 +87,6 @@ impl Calls {
     }
 
     /// Asks the watcher to revoke an allowance. It submits a request under the policy.
-    #[must_use]
     pub fn request_revocation<'a>(
         &'a self,
         (wallet, id): (String, String),

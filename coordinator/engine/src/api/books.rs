@@ -82,7 +82,6 @@ impl Calls {
     }
 
     /// Returns the pages after one, oldest first. A limit of 0 means the most.
-    #[must_use]
     pub fn book_pages(
         &self,
         after: Option<PageHash>,
@@ -98,13 +97,11 @@ impl Calls {
     }
 
     /// Returns the newest page; `None` while no page is stored.
-    #[must_use]
     pub fn books_status(&self) -> BoxFuture<'_, Result<Option<BooksStatus>, Failure>> {
         Box::pin(async move { self.books().books_status().await.map_err(from_store) })
     }
 
     /// Returns a wallet's highest watched deposit address, if the newest page has it.
-    #[must_use]
     pub fn last_watched_index<'a>(
         &'a self,
         wallet: &'a str,
@@ -117,7 +114,6 @@ impl Calls {
     }
 
     /// Returns the totals of one wallet or of all, ordered by wallet and asset.
-    #[must_use]
     pub fn wallet_totals(
         &self,
         wallet: Option<String>,
@@ -132,7 +128,6 @@ impl Calls {
     }
 
     /// Returns the balances that a wallet of the policy can spend, ordered by address.
-    #[must_use]
     pub fn address_balances(
         &self,
         query: AddressBalancesQuery,
@@ -160,7 +155,6 @@ impl Calls {
     }
 
     /// Returns the summary of a period and its first rows. A limit of 0 means the most.
-    #[must_use]
     pub fn statement(
         &self,
         query: StatementQuery,
@@ -174,7 +168,6 @@ impl Calls {
     }
 
     /// Returns further rows of a statement. Rows that came after its summary are left out.
-    #[must_use]
     pub fn statement_rows(
         &self,
         query: StatementQuery,
@@ -193,7 +186,6 @@ impl Calls {
     }
 
     /// Returns rows, newest block time first. A limit of 0 means the most.
-    #[must_use]
     pub fn book_rows(
         &self,
         filter: RowFilter,

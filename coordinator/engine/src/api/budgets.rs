@@ -12,7 +12,6 @@ use super::{Api, Calls};
 
 impl Calls {
     /// Returns all budget counters, or the bounds of budgets that apply to a waiting request.
-    #[must_use]
     pub fn budgets(
         &self,
         request: Option<RequestId>,

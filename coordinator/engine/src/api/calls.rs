@@ -109,14 +109,12 @@ impl Calls {
         Box::pin(async move { self.api.engine.requests.explain(intent).await })
     }
 
-    #[must_use]
     pub fn status(&self, id: RequestId) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
         Box::pin(async move { self.answer(id, self.api.engine.requests.status(id).await).await })
     }
 
     /// Subscribes to a request until it ends. Hold the returned watcher slot as long as the
     /// subscription, and pass each status to [`Self::present`] before sending it.
-    #[must_use]
     pub fn follow(
         &self,
         id: RequestId,
@@ -131,12 +129,10 @@ impl Calls {
         })
     }
 
-    #[must_use]
     pub fn summaries(&self, id: RequestId) -> BoxFuture<'_, Result<SummaryComparison, Failure>> {
         Box::pin(async move { self.api.engine.requests.summaries(id).await })
     }
 
-    #[must_use]
     pub fn page(&self, query: Query) -> BoxFuture<'_, Result<Page, Failure>> {
         Box::pin(async move {
             let mut page = self.api.engine.queries.page(query).await?;
@@ -145,7 +141,6 @@ impl Calls {
         })
     }
 
-    #[must_use]
     pub fn search(&self, search: Search) -> BoxFuture<'_, Result<Found, Failure>> {
         Box::pin(async move {
             let mut found = self.api.engine.queries.search(search).await?;
@@ -220,7 +215,6 @@ impl Calls {
     }
 
     /// Freezes signing. Returns the state, and the numbers of the nodes that lack the freeze.
-    #[must_use]
     pub fn freeze(
         &self,
         statements: Vec<Bytes>,
@@ -231,7 +225,6 @@ impl Calls {
         })
     }
 
-    #[must_use]
     pub fn unfreeze(
         &self,
         statements: Vec<Bytes>,
@@ -244,7 +237,6 @@ impl Calls {
 
     /// Suspends credentials. Returns all that are now suspended, and the numbers of the nodes that
     /// lack one of these suspensions.
-    #[must_use]
     pub fn suspend(
         &self,
         statements: Vec<Bytes>,
@@ -291,7 +283,6 @@ impl ApproverCalls {
         self.api.engine.governance.propose_policy(signed)
     }
 
-    #[must_use]
     pub fn submit_order(
         &self,
         order: v1::KeyOrderRequest,
@@ -342,7 +333,6 @@ impl OperatorCalls {
         })
     }
 
-    #[must_use]
     pub fn drain_node(
         &self,
         index: u32,
@@ -356,7 +346,6 @@ impl OperatorCalls {
         })
     }
 
-    #[must_use]
     pub fn events(&self, after: u64, limit: u32) -> BoxFuture<'_, Result<Vec<EventRow>, Failure>> {
         Box::pin(async move { self.api.engine.queries.events(after, limit).await })
     }

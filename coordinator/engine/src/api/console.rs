@@ -26,7 +26,6 @@ use crate::{collection::Collection, division::Usage, engine::Spending};
 /// Calls that need no session, because sign-in and passkey enrolment use them.
 impl Api {
     /// Records the signature counter of a verified sign-in assertion.
-    #[must_use]
     pub fn record_sign_count<'a>(
         &'a self,
         passkey: &'a Passkey,
@@ -41,7 +40,6 @@ impl Api {
     }
 
     /// Validates and stores a proposal in the name of a person whom the console has authenticated.
-    #[must_use]
     pub fn open_unsigned_proposal(
         &self,
         text: String,
@@ -61,7 +59,6 @@ impl Api {
 
 impl Calls {
     /// Returns a stored request, [presented](Self::present) for this caller.
-    #[must_use]
     pub fn record(&self, id: RequestId) -> BoxFuture<'_, Result<Record, Failure>> {
         Box::pin(async move {
             let mut record = match self.api.engine.requests.record(id).await {
@@ -90,7 +87,6 @@ impl Calls {
     }
 
     /// Returns the spending on each of these limit counters.
-    #[must_use]
     pub fn spending(
         &self,
         meters: Vec<LimitCounter>,
@@ -113,7 +109,6 @@ impl Calls {
     }
 
     /// Returns the text that an approver signs to vote on a request.
-    #[must_use]
     pub fn vote_text<'a>(
         &'a self,
         id: RequestId,
@@ -172,19 +167,16 @@ impl Calls {
     }
 
     /// Returns every change that is collecting signatures.
-    #[must_use]
     pub fn collections(&self) -> BoxFuture<'_, Result<Vec<Collection>, Failure>> {
         Box::pin(async move { self.api.engine.governance.collections().await })
     }
 
     /// Returns the text of a proposal.
-    #[must_use]
     pub fn proposal_text(&self, id: [u8; 32]) -> BoxFuture<'_, Result<String, Failure>> {
         Box::pin(async move { self.api.engine.governance.proposal_text(id).await })
     }
 
     /// Discards a proposal for a person whom the console has authenticated.
-    #[must_use]
     pub fn discard_proposal<'a>(
         &'a self,
         id: &'a [u8; 32],

@@ -13,7 +13,6 @@ use super::{Api, Calls};
 impl Calls {
     /// Decides whether the cluster is fit for funds. The coordinator asks the nodes itself, so it
     /// needs no challenge.
-    #[must_use]
     pub fn fitness(&self) -> BoxFuture<'_, Assessment> {
         Box::pin(async move {
             let engine = &self.api.engine;

@@ -86,7 +86,6 @@ impl Calls {
     }
 
     /// Lists everything that waits, or only the proposals that `signer` can still sign.
-    #[must_use]
     pub fn waiting_changes<'a>(
         &'a self,
         signer: Option<&'a str>,

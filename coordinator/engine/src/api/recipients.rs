@@ -19,7 +19,6 @@ use crate::clock;
 
 impl Calls {
     /// Finds the wallets, listed addresses and paid addresses that equal or resemble recipients.
-    #[must_use]
     pub fn known_addresses(
         &self,
         recipients: Vec<Address>,

@@ -332,7 +332,6 @@ impl Calls {
     }
 
     /// Returns the transfers among these requests.
-    #[must_use]
     pub fn transfers_by_id(
         &self,
         ids: Vec<RequestId>,
@@ -350,7 +349,6 @@ impl Calls {
 
     /// Returns the amounts that the recipients of these transfers got, where they differ from the
     /// amounts sent.
-    #[must_use]
     pub fn received_amounts(
         &self,
         ids: Vec<RequestId>,
@@ -411,7 +409,6 @@ impl Calls {
 
     /// Returns the reported balances of a wallet and its deposit addresses, or for an empty name
     /// those of every wallet's main address.
-    #[must_use]
     pub fn balances<'a>(
         &'a self,
         wallet: &'a str,

@@ -62,7 +62,7 @@ pub(super) fn weigh(
 
     let mut ways = Vec::new();
     if asked.meter.counted() == CountedQuantity::Amounts && !now.is_zero() {
-        ways.push(format!("ask for at most {}", format(now)));
+        ways.push(format!("ask for at most {}, fee included", format(now)));
     }
     let back = shortfall.and_then(|shortfall| shortfall.back());
     if let Some(back) = back.filter(|_| asked.asked <= left) {

@@ -98,7 +98,7 @@ fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
         weigh(&books, &two, &metered(25, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; node 3 is offline, so at most 15 would pass now; this asks 25",
-            "ask for at most 15, or wait until node 3 is back"
+            "ask for at most 15, fee included, or wait until node 3 is back"
         )
     );
     let three = nodes(&[1, 2, 3]);
@@ -107,7 +107,7 @@ fn a_refusal_states_the_available_amount_and_why_it_is_reduced() {
         weigh(&books, &three, &metered(31, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; this asks 31",
-            "ask for at most 30"
+            "ask for at most 30, fee included"
         )
     );
 }
@@ -164,7 +164,7 @@ fn a_holder_that_did_not_reserve_counts_as_away() {
         weigh(&books, &failed, &metered(16, 30)),
         exceeds(
             "1d limit of native on solana:devnet has 30 left; node 2 did not reserve its share, so at most 15 would pass now; this asks 16",
-            "ask for at most 15"
+            "ask for at most 15, fee included"
         )
     );
 }

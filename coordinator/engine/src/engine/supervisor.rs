@@ -115,7 +115,6 @@ impl Supervisor {
     }
 
     /// Refuses new requests and waits until no signature is in progress.
-    #[must_use]
     pub fn drain(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.requests.drain().await;
@@ -123,7 +122,6 @@ impl Supervisor {
     }
 
     /// Completes the audit log. Call it after all tasks have ended.
-    #[must_use]
     pub fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.audit.close().await;

@@ -30,7 +30,6 @@ pub fn allowance_id(allowance: &v1::Allowance) -> String {
 
 impl TransferStore {
     /// Stores a verified report unless a later one is stored. Returns the wallet's open revocations.
-    #[must_use]
     pub fn report_allowances(
         &self,
         report: v1::AllowanceReport,
@@ -40,7 +39,6 @@ impl TransferStore {
     }
 
     /// Returns the reports of all wallets.
-    #[must_use]
     pub fn allowances(&self, now_ms: u64) -> Answer<'_, Vec<WalletAllowances>> {
         let read = move |db: &dyn Database| {
             let rows = db.rows("SELECT report FROM allowance_report ORDER BY wallet", params![])?;
@@ -50,7 +48,6 @@ impl TransferStore {
     }
 
     /// Requests the revocation of a reported allowance. Returns false if no watcher offers it.
-    #[must_use]
     pub fn request_revocation(
         &self,
         (wallet, id): (String, String),

@@ -206,7 +206,6 @@ impl TransferStore {
     /// nothing if the page before the first is missing. The pages before a refused one stay stored.
     ///
     /// It takes as many steps as needed to keep each short, so that payments are not held up.
-    #[must_use]
     pub fn append_pages(
         &self,
         pages: Vec<VerifiedPage>,
@@ -234,7 +233,6 @@ impl TransferStore {
     }
 
     /// Adds the event `watcher-silent` if the watcher is silent, once for each silence.
-    #[must_use]
     pub fn report_silent_watcher(&self, now_ms: u64) -> Answer<'_, ()> {
         Box::pin(async move {
             if self.runner().read(move |db| head::unreported_silence(db, now_ms)).await?.is_some() {
@@ -245,7 +243,6 @@ impl TransferStore {
     }
 
     /// Returns the pages after one; `None` if that is not a page of the current book.
-    #[must_use]
     pub fn book_pages(
         &self,
         after: Option<PageHash>,
@@ -255,14 +252,12 @@ impl TransferStore {
     }
 
     /// Returns the totals of one wallet or of all, ordered by wallet and asset.
-    #[must_use]
     pub fn wallet_totals(&self, wallet: Option<String>) -> Answer<'_, Vec<WalletTotal>> {
         self.runner().read(move |db| balances::totals(db, wallet.as_deref()))
     }
 
     /// Returns the spendable balances that are not zero, ordered by address. Returns `None` if the
     /// page token is not valid in the current book.
-    #[must_use]
     pub fn address_balances(
         &self,
         query: BalanceQuery,
@@ -273,7 +268,6 @@ impl TransferStore {
 
     /// Returns a statement; `None` without a book. If the wallet has had the asset on several
     /// chains, it covers `chain`, or else the one that came last.
-    #[must_use]
     pub fn statement(
         &self,
         query: StatementQuery,
@@ -284,7 +278,6 @@ impl TransferStore {
     }
 
     /// Returns further rows of a statement; `None` if pages that it counted have been abandoned.
-    #[must_use]
     pub fn statement_rows(
         &self,
         query: StatementQuery,
@@ -295,7 +288,6 @@ impl TransferStore {
     }
 
     /// Returns the rows before a position, newest first.
-    #[must_use]
     pub fn book_rows(
         &self,
         filter: RowFilter,

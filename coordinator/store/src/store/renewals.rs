@@ -37,7 +37,6 @@ pub struct RenewalFile {
 
 impl TransferStore {
     /// Stores files, and deletes all that have expired.
-    #[must_use]
     pub fn put_renewal_files(&self, files: Vec<RenewalFile>, now_ms: u64) -> Answer<'_, ()> {
         let write = move |db: &dyn Database| {
             let sql = "INSERT INTO renewal_file (kind, name, version, expires_ms, content) VALUES (?, ?, ?, ?, ?) \
@@ -55,7 +54,6 @@ impl TransferStore {
     }
 
     /// Returns the content of an unexpired file.
-    #[must_use]
     pub fn renewal_file(
         &self,
         kind: RenewalKind,
@@ -72,7 +70,6 @@ impl TransferStore {
     }
 
     /// Returns the first unexpired requests, in the order of their names.
-    #[must_use]
     pub fn renewal_requests(&self, limit: usize, now_ms: u64) -> Answer<'_, Vec<String>> {
         let read = move |db: &dyn Database| {
             let sql = "SELECT content FROM renewal_file WHERE kind = ? AND expires_ms > ? ORDER BY name LIMIT ?";

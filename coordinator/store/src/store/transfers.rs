@@ -168,31 +168,26 @@ impl TransferStore {
     }
 
     /// Returns a transfer by its id or by the id of one of its retries.
-    #[must_use]
     pub fn transfer(&self, id: RequestId) -> Answer<'_, TransferRecord> {
         self.runner().read(move |db| lists::by_id(db, id))
     }
 
     /// Returns the transfer that has an idempotency key.
-    #[must_use]
     pub fn transfer_by_key(&self, key: IdempotencyKey) -> Answer<'_, TransferRecord> {
         self.runner().read(move |db| lists::by_key(db, &key))
     }
 
     /// Returns a transfer; `None` for any other request and for an archived transfer.
-    #[must_use]
     pub fn find(&self, id: RequestId) -> Answer<'_, Option<TransferRecord>> {
         self.runner().read(move |db| steps::find(db, id))
     }
 
     /// Returns the transfers among these requests.
-    #[must_use]
     pub fn transfers(&self, ids: Vec<RequestId>) -> Answer<'_, Vec<TransferRecord>> {
         self.runner().read(move |db| lists::among(db, &ids))
     }
 
     /// Returns one page of transfers, newest first.
-    #[must_use]
     pub fn list(
         &self,
         filter: TransferFilter,
@@ -204,7 +199,6 @@ impl TransferStore {
 
     /// Returns one page of a wallet's final transfers that the books do not cover yet, newest first.
     /// Returns `None` if there are no books of the chain.
-    #[must_use]
     pub fn unbooked(
         &self,
         wallet: String,
@@ -216,7 +210,6 @@ impl TransferStore {
 
     /// Returns one page of these wallets' transfers, with the intents of their attempts: those that
     /// changed after the counter `since`, or for zero all open ones.
-    #[must_use]
     pub fn poll(
         &self,
         wallets: BTreeSet<String>,
@@ -233,26 +226,22 @@ impl TransferStore {
     }
 
     /// Returns the changes after the counter `since`.
-    #[must_use]
     pub fn changes(&self, since: u64) -> Answer<'_, ChangeList> {
         self.runner().read(move |db| lists::changes(db, since))
     }
 
     /// Counts the open transfers by state.
-    #[must_use]
     pub fn open_counts(&self, now_ms: u64) -> Answer<'_, Vec<OpenCount>> {
         self.runner().read(move |db| lists::open_counts(db, now_ms))
     }
 
     /// Returns the head of each wallet's queue, with the time at which it entered its state.
-    #[must_use]
     pub fn queue_heads(&self, now_ms: u64) -> Answer<'_, BTreeMap<String, QueueHead>> {
         self.runner().read(move |db| lists::queue_heads(db, now_ms))
     }
 
     /// Gives one process of a relayer its lease, the right to get work, until at least `until_ms`.
     /// Returns false while another instance holds it.
-    #[must_use]
     pub fn lease(
         &self,
         relayer: String,
@@ -275,7 +264,6 @@ impl TransferStore {
     }
 
     /// Returns whether an instance of the relayer has a lease that lasts beyond `at_ms`.
-    #[must_use]
     pub fn has_lease(&self, relayer: String, at_ms: u64) -> Answer<'_, bool> {
         // No instance has an empty name, so every holder is another one.
         let instance = String::new();
@@ -284,32 +272,27 @@ impl TransferStore {
     }
 
     /// Stores a report. Returns the ids of the transfers whose entry was ignored.
-    #[must_use]
     pub fn report(&self, report: NewReport, now_ms: u64) -> Answer<'_, Vec<Bytes>> {
         self.runner().write(move |db| reports::store(db, &report, now_ms))
     }
 
     /// Records that a relayer's report was refused, until one of its reports is stored.
-    #[must_use]
     pub fn note_refused_report(&self, relayer: String) -> Answer<'_, ()> {
         self.runner().write(move |db| reports::note_refusal(db, &relayer))
     }
 
     /// Returns whether a relayer's latest report was refused.
-    #[must_use]
     pub fn is_report_refused(&self, relayer: String) -> Answer<'_, bool> {
         self.runner().read(move |db| reports::is_refused(db, &relayer))
     }
 
     /// Returns the balances of a wallet and its funded deposit addresses, or for `None` those of
     /// every main address.
-    #[must_use]
     pub fn balances(&self, wallet: Option<String>) -> Answer<'_, Vec<v1::Balance>> {
         self.runner().read(move |db| balances::list(db, wallet.as_deref()))
     }
 
     /// Returns a recent quote, and marks a newer one as wanted unless it has just been reported.
-    #[must_use]
     pub fn quote(&self, query: QuoteQuery, now_ms: u64) -> Answer<'_, StoredQuote> {
         Box::pin(async move {
             let request = quotes::QuoteRequest { query, now_ms };
@@ -323,7 +306,6 @@ impl TransferStore {
     }
 
     /// Returns at most 256 quotes of these wallets that callers wait for.
-    #[must_use]
     pub fn wanted_quotes(
         &self,
         wallets: BTreeSet<String>,
@@ -335,7 +317,6 @@ impl TransferStore {
     /// Returns the addresses that equal or resemble one of these, and that an indexed payment has
     /// paid.
     #[doc(hidden)]
-    #[must_use]
     pub fn paid_resembling(&self, addresses: Vec<Address>) -> Answer<'_, Vec<Address>> {
         self.runner().read(move |db| paid::resembling(db, &addresses))
     }
@@ -359,7 +340,6 @@ impl TransferStore {
 
     /// Ends the current round with all members' verified commitments never to sign in it. Does
     /// nothing if `round` has already ended.
-    #[must_use]
     pub fn waive_round(
         &self,
         id: TransferId,
@@ -374,7 +354,6 @@ impl TransferStore {
     }
 
     /// Records that a majority of the nodes has bound a transfer's idempotency key to it.
-    #[must_use]
     pub fn confirm_announcement(&self, id: TransferId, now_ms: u64) -> Answer<'_, ()> {
         self.runner()
             .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
@@ -382,7 +361,6 @@ impl TransferStore {
 
     /// Adds the forgotten attempts that the nodes have for a transfer. `started_ms` is the
     /// coordinator's start, and `is_settled` says whether enough nodes have answered.
-    #[must_use]
     pub fn recall(
         &self,
         id: TransferId,
@@ -415,32 +393,27 @@ impl TransferStore {
     }
 
     /// Records that the initiator has submitted a transfer's payment again.
-    #[must_use]
     pub fn confirm_repetition(&self, id: TransferId, now_ms: u64) -> Answer<'_, ()> {
         self.runner()
             .write(move |db| steps::on_event(db, id, TransferEvent::Repeated, now_ms).map(drop))
     }
 
     /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
-    #[must_use]
     pub fn forgotten(&self, listed: Vec<SignedIntent>) -> Answer<'_, Vec<SignedIntent>> {
         self.runner().read(move |db| catch_up::forgotten(db, &listed))
     }
 
     /// Returns the entry of a node's list of transfers and attempts up to which this store has all.
-    #[must_use]
     pub fn cursor(&self, node: u16) -> Answer<'_, CopyCursor> {
         self.runner().read(move |db| catch_up::cursor(db, node))
     }
 
     /// Stores the entry that [`Self::cursor`] returns.
-    #[must_use]
     pub fn save_cursor(&self, node: u16, cursor: CopyCursor) -> Answer<'_, ()> {
         self.runner().write(move |db| catch_up::save_cursor(db, node, cursor))
     }
 
     /// Stops a transfer that the nodes refuse for good.
-    #[must_use]
     pub fn stop_refused(&self, id: TransferId, now_ms: u64) -> Answer<'_, ()> {
         self.runner().write(move |db| {
             steps::on_event(db, id, TransferEvent::RefusedByNodes, now_ms).map(drop)
@@ -448,19 +421,16 @@ impl TransferStore {
     }
 
     /// Returns at most `limit` transfers whose closing is due by `until_ms`.
-    #[must_use]
     pub fn due_closings(&self, until_ms: u64, limit: u32) -> Answer<'_, Vec<TransferId>> {
         self.runner().read(move |db| steps::closing::due(db, until_ms, limit))
     }
 
     /// Makes every scheduled closing due.
-    #[must_use]
     pub fn reset_closing_back_off(&self, now_ms: u64) -> Answer<'_, ()> {
         self.runner().write(move |db| steps::closing::reset_back_off(db, now_ms))
     }
 
     /// Takes a stopped transfer off the schedule, unless it needs closing.
-    #[must_use]
     pub fn unschedule_closing(&self, id: TransferId, now_ms: u64) -> Answer<'_, ()> {
         self.runner().write(move |db| {
             steps::on_event(db, id, TransferEvent::ClosingSkipped, now_ms).map(drop)
@@ -469,7 +439,6 @@ impl TransferStore {
 
     /// Stores the result of a try to close a transfer. Does nothing unless it has stopped and no
     /// stored signature can pay it.
-    #[must_use]
     pub fn record_closing(
         &self,
         id: TransferId,

@@ -210,7 +210,7 @@ fn address_book_records_cannot_be_changed_left_out_or_exchanged() {
                 assert!(refusal(&changed, own).is_some(), "{name}{pointer}");
             }
         }
-        let mut changed = good.clone();
+        let mut changed = good;
         changed.as_object_mut().expect("an object").remove("address_book");
         assert!(refusal(&changed, own).is_some_and(|why| why.contains("no rule allows")), "{name}");
     }

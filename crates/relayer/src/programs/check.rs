@@ -302,7 +302,7 @@ fn check_fee_cap(policy: &Document, wallet: &str, fee: Amount) -> Result<String,
     let finding =
         format!("{needed}, above the fee cap of {cap_text}; raise the wallet's {setting}");
     if wallet.kinds.contains(&Kind::Erc20Transfer) {
-        Err(finding)
+        Err(format!("{finding} with `quorate policy edit`"))
     } else {
         Ok(format!("{finding} before you add a token"))
     }

@@ -20,7 +20,6 @@ impl Allowances {
     ///
     /// # Errors
     /// The call would fail, its fee is above the wallet's, or it is not signed in time.
-    #[must_use]
     pub fn revoke<'a>(
         &'a self,
         client: &'a Client,

@@ -105,7 +105,6 @@ impl RpcServer {
     ///
     /// # Errors
     /// [`RpcServerError`].
-    #[must_use]
     pub fn bind(
         client: Client,
         settings: RpcServerSettings,

@@ -107,22 +107,17 @@ impl Sink {
             None => None,
         };
 
-        let format;
-        let payments;
-        let kinds;
-        if kind.as_deref() == Some("webhook")
-            && matches!(format_name.as_deref(), Some("payments" | "slack"))
-        {
-            format = Some(Format::Json);
-            payments = PaymentFormat::read(reader, table, is_chat).map(Some);
-            kinds = Some(Vec::new());
+        let is_for_payments = kind.as_deref() == Some("webhook")
+            && matches!(format_name.as_deref(), Some("payments" | "slack"));
+        let (format, payments, kinds) = if is_for_payments {
+            let payments = PaymentFormat::read(reader, table, is_chat).map(Some);
+            (Some(Format::Json), payments, Some(Vec::new()))
         } else {
             let to_file = kind.as_deref() == Some("file");
-            format = format_name.and_then(|name| parse_format(reader, table, &name, to_file));
+            let format = format_name.and_then(|name| parse_format(reader, table, &name, to_file));
             // The outer `Some` means no problem; the inner `None` means no payment format.
-            payments = Some(None);
-            kinds = read_kinds(reader, table);
-        }
+            (format, Some(None), read_kinds(reader, table))
+        };
 
         let mut duration = |key, default, min, max| {
             let ms = reader.duration(table, key, default, min, max);

@@ -41,13 +41,15 @@ impl Matrix {
     pub(super) fn combine_bits(&self, bits: &[u8; COLUMN_BYTES]) -> [u8; CHECK_ROWS / 8] {
         let (transfers, check) = bits.split_at(ROWS / 8);
         let mut sums = [0_u8; CHECK_ROWS];
-        for (group, byte) in self.0.chunks_exact(CHECK_ROWS).zip(transfers) {
+        for (group, byte) in self.0.as_chunks::<CHECK_ROWS>().0.iter().zip(transfers) {
             for (sum, selected) in sums.iter_mut().zip(group) {
                 *sum ^= selected & byte;
             }
         }
         let mut combined = [0; CHECK_ROWS / 8];
-        for (out, (sums, check)) in combined.iter_mut().zip(sums.chunks_exact(8).zip(check)) {
+        for (out, (sums, check)) in
+            combined.iter_mut().zip(sums.as_chunks::<8>().0.iter().zip(check))
+        {
             *out = *check;
             for (bit, sum) in sums.iter().enumerate() {
                 let mut parity = *sum;
@@ -71,8 +73,9 @@ impl Matrix {
         }
         let groups = self.0.as_chunks::<CHECK_ROWS>().0.as_chunks().0;
         let mut tables = [[0; 1 << GROUP]; TABLES];
-        for (groups, transfers) in groups.iter().zip(transfers.chunks_exact(TABLES * GROUP)) {
-            for (table, transfers) in tables.iter_mut().zip(transfers.chunks_exact(GROUP)) {
+        let transfers = transfers.as_chunks::<GROUP>().0.as_chunks::<TABLES>().0;
+        for (groups, transfers) in groups.iter().zip(transfers) {
+            for (table, transfers) in tables.iter_mut().zip(transfers) {
                 subset_sums(transfers, table);
             }
             for (number, combined) in combined.iter_mut().enumerate() {

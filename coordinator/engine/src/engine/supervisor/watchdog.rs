@@ -9,7 +9,6 @@ use super::Supervisor;
 impl Supervisor {
     /// Returns whether the request table's lock and the store's writer, which every request needs,
     /// respond. A remote database is not checked, because a restart would not bring it back.
-    #[must_use]
     pub fn is_responsive(self: Arc<Self>) -> BoxFuture<'static, bool> {
         Box::pin(async move {
             // Called only to take and release the lock of the request table.

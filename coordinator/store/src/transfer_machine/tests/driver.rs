@@ -165,7 +165,7 @@ impl Driver {
                 self.approve(&RetryIntent { is_ending: false, ..ending });
             }
             Step::ApproveEnding(round) => {
-                self.approve(&self.ending(round, round.saturating_add(1)))
+                self.approve(&self.ending(round, round.saturating_add(1)));
             }
             Step::CancelRetry => self.end_retry(Event::Cancel),
             Step::ExpireRetry => self.end_retry(Event::Expire),

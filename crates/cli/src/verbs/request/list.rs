@@ -47,7 +47,7 @@ fn line(status: &Status) -> String {
     // The state of a transfer's request does not say whether it is paid.
     let kind = match transfer_of(status) {
         Some(id) if id == status.id => "[transfer: see `quorate transfer status`] ".to_owned(),
-        Some(id) => format!("[retry of transfer {id}] "),
+        Some(id) => format!("[retry or ending of transfer {id}] "),
         None => String::new(),
     };
     format!(

@@ -396,7 +396,7 @@ impl Offer {
                 "The first governors changed: a service starts only without the old governance records. Restore each node from its backup, and give the coordinator an empty store."
             }
             Stage::Update if self.changes(|cluster| &cluster.nodes) => {
-                "The list of nodes changed: restart the coordinator and the nodes, one at a time."
+                "The list of nodes changed: restart the coordinator and the nodes, one at a time, and then every other service."
             }
             Stage::Update if self.changes(|cluster| &cluster.coordinator.addr) => {
                 "The coordinators' addresses changed: restart the nodes and the clients."

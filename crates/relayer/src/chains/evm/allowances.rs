@@ -196,7 +196,7 @@ impl Grant {
             }
         };
         let output = read(&endpoint, self.contract(), input, height).await?.unwrap_or_default();
-        let mut words = output.chunks_exact(32).map(U256::from_be_slice);
+        let mut words = output.as_chunks::<32>().0.iter().copied().map(U256::from_be_bytes);
         let amount = words.next().unwrap_or_default();
         Ok(match self.standard {
             Standard::Erc20 => (amount, u64::MAX),

@@ -107,7 +107,6 @@ impl RiskGate {
     }
 
     /// Answers questions and follows new requests until the future is dropped.
-    #[must_use]
     pub fn serve(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let responder = Arc::clone(&self.responder);

@@ -67,7 +67,7 @@ impl BookSettings {
         let keys = list(reader, (BOOKS, "earlier_keys"), "public keys in hexadecimal", key);
         Some(Self {
             calls_per_day: u32::try_from(calls?).ok()?,
-            rotation: Some(with_on?).filter(|_| with_on == with_off),
+            rotation: (with_on == with_off).then_some(with_on?),
             scan_interval: Duration::from_millis(interval?),
             rebasing: rebasing?,
             earlier_keys: keys?.into_iter().collect(),

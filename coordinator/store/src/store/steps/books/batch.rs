@@ -34,8 +34,8 @@ pub(super) fn select(
 /// Runs an insert whose `{rows}` stands for the list of rows.
 pub(super) fn insert(db: &dyn Database, sql: &str, rows: &[Vec<Value>]) -> Result<(), StoreError> {
     let row = format!("({})", repeated("?", rows.first().map_or(0, Vec::len)));
-    let whole = rows.chunks_exact(CHUNK);
-    for chunk in whole.clone().chain(whole.remainder().chunks(1)) {
+    let (whole, rest) = rows.as_chunks::<CHUNK>();
+    for chunk in whole.iter().map(|chunk| chunk.as_slice()).chain(rest.chunks(1)) {
         let values: Vec<_> = chunk.iter().flatten().map(AsParam::param).collect();
         db.change(&sql.replace("{rows}", &repeated(&row, chunk.len())), &values)?;
     }

@@ -455,7 +455,7 @@ pub(super) fn allows_only_fees(rule: &Rule, wallet: &Wallet) -> bool {
         let most = if is_coin { transaction_allowance(wallet) } else { Amount::ZERO };
         limit.scope == Scope::Tx && limit.max.is_some_and(|max| max <= most)
     };
-    rule.approvals.is_empty() && rule.limits.iter().any(is_for_fee)
+    rule.require.is_empty() && rule.limits.iter().any(is_for_fee)
 }
 
 /// The rolling limits on the coins that a service spends from one wallet.

@@ -85,7 +85,8 @@ pub(super) async fn accept(
             steps.push(next);
         }
     }
-    if review.new_parties.is_empty() && review.has_new_recovery_key() {
+    let has_node = review.offers.iter().any(|offer| offer.dir.root().join("node.toml").exists());
+    if has_node && review.new_parties.is_empty() && review.has_new_recovery_key() {
         steps.push(
             "In each node.toml, set `recipients` under [backup] to this recovery key.".into(),
         );
