@@ -1684,7 +1684,7 @@ export interface components {
             /**
              * @description The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
              *     `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
-             *     attempt.
+             *     attempt. Once the transfer has stopped, it is the key of the first round that may have paid.
              */
             conflict_key?: string;
             /** @description For `key_taken`: the request that has the idempotency key, as nodes report it. */
@@ -1731,6 +1731,8 @@ export interface components {
             asset: string;
             /** @description Oldest first. */
             attempts: components["schemas"]["TransferAttempt"][];
+            /** @description The hash of the cancellation that the relayer reports in place of the payment. */
+            cancellation_hash?: string;
             chain: string;
             /** Format: int64 */
             created_ms: number;
@@ -1756,7 +1758,7 @@ export interface components {
             reasons: components["schemas"]["Reason"][];
             recipient: string;
             report?: components["schemas"]["ChainReport"];
-            /** @description The request id of a retry that waits for approvals. */
+            /** @description The request id of a retry or an ending that waits for approvals. */
             retry_id?: components["schemas"]["Hex"];
             /** @description Changes whenever the status changes. */
             revision: string;
@@ -1775,7 +1777,7 @@ export interface components {
             unknown_reason?: string;
             /** Format: int64 */
             updated_ms: number;
-            /** @description The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`. */
+            /** @description The source of `state`: `coordinator`, `nodes`, `relayer`, `observers` or `approvers`. */
             vouched_by: string;
             wallet: string;
         };

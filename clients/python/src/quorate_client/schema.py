@@ -763,7 +763,7 @@ class TransferClosing(BaseModel):
     conflict_key: Annotated[
         str | None,
         Field(
-            description="The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,\n`coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no\nattempt."
+            description="The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,\n`coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no\nattempt. Once the transfer has stopped, it is the key of the first round that may have paid."
         ),
     ] = None
     key_holder: Annotated[
@@ -830,6 +830,9 @@ class TransferStatus(BaseModel):
     amount_text: Annotated[str, Field(description="The amount with its unit.")]
     asset: str
     attempts: Annotated[List[TransferAttempt], Field(description="Oldest first.")]
+    cancellation_hash: Annotated[
+        str | None, Field(description="The hash of the cancellation that the relayer reports in place of the payment.")
+    ] = None
     chain: str
     created_ms: Annotated[int, Field(ge=0)]
     detail: Annotated[str, Field(description="One sentence about the state.")]
@@ -849,7 +852,9 @@ class TransferStatus(BaseModel):
     reasons: Annotated[List[Reason], Field(description="The reasons why it was denied or is waiting.")]
     recipient: str
     report: ChainReport | None = None
-    retry_id: Annotated[Hex | None, Field(description="The request id of a retry that waits for approvals.")] = None
+    retry_id: Annotated[
+        Hex | None, Field(description="The request id of a retry or an ending that waits for approvals.")
+    ] = None
     revision: Annotated[str, Field(description="Changes whenever the status changes.")]
     round: Annotated[int, Field(description="The current round, from 0.", ge=0)]
     signed_intent: Annotated[Hex, Field(description="The encoded intent and its signature, as submitted.")]
@@ -863,7 +868,7 @@ class TransferStatus(BaseModel):
     ] = None
     updated_ms: Annotated[int, Field(ge=0)]
     vouched_by: Annotated[
-        str, Field(description="The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`.")
+        str, Field(description="The source of `state`: `coordinator`, `nodes`, `relayer`, `observers` or `approvers`.")
     ]
     wallet: str
 

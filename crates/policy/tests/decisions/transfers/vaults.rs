@@ -297,7 +297,7 @@ fn removing_a_bitcoin_vault_loosens_only_while_a_rule_of_its_wallet_names_it() {
     let vault = bitcoin_address(1);
     let other = format!(
         "[[wallet]]\nid = 'other'\nkey_id = '{}'\nchain = 'bitcoin:regtest'\n\
-         kinds = ['transfer']\nmax_fee = '50000'\nmax_change_index = 9\n",
+         kinds = ['transfer']\nmax_fee = '50000'\nmax_change_index = 19\n",
         "ab".repeat(32)
     );
     for (wallet, change) in [("hot", Change::Loosen), ("other", Change::Tighten)] {
