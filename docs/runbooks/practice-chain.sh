@@ -22,18 +22,6 @@ transfer() {
   on payroll "quorate transfer --wallet eth --amount '0.01 coins' --to $recipient --idempotency-key $1 --until $2"
 }
 
-# Lets five minutes pass. A debug build whose clock is already set ahead skips them instead.
-wait_five_minutes() {
-  local name
-  if [[ ! ${QUORATE_CLOCK_AHEAD:-} ]]; then
-    echo "waiting for five minutes" && sleep 310 && return
-  fi
-  QUORATE_CLOCK_AHEAD=$((${QUORATE_CLOCK_AHEAD%d} * 1440 + 6))m
-  for name in node1 node2 node3 coordinator; do stop $name; done
-  for name in coordinator node1 node2 node3; do start $name; done
-  connected 3
-}
-
 # Prints the public key of a machine from `setup backend`.
 key_of() { sed -n 's/^key = "\(.*\)"/\1/p' "$practice/$1/home/$1/policy-entry.toml"; }
 

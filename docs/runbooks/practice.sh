@@ -239,6 +239,18 @@ lacks() { try "$1" "$2" && ! grep -Eq -- "$3" "$output"; }
 has_connected() { try olga 'quorate cluster status' || true; [[ $(grep -c '^node .* connected' "$output") == "$1" ]]; }
 connected() { eventually has_connected "$1"; }
 
+# Lets five minutes pass for a coordinator and these nodes. A debug build whose clock is already set ahead skips them instead.
+wait_five_minutes() {
+  local name
+  if [[ ! ${QUORATE_CLOCK_AHEAD:-} ]]; then
+    echo "waiting for five minutes" && sleep 310 && return
+  fi
+  QUORATE_CLOCK_AHEAD=$((${QUORATE_CLOCK_AHEAD%d} * 1440 + 6))m
+  for name in "$@" coordinator; do stop "$name"; done
+  for name in coordinator "$@"; do start "$name"; done
+  connected $#
+}
+
 # Submits a payment, by default of a few lamports, and returns its exit code.
 submit() {
   try payroll "quorate request submit --wallet hot --to H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF --lamports ${1:-$((++payments))} \

@@ -117,7 +117,7 @@ impl Vocabulary {
 
         // "Base" is an ordinary word, but not in "paid on Base" or "Base network".
         for [first, second] in words(text).array_windows() {
-            let name = if is_among(first, "on via") {
+            let name = if is_among(first, "on via network chain") {
                 second
             } else if is_among(second, "network chain mainnet") {
                 first

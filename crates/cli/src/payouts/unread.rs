@@ -57,7 +57,10 @@ const SUBJECTS: [(Subject, &str); 5] = [
 const UNRELATED_HEADINGS: &str = "businessunit orgunit organizationalunit unitprice valuedate";
 
 /// The words of a heading that make a quantity beside it a number of items.
-const PRICE_WORDS: &str = "price rate cost total subtotal sum charge 单价 总价 小计";
+const PRICE_WORDS: &str = "price prices rate cost costs total subtotal sum 单价 总价 小计";
+
+/// The words by which a title scales the amounts.
+const SCALES: &str = "hundreds thousand thousands million millions billion billions 000 000s";
 
 /// The columns of a results file that are about a transfer's outcome.
 const OUTCOME_HEADINGS: &str = "fee detail";
@@ -109,7 +112,9 @@ impl<'a> Unread<'a> {
             let subject = match subject_of(heading) {
                 Subject::Memo if columns.has(Column::Memo) => Subject::Unknown,
                 Subject::Unrelated | Subject::Unknown
-                    if may_count_items && has_word(heading, PRICE_WORDS) =>
+                    if may_count_items
+                        && has_word(heading, PRICE_WORDS)
+                        && !has_word(heading, "center centre code") =>
                 {
                     Subject::Amount
                 }
@@ -141,6 +146,7 @@ impl<'a> Unread<'a> {
         let mut terms = self.vocabulary.in_phrase(text);
         terms.extend(labelled_terms(text));
         terms.extend(unit_of_amounts(text));
+        terms.extend(scale_of_amounts(text));
 
         let is_paid = |term: &Term| payments.iter().any(|paid| self.agrees(term, *paid));
         let Some(term) = terms.iter().find(|term| !is_paid(term)) else {
@@ -247,20 +253,18 @@ impl<'a> Unread<'a> {
 /// Returns the networks and assets of a line such as `Batch: 7, Chain ID: 8453` or `Token,PEPE`.
 fn labelled_terms(text: &str) -> Vec<Term> {
     let cells = text.split([',', ';', '|', '\t']).map(|cell| cell.trim_matches([' ', '"']));
-    let mut cells = cells.filter(|cell| !cell.is_empty()).peekable();
+    let cells = Vec::from_iter(cells.filter(|cell| !cell.is_empty()));
 
-    let mut terms = Vec::new();
-    while let Some(cell) = cells.next() {
-        let (label, value) = match cell.split_once([':', '=']) {
-            Some((label, value)) if !value.is_empty() => (label, value.trim_start()),
-            _ => (cell, cells.peek().copied().unwrap_or_default()),
-        };
-        terms.extend(labelled_term(label.trim_matches(|c: char| !c.is_alphanumeric()), value));
+    let mut pairs = Vec::from_iter(cells.iter().filter_map(|cell| cell.split_once([':', '='])));
+    // A later cell without a colon may be a value or a heading, as in `Team,Network,Month,May`.
+    if let [label, value, ..] = cells.as_slice() {
+        pairs.push((label, value));
     }
-    terms
+    pairs.into_iter().filter_map(|(label, value)| labelled_term(label, value.trim())).collect()
 }
 
 fn labelled_term(label: &str, value: &str) -> Option<Term> {
+    let label = label.trim_matches(|c: char| !c.is_alphanumeric());
     let first_word = value.split_whitespace().next()?;
     match SUBJECTS.iter().find(|(_, names)| is_among(label, names))? {
         (Subject::Network, _) => Some(Term::new(value, Topic::Network)),
@@ -269,15 +273,23 @@ fn labelled_term(label: &str, value: &str) -> Option<Term> {
     }
 }
 
-/// Returns the unit of a line such as `All amounts are in RON` or `Payouts (in thousands)`.
+/// Returns the unit of a line such as `All amounts are in RON`.
 fn unit_of_amounts(text: &str) -> Option<Term> {
     let mut words = words(text);
     words.retain(|word| !is_among(word, "are is"));
-    let named = words.array_windows().find_map(|[noun, word, unit]| {
-        (is_among(noun, "amount amounts values figures") && is_among(word, "in")).then_some(unit)
-    });
-    let scale = words.iter().find(|word| is_among(word, "hundreds thousands millions 000s"));
-    named.or(scale).map(|unit| Term::new(unit, Topic::Asset))
+    words.array_windows().find_map(|[noun, word, unit]| {
+        let is_unit = is_among(noun, "amount amounts values figures") && is_among(word, "in");
+        is_unit.then(|| Term::new(unit, Topic::Asset))
+    })
+}
+
+/// Returns the scale of a line such as `Payouts in thousands` or `Amounts in ETH (millions)`.
+fn scale_of_amounts(text: &str) -> Option<Term> {
+    let words = words(text);
+    let [_, scale] = words.array_windows().find(|[before, word]| {
+        is_among(word, SCALES) && (is_among(before, "in") || text.contains(&format!("({word}")))
+    })?;
+    Some(Term::new(scale, Topic::Asset))
 }
 
 /// Returns whether a heading has one of these words.

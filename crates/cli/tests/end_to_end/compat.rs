@@ -193,3 +193,15 @@ async fn a_cluster_of_the_released_build_opens_and_keeps_signing() {
     let expired = old.client.list("expired", "hot", 10).await.expect("a list");
     assert_eq!(expired[0].idempotency_key, "big");
 }
+
+/// Today's nodes deny these calls, because their rules do not decode the embedded call.
+#[test]
+fn receipts_of_module_calls_that_a2c778e9_signed_verify() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    quorate_testkit::archives::unpack("receipts-a2c778e9", dir.path());
+
+    for rule in ["function", "selector"] {
+        let receipt = run_ok(dir.path(), &format!("receipt verify receipt-{rule}.json"));
+        assert_eq!(receipt["idempotency_key"], rule);
+    }
+}

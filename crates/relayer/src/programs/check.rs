@@ -272,6 +272,10 @@ async fn check_wallet(
     let (amount, block) = balance.map_err(|error| error.to_string())?;
     let address = &open.account.wallet.address;
     if amount.is_zero() {
+        let mut vaults = policy.wallets().values().flat_map(|wallet| &wallet.vaults);
+        if vaults.any(|vault| vault.to_string() == *address) {
+            return Ok(format!("{address} is a vault, and holds none of the coin yet"));
+        }
         return Err(format!("{address} cannot pay fees; send it the chain's coin"));
     }
 

@@ -143,6 +143,7 @@ fn a_title_that_names_another_network_or_unit_refuses_the_file() {
         "Base network",
         "Batch: 7, Network: Base",
         "Batch,7,Network,Base",
+        "Payout network: Base",
     ] {
         assert_refused(&file(title), "", &["line 1", "no row is paid on that network"]);
     }
@@ -153,10 +154,18 @@ fn a_title_that_names_another_network_or_unit_refuses_the_file() {
         "Amounts in thousands",
         "Payouts (in thousands)",
         "All figures in RON",
+        "Amounts in ETH (thousands)",
     ] {
         assert_refused(&file(title), "", &["line 1", "which no row pays"]);
     }
-    for title in ["Chain ID,1", "Token: ETH", "Amounts in ETH", "ACME: bonus on base salary"] {
+    for title in [
+        "Chain ID,1",
+        "Token: ETH",
+        "Amounts in ETH",
+        "ACME: bonus on base salary",
+        "Team,Network,Month,January",
+        "Thousands separator: none",
+    ] {
         assert_pays(&file(title), "", &["2 ETH"]);
     }
 }
@@ -170,6 +179,8 @@ fn a_quantity_beside_a_price_is_not_paid_as_an_amount() {
         assert_refused(&file, "--asset ETH", &[price, "may give the amount"]);
     }
     assert_pays(&file("Amount"), "--asset ETH", &["40 ETH"]);
+    let file = file("Quantity").replace("Unit price", "Cost center");
+    assert_pays(&file, "--asset ETH", &["40 ETH"]);
 }
 
 #[test]

@@ -52,15 +52,18 @@ fn exchange() -> DraftFile {
     draft
 }
 
-/// Appends a machine with a rule for the wallet `shop`.
-fn add_machine(draft: &DraftFile, (id, seed): (&str, u8), to: &str, limits: &str) {
-    let tables = format!(
+/// Renders a machine with a rule for the wallet `shop`.
+fn machine_tables((id, seed): (&str, u8), to: &str, limits: &str) -> String {
+    format!(
         "[[machine]]\nid = '{id}'\nkey = '{}'\n[[rule]]\nid = '{id}'\neffect = 'allow'\n\
          match = {{ wallet = 'shop', kind = 'transfer', to = {to}, initiator = '{id}' }}\n\
          limits = [{limits}]\n",
         public_key(seed)
-    );
-    draft.write("draft.toml", &(draft.text() + &tables));
+    )
+}
+
+fn add_machine(draft: &DraftFile, machine: (&str, u8), to: &str, limits: &str) {
+    draft.write("draft.toml", &(draft.text() + &machine_tables(machine, to, limits)));
 }
 
 /// Appends a sweeper with the limits that `relayer add` writes.

@@ -14,6 +14,7 @@ use crate::end_to_end::{
 };
 
 const PAGE: &str = include_str!("../../../../../docs/guides/another-custodian.md");
+const PAGE_BLOCK: &str = "21000000";
 /// The master key of BIP 32's first test vector.
 const XPRV: &str = "xprv9s21ZrQH143K3QTDL4LXw2F7HEK3wJUD2nW2nRk4stbPy6cq3jPPqjiChkVvvNKmPGJxWUtg6LnF5kejMRNNU3TGtRBeJgk33yuGBxrMPHi";
 // Its addresses at m/44/60/N/0/0, from bip-utils and eth-account.
@@ -53,7 +54,7 @@ fn follow(exchange: &mut Exchange) {
     let mut outputs = Vec::new();
     for command in commands_of(PAGE) {
         let command = command.replace(PAGE_PORT, &exchange.port.to_string());
-        let command = command.replace("BLOCK", &first_block.to_string());
+        let command = command.replace(PAGE_BLOCK, &first_block.to_string());
         let command = command.replace("ADDRESS", TREASURY);
         if command.contains("--kind deposit") {
             pay(exchange, CUSTOMER_7, 5 * ETH);

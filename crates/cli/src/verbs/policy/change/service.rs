@@ -447,17 +447,6 @@ pub(super) fn transaction_allowance(wallet: &Wallet) -> Amount {
     wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(margin.into())
 }
 
-/// Returns whether a rule needs no approval, and its limit on each transaction leaves room for a
-/// fee, but not for a payment.
-pub(super) fn allows_only_fees(rule: &Rule, wallet: &Wallet) -> bool {
-    let is_for_fee = |limit: &Limit| {
-        let is_coin = limit.asset == Some(Asset::Native);
-        let most = if is_coin { transaction_allowance(wallet) } else { Amount::ZERO };
-        limit.scope == Scope::Tx && limit.max.is_some_and(|max| max <= most)
-    };
-    rule.require.is_empty() && rule.limits.iter().any(is_for_fee)
-}
-
 /// The rolling limits on the coins that a service spends from one wallet.
 ///
 /// A service stops when the wallet's payments stop. Rolling limits count the spending under every

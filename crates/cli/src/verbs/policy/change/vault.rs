@@ -29,7 +29,7 @@ pub(in crate::verbs) async fn run(
     let edited = match command {
         VaultCommand::Add(_) => {
             notes.extend(way_back_note(&draft.document, wallet, &args.vault));
-            add(&draft, wallet, vault, &mut notes)?
+            add(context, &draft, wallet, vault, &mut notes).await?
         }
         VaultCommand::Remove(_) => remove(&draft, wallet, vault)?,
     };
@@ -79,7 +79,8 @@ fn way_back_note(document: &Document, wallet: &Wallet, cold: &str) -> Option<Str
     })
 }
 
-fn add(
+async fn add(
+    context: &Context,
     draft: &Draft,
     wallet: &Wallet,
     vault: Address,
@@ -103,10 +104,14 @@ fn add(
     }
     for sweeper in grants::sweepers_of(document, wallet) {
         let own = || grants::rules_of(document, wallet).filter(|rule| grants::names(rule, sweeper));
-        // The rule of a machine that pays one partner also names a single address.
-        if !own().all(|rule| service::allows_only_fees(rule, wallet)) {
+        // The rule of a machine that pays one partner has the form of a sweeper's too.
+        let main = main_address(context, wallet).await.ok();
+        let main = main.and_then(|main| read_recipient(&main, wallet.chain, None).ok());
+        let to_main = Destinations::Addresses(main.into_iter().collect());
+        if !own().all(|rule| rule.matches.to == to_main || grants::vault_of(rule, wallet).is_some())
+        {
             notes.push(format!(
-                "machine {sweeper} gets no rule for this vault; if it is a sweeper, repeat its `quorate relayer add`"
+                "machine {sweeper} gets no rule for this vault, because the nodes do not confirm that it pays only the main address; if it is a sweeper, repeat its `quorate relayer add`"
             ));
             continue;
         }

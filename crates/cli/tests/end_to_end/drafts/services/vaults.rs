@@ -8,13 +8,13 @@ use quorate_policy::{
     id::WalletId,
 };
 
-use super::{ETH, TOKEN, TWO_FEES, add_machine, add_sweeper, add_token, add_wallet, exchange};
+use super::{ETH, TOKEN, TWO_FEES, add_token, add_wallet, exchange, machine_tables};
 use crate::end_to_end::{
     drafts::{
         maxima,
         spellings::{KEY_ID, SECTIONS, policy},
     },
-    verbs::{assert_output, ok, run_json},
+    verbs::{assert_output, ok, run_json, run_ok},
     world::{start_cluster, until_confirmed},
 };
 
@@ -27,44 +27,57 @@ fn vaults_of_shop(document: &Document) -> Vec<String> {
 }
 
 #[test]
-fn a_vault_comes_and_goes_with_the_rules_of_its_sweeper() {
+fn a_vault_comes_and_goes() {
     let draft = exchange();
-    draft.change(&add_token(TOKEN));
-    add_sweeper(&draft, &format!("['{TOKEN}']"));
-    let rule_count = draft.document().rules().len();
-
     let add = format!("wallet vault add {VAULT} --wallet shop");
     let added = draft.change(&add);
     assert_eq!(added["comparison"]["change"], "loosening");
     assert!(added["warnings"].to_string().contains("compare it with your own record"), "{added}");
     assert_eq!(vaults_of_shop(&draft.document()), [VAULT]);
-
-    let only_vault = Destinations::Addresses([Address::parse(VAULT).expect("an address")].into());
-    for rule in ["shop-sweeper-vault", "shop-usdc-sweeper-vault"].map(|id| draft.rule(id)) {
-        assert_eq!(rule.matches.to, only_vault);
-        assert_eq!(rule.matches.initiators, draft.rule("sweeper").matches.initiators);
-    }
-    assert_eq!(maxima(&draft.rule("shop-sweeper-vault")), [TWO_FEES, 9 * ETH]);
-    assert_eq!(draft.document().rules().len(), rule_count + 2);
     assert_eq!(draft.change(&add)["changed"], false);
 
     let remove = format!("wallet vault remove {VAULT} --wallet shop");
     draft.change(&remove);
     assert!(!draft.text().contains(VAULT));
-    assert_eq!(draft.document().rules().len(), rule_count);
     draft.refuses(&remove, 8, "is not a vault of wallet shop");
 }
 
-#[test]
-fn a_machine_that_pays_one_partner_gets_no_rule_for_a_vault() {
-    let draft = exchange();
-    let limit = "{ scope = 'wallet', window = '1d', asset = 'native', max = '9 ETH' }";
-    add_machine(&draft, ("payer", 9), &format!("['{TOKEN}']"), limit);
-    let rule_count = draft.document().rules().len();
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_sweeper_gets_rules_for_a_vault_and_loses_them_with_it() {
+    let (cluster, _dir) = start_cluster().await;
+    let root = cluster.layout().root();
+    run_ok(root, "key create eth --scheme ecdsa");
+    until_confirmed(&cluster, "eth", 3).await;
 
-    let added = draft.change(&format!("wallet vault add {VAULT} --wallet shop"));
-    assert_eq!(draft.document().rules().len(), rule_count);
+    let draft = root.join("draft.toml");
+    fs::write(&draft, policy(SECTIONS).replace("c-01", cluster.id())).expect("written");
+    let text = || fs::read_to_string(&draft).expect("the draft");
+    let rules = || Document::parse(text().as_bytes()).expect("a valid policy").rules().to_vec();
+    let change = |line: &str| run_ok(root, &format!("{line} --draft draft.toml"));
+    change(&add_wallet("shop", 1, "ethereum:31337", "ETH").replace(KEY_ID, "eth"));
+    change(&add_token(TOKEN));
+    let flags = "--dir sweeper --out sweeper.request --role sweeper --over 1~ETH";
+    run_ok(root, &format!("relayer init --cluster-id {} {flags}", cluster.id()));
+    change("relayer add sweeper/policy-fragment.toml");
+
+    // This machine's rule differs from a sweeper's only in its recipient.
+    let limits = "{ scope = 'tx', asset = 'native', max = '0.06 ETH' }";
+    let payer = machine_tables(("payer", 9), &format!("['{TOKEN}']"), limits);
+    fs::write(&draft, text() + &payer).expect("written");
+    let before = rules();
+
+    let added = change(&format!("wallet vault add {VAULT} --wallet shop"));
     assert!(added["notes"].to_string().contains("machine payer gets no rule"), "{added}");
+    let after = rules();
+    let new = &after[before.len()..];
+    let ids = Vec::from_iter(new.iter().map(|rule| rule.id.as_str()));
+    assert_eq!(ids, ["shop-sweeper-vault", "shop-usdc-sweeper-vault"]);
+    let only_vault = Destinations::Addresses([Address::parse(VAULT).expect("an address")].into());
+    assert!(new.iter().all(|rule| rule.matches.to == only_vault));
+    assert_eq!(maxima(&new[0]), [TWO_FEES, 9 * ETH]);
+
+    change(&format!("wallet vault remove {VAULT} --wallet shop"));
+    assert_eq!(rules(), before);
 }
 
 #[test]

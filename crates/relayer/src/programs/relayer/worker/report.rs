@@ -138,11 +138,15 @@ pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) 
     }
 }
 
-/// Returns the problem of a round whose last attempt a limit has denied, unless it needs no other.
-pub(super) fn limited(job: &Job) -> Option<Blocked> {
+/// Returns the problem of a round whose last attempt a limit has denied. `other` is the one that it
+/// has otherwise. A rejection gives way, because the denied attempt was its remedy.
+pub(super) fn under_limit(job: &Job, other: Option<Blocked>) -> Option<Blocked> {
+    let has_other_cause = other.as_ref().is_some_and(|other| other.problem != Problem::Rejected);
+    if has_other_cause || job.progress != Progress::Pending {
+        return other;
+    }
     let detail = "a limit has denied its last attempt".to_owned();
-    let blocked = Blocked { id: job.id, problem: Problem::LimitSpent, detail };
-    (job.progress == Progress::Pending).then_some(blocked)
+    Some(Blocked { id: job.id, problem: Problem::LimitSpent, detail })
 }
 
 fn rejected(job: &Job, error: &RpcError) -> Blocked {

@@ -79,9 +79,11 @@ impl Worker {
         for job in jobs {
             let Some(transfer) = self.state.transfers.get(&job.id) else { continue };
             let delivery = transfer.delivery(job.round);
-            let obstacle = report::obstacle(&job, delivery, blocked.get(&job.id))
-                .or_else(|| report::limited(&job).filter(|_| transfer.is_limited(job.round)))
-                .or_else(|| self.wait_reason(&job, stalled_at));
+            let mut obstacle = report::obstacle(&job, delivery, blocked.get(&job.id));
+            if transfer.is_limited(job.round) {
+                obstacle = report::under_limit(&job, obstacle);
+            }
+            let obstacle = obstacle.or_else(|| self.wait_reason(&job, stalled_at));
             let problem = obstacle.as_ref().map(|obstacle| obstacle.problem);
 
             // A lack of gas is shown as the state of its top-up.

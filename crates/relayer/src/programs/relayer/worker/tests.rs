@@ -223,6 +223,19 @@ fn a_denied_fee_bump_waits_and_leaves_its_round_open() {
 }
 
 #[test]
+fn a_denied_fee_bump_explains_a_rejection_but_not_an_outage() {
+    let job = with_attempt(signed()).jobs(NOW_MS).pop().expect("a job");
+    for (other, shown) in [
+        (None, Problem::LimitSpent),
+        (Some(Problem::Rejected), Problem::LimitSpent),
+        (Some(Problem::RpcUnavailable), Problem::RpcUnavailable),
+    ] {
+        let other = other.map(|problem| Blocked { id: job.id, problem, detail: String::new() });
+        assert_eq!(report::under_limit(&job, other).expect("a problem").problem, shown);
+    }
+}
+
+#[test]
 fn a_month_of_denied_fee_bumps_leaves_attempts() {
     const MONTH_MS: u64 = 31 * 24 * 3_600_000;
     let mut round = Round::new([1; 32]);
