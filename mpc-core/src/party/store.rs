@@ -18,7 +18,7 @@ pub const MAX_RECORD_KEY: usize = 200;
 ///   can undo a refresh and lose the share. `check_store` cannot test this.
 /// * Only one handle to a store is open at a time, across all processes.
 ///
-/// Wrap the errors of a database with [`io::Error::other`].
+/// Wrap the errors of a database with `io::Error::other`.
 pub trait RecordStore {
     /// Reads a record.
     fn get(&mut self, key: &str) -> impl Future<Output = io::Result<Option<Zeroizing<Vec<u8>>>>>;

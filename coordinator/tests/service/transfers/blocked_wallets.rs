@@ -141,7 +141,7 @@ async fn a_fee_bump_that_a_limit_denies_blocks_its_wallet() {
     let client = Client::new(&cluster, &running, hash).await;
 
     client.spend_limit().await;
-    let transfer = client.send(client.intent(1, 50_000)).await.expect("accepted");
+    let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
     let transfer = client.until(&transfer, "approved", "coordinator").await;
     let transfer = client.sign(&transfer, 0).await;
     client.stays_unblocked().await;
