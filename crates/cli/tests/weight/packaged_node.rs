@@ -156,7 +156,8 @@ fn the_flag_only_removes_whole_items() {
                 && condition.ends_with("not(")
                 && !condition.contains(']');
             let subject = after.split("] ").skip(1).find(|it| !it.starts_with('#'));
-            let is_keyword = |word: &&str| !word.starts_with("pub") && *word != "async";
+            let is_keyword =
+                |word: &&str| !word.starts_with("pub") && !word.ends_with(')') && *word != "async";
             let keyword = subject.and_then(|it| it.split(' ').find(is_keyword));
             let is_item = keyword.is_some_and(|it| ITEMS.contains(&it));
             assert!(is_removal && is_item, "{}: the flag is on {keyword:?}", path.display());
