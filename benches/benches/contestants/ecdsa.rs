@@ -283,7 +283,7 @@ fn for_each_stage(
         let (higher, more) = (threshold + 1, parties + 2);
         let name =
             format!("ecdsa {threshold} of {parties}: reshare to {higher} of {more}, {kind} pairs");
-        let run = || timed(|| life.grow(pairs)).1 / more.into();
+        let run = || timed(|| life.grow(pairs)).1 / u32::from(more);
         measure(name, vec![("quorate", Box::new(run))]);
     }
 }
