@@ -265,6 +265,9 @@ fn labelled_terms(text: &str) -> Vec<Term> {
 
 fn labelled_term(label: &str, value: &str) -> Option<Term> {
     let label = label.trim_matches(|c: char| !c.is_alphanumeric());
+    // As in `Payment currency`. The other subjects' words also end labels such as `Business unit`.
+    let last_word = words(label).pop().filter(|word| is_among(word, "currency token asset"));
+    let label = last_word.unwrap_or(label);
     let first_word = value.split_whitespace().next()?;
     match SUBJECTS.iter().find(|(_, names)| is_among(label, names))? {
         (Subject::Network, _) => Some(Term::new(value, Topic::Network)),
@@ -287,7 +290,8 @@ fn unit_of_amounts(text: &str) -> Option<Term> {
 fn scale_of_amounts(text: &str) -> Option<Term> {
     let words = words(text);
     let [_, scale] = words.array_windows().find(|[before, word]| {
-        is_among(word, SCALES) && (is_among(before, "in") || text.contains(&format!("({word}")))
+        let is_marked = is_among(before, "in") || text.contains(&format!("({word}"));
+        (is_among(word, SCALES) && is_marked) || is_among(word, "x100 x1000")
     })?;
     Some(Term::new(scale, Topic::Asset))
 }

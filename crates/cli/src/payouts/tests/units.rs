@@ -154,6 +154,8 @@ fn a_title_that_names_another_network_or_unit_refuses_the_file() {
         "Amounts in thousands",
         "Payouts (in thousands)",
         "All figures in RON",
+        "Payment currency: RON",
+        "Amounts x1000",
         "Amounts in ETH (thousands)",
     ] {
         assert_refused(&file(title), "", &["line 1", "which no row pays"]);
