@@ -290,8 +290,8 @@ fn unit_of_amounts(text: &str) -> Option<Term> {
 fn scale_of_amounts(text: &str) -> Option<Term> {
     let words = words(text);
     let [_, scale] = words.array_windows().find(|[before, word]| {
-        let is_marked = is_among(before, "in") || text.contains(&format!("({word}"));
-        (is_among(word, SCALES) && is_marked) || is_among(word, "x100 x1000")
+        let is_marked = || is_among(before, "in") || text.contains(&format!("({word}"));
+        (is_among(word, SCALES) && is_marked()) || is_among(word, "x100 x1000")
     })?;
     Some(Term::new(scale, Topic::Asset))
 }
