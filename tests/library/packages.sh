@@ -23,7 +23,7 @@ program=$work/program
 mkdir -p "$program/src/bin"
 {
   printf '[package]\nname = "program"\nedition = "2024"\n[dependencies]\n'
-  printf 'ed25519-dalek = { version = "3", default-features = false }\ntempfile = "3"\ntokio = "1"\n'
+  printf 'k256 = { version = "0.14", default-features = false }\ntempfile = "3"\ntokio = "1"\n'
   # Between them, these depend on the other libraries.
   printf '%s = "*"\n' quorate{,-core,-committee,-wallet-server}
   printf '[patch.crates-io]\n'

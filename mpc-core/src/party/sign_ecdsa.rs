@@ -20,10 +20,12 @@ use crate::session::{Inbound, Ready, Recipient, Session as _, Step};
 use crate::transcript::body_digest;
 use crate::{Error, Misuse, Transport};
 
-/// # Signing with ECDSA
+/// # Lower-level signing: ECDSA
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Signs with the child at `path` of an ECDSA key. All `signers` call this; they are exactly as
     /// many as the threshold. Each gets the verified signature.
+    ///
+    /// Prefer [`Self::sign_item`], unless no item can hold the payload, as for a digest.
     ///
     /// # Errors
     /// [`Error::Aborted`] names a signer that cheated. If the abort

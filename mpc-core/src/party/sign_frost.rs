@@ -12,10 +12,12 @@ use crate::{Misuse, Transport};
 /// Nonces never outlive one call, so there are no boots to tell apart.
 const BOOT_ID: [u8; 16] = [0; 16];
 
-/// # Signing with Ed25519 and BIP 340
+/// # Lower-level signing: Ed25519 and BIP 340
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Signs with an Ed25519 or BIP 340 key, or with its child at the request's path. All `signers`
     /// call this; they are at least as many as the threshold. Each gets the verified signature.
+    ///
+    /// Prefer [`Self::sign_item`], unless no item can hold the message, as for a Taproot sighash.
     ///
     /// The first call of a `Party` writes one record, and later calls write nothing.
     ///

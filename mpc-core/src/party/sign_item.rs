@@ -5,13 +5,16 @@ use super::{Party, RecordStore, SignError};
 use crate::id::NodeId;
 use crate::{Misuse, Transport};
 
-/// # Signing with any scheme
+/// # Signing
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Signs an item, which has the whole message and never a digest. All `signers` call this, and
-    /// each gets the verified signature.
+    /// each gets the verified signature. They are exactly as many as the threshold for ECDSA, and at
+    /// least as many otherwise.
     ///
     /// # Errors
-    /// Those of [`Item::check`], and of [`Self::sign_ecdsa_tracked`] or [`Self::sign_tracked`].
+    /// [`Misuse`] if the item does not [suit the key](Item::check). [`crate::Error::Aborted`] names a
+    /// signer that cheated; if that [blocks the peer](super::PartyError::PeerBlocked) for ECDSA, the
+    /// block is stored first. [`SignError`] says whether a peer may have the signature all the same.
     ///
     /// # Examples
     /// ```no_run
