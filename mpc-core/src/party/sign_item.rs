@@ -8,13 +8,13 @@ use crate::{Misuse, Transport};
 /// # Signing
 impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
     /// Signs an item, which has the whole message and never a digest. All `signers` call this, and
-    /// each gets the verified signature. They are exactly as many as the threshold for ECDSA, and at
-    /// least as many otherwise.
+    /// each gets the verified signature. They are exactly as many as the threshold for ECDSA, and
+    /// at least as many otherwise.
     ///
     /// # Errors
-    /// [`Misuse`] if the item does not [suit the key](Item::check). [`crate::Error::Aborted`] names a
-    /// signer that cheated; if that [blocks the peer](super::PartyError::PeerBlocked) for ECDSA, the
-    /// block is stored first. [`SignError`] says whether a peer may have the signature all the same.
+    /// [`Misuse`] if the item does not [suit the key](Item::check). [`crate::Error::Aborted`] names
+    /// a signer that cheated; if that [blocks the peer](super::PartyError::PeerBlocked) for ECDSA,
+    /// the block is stored first. [`SignError`] says whether a peer may still have the signature.
     ///
     /// # Examples
     /// ```no_run
