@@ -72,7 +72,9 @@ use crate::keys::{KeyGroup, KeyShare, PublicKeyPackage};
 use crate::secret::SecretScalar;
 use crate::transcript::{self, Tag};
 
-pub use node_keys::{NODE_KEYS_BYTES, NodeKeys, open_node_keys, seal_node_keys};
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
+pub use node_keys::{NodeKeys, open_node_keys, seal_node_keys};
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use parts::{PART_BYTES, PartsError, RecoveryPart, join, split};
 
 use encryption::Recipient;
@@ -324,7 +326,7 @@ impl Backup {
     /// Decodes a backup without verifying it.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.u8("version")? != VERSION {

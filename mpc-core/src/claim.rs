@@ -20,11 +20,12 @@ const MAX_CONTEXT: usize = 1 << 16;
 const MAX_MESSAGES: u16 = 2 * 64 + 1;
 
 /// Longest encoded evidence in bytes.
-pub const MAX_EVIDENCE: usize = 8 << 20;
+const MAX_EVIDENCE: usize = 8 << 20;
 
 macro_rules! claims {
     ($($(#[$doc:meta])* $name:ident = $code:literal;)*) => {
         /// The fault that evidence alleges. Determines the evidence's context and messages.
+        #[doc(hidden)]
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Claim {
@@ -112,6 +113,7 @@ impl Evidence {
     }
 
     /// Creates evidence of two different broadcasts with the same header.
+    #[doc(hidden)]
     #[must_use]
     pub fn equivocation(first: &Envelope, second: &Envelope) -> Self {
         let messages = [first, second].map(|envelope| envelope.as_bytes().to_vec());
@@ -119,6 +121,7 @@ impl Evidence {
     }
 
     /// The alleged fault.
+    #[doc(hidden)]
     #[must_use]
     pub const fn claim(&self) -> Claim {
         self.claim
@@ -144,7 +147,7 @@ impl Evidence {
     /// Decodes the bytes without checking what they claim.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() > MAX_EVIDENCE {
             return Err(DecodeError::new("evidence", Problem::Length));

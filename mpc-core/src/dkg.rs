@@ -3,18 +3,18 @@
 //! # Protocol
 //! (Specification, 4.1.) Every party deals a random polynomial; the key is the sum of the constant
 //! terms.
-//! 1. Round 1 ([`Kind::DkgRound1`]): a commitment to everything that round 2 reveals, and a
+//! 1. Round 1 (`Kind::DkgRound1`): a commitment to everything that round 2 reveals, and a
 //!    one-time receiving key.
-//! 2. Round 2 ([`Kind::DkgRound2`]): the polynomial in the exponent, proofs of knowledge of its
+//! 2. Round 2 (`Kind::DkgRound2`): the polynomial in the exponent, proofs of knowledge of its
 //!    coefficients, and the share of every party encrypted under its one-time key, all as one
 //!    broadcast.
-//! 3. Round 3 ([`Kind::DkgRound3`]): a signature over everything that was agreed, or a complaint
+//! 3. Round 3 (`Kind::DkgRound3`): a signature over everything that was agreed, or a complaint
 //!    about a share.
 //!
 //! A key exists once all parties have signed the same transcript. The signatures form its
-//! [`DkgCertificate`]; a party that misses one of them finishes later from its [`Pending`] share.
+//! [`DkgCertificate`]; a party that misses one of them finishes later from its `Pending` share.
 //! Every round carries an echo of the previous round, so equivocation is detected before anything
-//! depends on it. The parties then exchange the signed messages ([`Kind::DkgOriginals`]) and blame
+//! depends on it. The parties then exchange the signed messages (`Kind::DkgOriginals`) and blame
 //! the party that signed two versions.
 //!
 //! ```text
@@ -52,7 +52,7 @@
 //! secret was never used. New setups are stored together with the share, before this node's vote is
 //! sent, and become active with the certificate.
 //!
-//! A party whose setup fails, or is overdue, broadcasts a [`Kind::PairReport`]. The others then end
+//! A party whose setup fails, or is overdue, broadcasts a `Kind::PairReport`. The others then end
 //! with [`Fault::PairFailureReported`](crate::Fault::PairFailureReported), which names the pair and
 //! accuses neither node. An overdue setup is reported after half the timeout, so tick the session
 //! at every deadline that it gives.
@@ -67,13 +67,13 @@ pub(crate) mod plan;
 pub(crate) mod session;
 
 pub use crate::ceremony::pairing::PairStatus;
-pub use pending::{DkgCertificate, Pending};
+pub use pending::DkgCertificate;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
+pub use pending::Pending;
 pub use session::KeyGeneration;
 
 use std::collections::BTreeMap;
 
-#[cfg(doc)]
-use crate::envelope::Kind;
 use crate::id::{Attempt, NodeId, Params, Purpose, RequestId};
 use crate::keys::KeyShare;
 use crate::pair::PairRecord;

@@ -75,21 +75,20 @@ pub enum DriveError<T, S> {
 ///
 /// # Security
 /// **Prefer [`Party`](crate::party::Party)**, which does all of the following. This function leaves
-/// it to the caller.
-/// * A reshare (specification, 9.2): ask [`Lineage::admit`](crate::lineage::Lineage::admit) before
-///   it starts, and have the store refuse the share unless
-///   [`Lineage::prepare`](crate::lineage::Lineage::prepare) agrees. Otherwise this node may sign
-///   two sharings for one epoch and attempt.
+/// it to the caller, who needs this crate's internal items for it.
+/// * A reshare (specification, 9.2): ask `Lineage::admit` before it starts, and have the store
+///   refuse the share unless `Lineage::prepare` agrees. Otherwise this node may sign two sharings
+///   for one epoch and attempt.
 /// * ECDSA (specification, 6.4): a pair setup that an abort [poisons](crate::Abort::poisons) is
 ///   marked durably, and its other sessions are stopped, before the peer learns of it. This
-///   function refuses that [`PairRecord`](crate::pair::PairRecord) from then on, but only the value
-///   in memory: one that is decoded from a store again is accepted.
+///   function refuses that `PairRecord` from then on, but only the value in memory: one that is
+///   decoded from a store again is accepted.
 /// * So that a crash cannot hide such an abort, [`Transport::receive`] stores a peer's two
-///   first-round messages of preprocessing before it returns them, for
-///   [`recheck`](crate::ecdsa::preprocess::recheck) at the next start: the first ones that verify
-///   and are of this session, round and receiver, never replaced by later ones.
+///   first-round messages of preprocessing before it returns them, for `preprocess::recheck` at the
+///   next start: the first ones that verify and are of this session, round and receiver, never
+///   replaced by later ones.
 /// * An old share is erased when the lineage no longer holds it: see [`Write::share_key`].
-/// * The session is owned here, so nobody can call [`redraw`](crate::ecdsa::Preprocessing::redraw).
+/// * The session is owned here, so nobody can call `Preprocessing::redraw`.
 ///   Do not run preprocessing this way in a process whose memory may be resumed twice.
 ///
 /// # Errors

@@ -3,18 +3,18 @@
 //! # Protocol
 //! (Specification, 7.) Two preprocessing rounds, independent of key and message, fill a pool of
 //! presignatures; two small online rounds turn an entry of the pool and a request into a signature.
-//! 1. [`preprocess`]: a set of exactly `t` nodes draws shares of a nonce and runs pairwise
-//!    multiplications ([`crate::pair`]). Each keeps a [`PoolEntry`].
-//! 2. [`open`]: a node that approves a request consumes its entry and opens its part of the nonce,
+//! 1. `preprocess`: a set of exactly `t` nodes draws shares of a nonce and runs pairwise
+//!    multiplications (`pair`). Each keeps a `PoolEntry`.
+//! 2. `open`: a node that approves a request consumes its entry and opens its part of the nonce,
 //!    together with its key share and nonce masked by the products ("S1").
-//! 3. [`Opened::respond`]: after checking all openings, each sends its share of numerator and
+//! 3. `Opened::respond`: after checking all openings, each sends its share of numerator and
 //!    denominator ("S2").
-//! 4. [`combine`] divides, verifies, and only then returns the signature. It needs no secret; a
+//! 4. `combine` divides, verifies, and only then returns the signature. It needs no secret; a
 //!    coordinator does it.
 //!
-//! If every check passes but the signature does not verify, [`blame`] identifies the signer whose
+//! If every check passes but the signature does not verify, `blame` identifies the signer whose
 //! response is wrong. Two signers without a pool need three messages each instead of four:
-//! [`fused`].
+//! `fused`.
 //!
 //! The nonce point is unknown to everybody until all signers have fixed the request, derivation
 //! path included.
@@ -55,7 +55,7 @@
 //! Every secret value is *hedged*: derived from random bytes and a secret together
 //! (specification, 4.2). A generator that others can predict reveals nothing without the identity
 //! key. With a generator that repeats, runs still have unrelated secrets if they differ in identity
-//! key, signers, pool id or pair setups, or in the request of a [`Fused`] run. Pool entries are
+//! key, signers, pool id or pair setups, or in the request of a `Fused` run. Pool entries are
 //! made without a key, so different keys do not separate them.
 //!
 //! Hedging does not cover these cases:
@@ -70,13 +70,16 @@
 //! [`Entry`]: crate::session::WriteKind::Entry
 
 mod accusation;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod blame;
 mod combine;
 mod entry;
 #[cfg(not(quorate_node_only))]
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod fused;
 mod hashes;
 mod openings;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod preprocess;
 mod products;
 mod request;
@@ -84,16 +87,25 @@ mod sign;
 pub(crate) mod verifier;
 mod wire;
 
-pub use combine::{EcdsaSignature, combine};
+pub use combine::EcdsaSignature;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
+pub use combine::combine;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use entry::PoolEntry;
 #[cfg(not(quorate_node_only))]
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use fused::Fused;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use preprocess::{Preprocessing, Setup};
-pub use request::{Payload, SigningRequest};
+pub use request::Payload;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
+pub use request::SigningRequest;
 #[cfg(feature = "blame")]
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use sign::Responded;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use sign::open_unhedged;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use sign::{HeldOpening, Opened, open};
 
 use std::collections::BTreeSet;

@@ -38,7 +38,7 @@ const BATCHED: u8 = 0x80 | VERSION;
 pub const MAX_BODY: usize = 1 << 20;
 
 /// Longest encoded envelope in bytes.
-pub const MAX_ENVELOPE: usize = MAX_BODY + 256;
+pub(crate) const MAX_ENVELOPE: usize = MAX_BODY + 256;
 
 const BROADCAST: [u8; 32] = [0xFF; 32];
 

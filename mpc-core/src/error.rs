@@ -127,11 +127,12 @@ pub struct Abort {
 impl Abort {
     /// Creates an abort that `evidence` proves to any third party.
     #[must_use]
-    pub fn proven(culprit: NodeId, fault: Fault, evidence: Evidence) -> Self {
+    pub(crate) fn proven(culprit: NodeId, fault: Fault, evidence: Evidence) -> Self {
         Self { fault, culprits: vec![(culprit, Strength::Transferable)], evidence: Some(evidence) }
     }
 
     /// Creates an abort that blames nobody.
+    #[doc(hidden)]
     #[must_use]
     pub const fn unattributed(fault: Fault) -> Self {
         Self { fault, culprits: Vec::new(), evidence: None }
@@ -151,6 +152,7 @@ impl Abort {
     }
 
     /// Creates an abort for a fault that only this node observed.
+    #[doc(hidden)]
     #[must_use]
     pub fn local(culprit: NodeId, fault: Fault) -> Self {
         Self { fault, culprits: vec![(culprit, Strength::Local)], evidence: None }

@@ -7,7 +7,7 @@
 //! ```text
 //! u8 version = 1 | u8 claim | u32be length | context | u16be count | for each message: u32be length | envelope
 //! ```
-//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to
+//! Each `Claim` defines its context and its messages; the protocol that the claim belongs to
 //! verifies them. The context of a key generation names purpose, threshold, attempt, request and
 //! committee, from which the verifier derives the session id.
 //!
@@ -20,7 +20,7 @@
 
 use crate::ceremony::plan::Plan;
 use crate::claim::verify_equivocation;
-pub use crate::claim::{Claim, Evidence, EvidenceError, MAX_EVIDENCE};
+pub use crate::claim::{Claim, Evidence, EvidenceError};
 use crate::codec::{DecodeError, Reader};
 use crate::envelope::Envelope;
 use crate::id::NodeId;
@@ -32,6 +32,7 @@ impl Evidence {
     ///
     /// # Errors
     /// [`EvidenceError`] when nothing is proven.
+    #[doc(hidden)]
     pub fn judge(&self, roster: &Roster) -> Result<(NodeId, Fault), EvidenceError> {
         let context = self.context();
         let opened = || self.opened(|bytes| Envelope::open(roster, bytes));

@@ -3,14 +3,14 @@
 //!
 //! # Protocol
 //! 1. *Round one.* Each signer draws a pair of [`Nonces`] and publishes the [`Commitment`] to it:
-//!    [`commit`] or [`commit_for_session`], or ahead of time a [`Pool`] of them.
+//!    [`commit`] or [`commit_for_session`], or ahead of time a `Pool` of them.
 //! 2. *Round two.* From `threshold` or more commitments, one [`SigningRequest`] and its own record
 //!    of the key, each signer builds the [`Package`] and answers with a [`SignatureShare`]:
 //!    [`sign`].
 //! 3. *Aggregation.* [`aggregate`] needs no secret, and returns a verified [`Signature`] or
 //!    identifies the invalid shares.
 //!
-//! [`robust`] drives this so that unresponsive or malicious signers cannot stop it; [`wire`] has
+//! `robust` drives this so that unresponsive or malicious signers cannot stop it; `wire` has
 //! the signed forms in which commitments and shares travel, so that a wrong share is evidence
 //! against its author.
 //!
@@ -55,10 +55,13 @@ mod package;
 mod pool;
 mod request;
 #[cfg(not(quorate_node_only))]
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod robust;
 mod sign;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod suite;
 mod taproot;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod wire;
 
 #[cfg(test)]
@@ -69,6 +72,7 @@ pub use aggregate::{Signature, aggregate, verify_share};
 pub use commitment::Commitment;
 pub use nonces::{Nonces, commit, commit_for_session};
 pub use package::Package;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub use pool::Pool;
 pub use request::{MAX_MESSAGE, SigningRequest, Tweak};
 pub use sign::{SignatureShare, sign};

@@ -25,7 +25,8 @@ use rand_core::CryptoRng;
 use zeroize::Zeroize;
 
 pub use ed25519::Ed25519;
-pub use ristretto255::{Multiples, Ristretto255};
+pub(crate) use ristretto255::Multiples;
+pub use ristretto255::Ristretto255;
 pub use secp256k1::{LazySum, Residue, Secp256k1};
 pub(crate) use table::Table;
 pub(crate) use unroll::unroll;
@@ -224,7 +225,7 @@ impl<G: Group> Scalar<G> {
 
     /// The inverse, `None` for 0.
     #[must_use]
-    pub fn invert(&self) -> Option<Self> {
+    pub(crate) fn invert(&self) -> Option<Self> {
         G::scalar_invert(&self.0).map(Self)
     }
 }
@@ -306,7 +307,7 @@ impl<G: Group> Point<G> {
 
     /// The encoding of the generator, at no cost.
     #[must_use]
-    pub const fn generator_bytes() -> PointBytes<G> {
+    pub(crate) const fn generator_bytes() -> PointBytes<G> {
         PointBytes { bytes: G::GENERATOR, group: core::marker::PhantomData }
     }
 
@@ -366,7 +367,7 @@ impl<G: Group> Point<G> {
     /// The sum of `scalar * point` over all terms, for less than the price of each by itself.
     /// Constant time.
     #[must_use]
-    pub fn multi_mul(terms: &[(SecretScalar<G>, Self)]) -> Self {
+    pub(crate) fn multi_mul(terms: &[(SecretScalar<G>, Self)]) -> Self {
         Self(G::point_multi_mul(terms))
     }
 

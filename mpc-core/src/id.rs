@@ -62,11 +62,13 @@ id_type!(
 id_type!(
     /// Identifies a protocol session: the final `ssid`, or the initial `ssid0` that is used until
     /// every party has contributed (specification, 3.1).
+    #[doc(hidden)]
     SessionId
 );
 id_type!(
     /// Identifies a pair setup: the tagged hash of the base oblivious transfers between two nodes.
     /// Nodes with different seeds have different ids.
+    #[doc(hidden)]
     PairId
 );
 id_type!(
@@ -76,6 +78,7 @@ id_type!(
 );
 id_type!(
     /// Identifies a preprocessing run: 32 fresh bytes, never reused.
+    #[doc(hidden)]
     PoolId
 );
 id_type!(
@@ -87,6 +90,7 @@ impl RequestId {
     /// Binds a key generation request to the key's name, which all later operations on the key
     /// repeat: `H("key/rq"; request id, name)`. Nodes that were given different names cannot
     /// generate a key together.
+    #[doc(hidden)]
     #[must_use]
     pub fn named(&self, name: &str) -> Self {
         let digest = transcript::hash(Tag::KEY_REQUEST).field(self).field(name.as_bytes()).digest();
@@ -152,6 +156,7 @@ counter!(
 );
 
 /// The curve of a key.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Suite {
     /// Twisted Edwards curve over 2^255 - 19, prime-order subgroup; 32-byte points, little-endian
@@ -206,12 +211,14 @@ impl Purpose {
     }
 
     /// Returns whether signing with keys of this purpose needs pair setups.
+    #[doc(hidden)]
     #[must_use]
     pub const fn needs_pairs(self) -> bool {
         matches!(self, Self::Ecdsa | Self::EcdsaRaw)
     }
 
     /// The curve that keys of this purpose live on.
+    #[doc(hidden)]
     #[must_use]
     pub const fn suite(self) -> Suite {
         match self {
@@ -258,6 +265,7 @@ impl Params {
     }
 
     /// The indices 1 to [`Self::parties`].
+    #[doc(hidden)]
     pub fn indices(self) -> impl Iterator<Item = PartyIndex> {
         (1..=self.parties).filter_map(|index| PartyIndex::new(index).ok())
     }

@@ -55,6 +55,7 @@ impl IdentityKey {
     }
 
     /// Signs a tagged digest. 64 bytes.
+    #[doc(hidden)]
     #[must_use]
     pub fn sign(&self, digest: &[u8; 32]) -> [u8; 64] {
         let signature = self.0.sign(digest);
@@ -110,6 +111,7 @@ impl IdentityPublic {
     ///
     /// A frequently used key gets a precomputed table, as in
     /// [`crate::verify::ed25519_verify_recurring`].
+    #[doc(hidden)]
     #[must_use]
     pub fn verify(&self, digest: &[u8; 32], signature: &[u8; 64]) -> bool {
         let signed = Signed { key: self.as_bytes(), message: digest, signature };

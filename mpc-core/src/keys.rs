@@ -1,8 +1,7 @@
 //! Keys: the public record that every member holds, and one member's share.
 //!
-//! The types are not generic over the curve, because a node holds keys of several curves; protocols
-//! get the typed values with [`PublicKeyPackage::view`] and [`KeyShare::view`]. A value of these
-//! types is consistent by construction.
+//! The types are not generic over the curve, because a node holds keys of several curves. A value
+//! of these types is consistent by construction.
 //!
 //! A *sharing* is one set of shares of a key; every reshare creates another. Its *epoch* counts the
 //! reshares so far. The public record of one sharing is also called the *package*.
@@ -28,17 +27,14 @@ use crate::secret::{SecretBytes, SecretScalar};
 const VERSION: u8 = 2;
 
 /// A group that keys live in: [`Ed25519`] or [`Secp256k1`].
+#[doc(hidden)]
 pub trait KeyGroup: Group {
     /// Its name in key records.
     const SUITE: Suite;
 
-    #[doc(hidden)]
     fn erase_points(points: PublicPoints<Self>) -> AnyPoints;
-    #[doc(hidden)]
     fn points(points: &AnyPoints) -> Option<&PublicPoints<Self>>;
-    #[doc(hidden)]
     fn erase_secret(secret: SecretScalar<Self>) -> AnySecret;
-    #[doc(hidden)]
     fn secret(secret: &AnySecret) -> Option<&SecretScalar<Self>>;
 }
 
@@ -90,6 +86,7 @@ key_group!(Ed25519);
 key_group!(Secp256k1);
 
 /// The points of a key: the group key and the verifying share of every member.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicPoints<G: Group> {
     /// `X`: the group public key.
@@ -110,6 +107,7 @@ impl<G: Group> PublicPoints<G> {
 }
 
 /// The metadata of a key and its current sharing.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyFacts {
     /// The id of the key; the same in every epoch.
@@ -129,6 +127,7 @@ pub struct KeyFacts {
 }
 
 /// The public data of one member of a key.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyMember {
     /// Its Shamir coordinate.
@@ -162,6 +161,7 @@ impl PublicKeyPackage {
     ///
     /// # Errors
     /// [`Misuse::InvalidParams`] or [`Misuse::InvalidKey`].
+    #[doc(hidden)]
     pub fn new<G: KeyGroup>(
         facts: KeyFacts,
         nodes: BTreeMap<PartyIndex, NodeId>,
@@ -248,6 +248,7 @@ impl PublicKeyPackage {
     }
 
     /// The key's metadata.
+    #[doc(hidden)]
     #[must_use]
     pub const fn facts(&self) -> &KeyFacts {
         &self.facts
@@ -260,18 +261,21 @@ impl PublicKeyPackage {
     }
 
     /// The node with this index.
+    #[doc(hidden)]
     #[must_use]
     pub fn node(&self, index: PartyIndex) -> Option<NodeId> {
         self.nodes.get(&index).copied()
     }
 
     /// The index of this node.
+    #[doc(hidden)]
     #[must_use]
     pub fn index_of(&self, node: &NodeId) -> Option<PartyIndex> {
         self.nodes.iter().find_map(|(index, member)| (member == node).then_some(*index))
     }
 
     /// All members with their encoded verifying shares, by index.
+    #[doc(hidden)]
     #[must_use]
     pub fn members(&self) -> Vec<KeyMember> {
         let member = |((index, node), share): ((&PartyIndex, &NodeId), &Vec<u8>)| KeyMember {
@@ -301,6 +305,7 @@ impl PublicKeyPackage {
     }
 
     /// The points, typed; `None` if the key is of the other curve.
+    #[doc(hidden)]
     #[must_use]
     pub fn view<G: KeyGroup>(&self) -> Option<&PublicPoints<G>> {
         G::points(&self.points)
@@ -328,7 +333,7 @@ impl PublicKeyPackage {
     /// Decodes a package and checks its invariants.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let package = Self::read(&mut reader)?;
@@ -459,6 +464,7 @@ impl KeyShare {
     /// # Errors
     /// [`Misuse::InvalidKey`] when the secret is not the one that the package has a verifying share
     /// for.
+    #[doc(hidden)]
     pub fn new<G: KeyGroup>(
         public: PublicKeyPackage,
         index: PartyIndex,
@@ -492,6 +498,7 @@ impl KeyShare {
     }
 
     /// The typed points and secret; `None` if the key is on the other curve.
+    #[doc(hidden)]
     #[must_use]
     pub fn view<G: KeyGroup>(&self) -> Option<(&PublicPoints<G>, &SecretScalar<G>)> {
         Some((self.public.view()?, G::secret(&self.secret)?))
@@ -528,7 +535,7 @@ impl KeyShare {
     /// Decodes a share and checks it against its verifying share.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field; `secret` with `Unknown` when it belongs to
+    /// A `DecodeError` for the first invalid field; `secret` with `Unknown` when it belongs to
     /// another package.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::dangerous_from_bytes_known(bytes, &Known::NOTHING)

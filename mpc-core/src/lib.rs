@@ -55,6 +55,7 @@ pub mod export;
 #[cfg(not(quorate_node_only))]
 mod formats;
 pub mod frost;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod group;
 pub mod hd;
 pub mod id;
@@ -75,6 +76,7 @@ pub mod lineage;
 pub mod local;
 #[cfg(not(quorate_node_only))]
 mod os;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod pair;
 #[cfg(not(quorate_node_only))]
 pub mod party;
@@ -84,6 +86,7 @@ mod possession;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod proof;
 mod recent;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod reshare;
 pub mod roster;
 pub mod secret;

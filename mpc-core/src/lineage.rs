@@ -9,12 +9,12 @@
 //! * A node signs at most one sharing for an epoch and attempt, and none for an epoch of which it
 //!   holds a certificate.
 //! * A share is erased only for a higher certificate that descends from it, or that this node has
-//!   signed: [`Activation::erase`] lists those. Other superseded shares are
+//!   signed: `Activation::erase` lists those. Other superseded shares are
 //!   [retained](Lineage::retained), and the caller alerts an operator.
-//! * The identity keys of former holders can forge a certificate without
-//!   [proofs of possession](Request::with_possession_proofs). Unless this node has signed it, such
-//!   a certificate must leave the chain at most one epoch below the active sharing, and is refused
-//!   once this node has signed or activated a reshare with proofs.
+//! * The identity keys of former holders can forge a certificate without proofs of possession.
+//!   Unless this node has signed it, such a certificate must leave the chain at most one epoch
+//!   below the active sharing, and is refused once this node has signed or activated a reshare with
+//!   proofs.
 //!
 //! A *sharing* is one set of shares of a key. Every reshare creates another, in the next *epoch*.
 //!
@@ -44,6 +44,7 @@ use crate::sharing::key_id;
 const MAX_SIDE_CERTIFICATES: usize = 32;
 
 /// The effect of a certificate on the lineage.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Learned {
     /// No change: the certificate is already known.
@@ -58,6 +59,7 @@ pub enum Learned {
 }
 
 /// A change of the active sharing. Apply it only after the new lineage is durable.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Activation {
     /// The sharing that is active now.
@@ -102,6 +104,7 @@ struct CertificatePath {
 
 impl Lineage {
     /// The lineage of a new key. `holds` says whether this node has a share of it.
+    #[doc(hidden)]
     #[must_use]
     pub fn new(base: PublicKeyPackage, holds: bool) -> Self {
         let origin = Sharing::of(&base);
@@ -123,6 +126,7 @@ impl Lineage {
     ///
     /// # Errors
     /// [`LineageRefusal::NoOrigin`], or as [`Self::learn`].
+    #[doc(hidden)]
     pub fn adopt(
         base: PublicKeyPackage,
         chain: impl IntoIterator<Item = Certificate>,
@@ -149,6 +153,7 @@ impl Lineage {
     }
 
     /// The record of the first sharing.
+    #[doc(hidden)]
     #[must_use]
     pub const fn base(&self) -> &PublicKeyPackage {
         &self.base
@@ -156,12 +161,14 @@ impl Lineage {
 
     /// The certificates from the first sharing to the active one, which a lagging node or a new
     /// member needs.
+    #[doc(hidden)]
     #[must_use]
     pub fn chain(&self) -> &[Certificate] {
         &self.chain
     }
 
     /// The certificate of a sharing on the chain or on a side branch.
+    #[doc(hidden)]
     #[must_use]
     pub fn certificate_of(&self, sharing: &Sharing) -> Option<&Certificate> {
         let mut chain = self.chain.iter();
@@ -183,6 +190,7 @@ impl Lineage {
     }
 
     /// Whether this node has a share of the active sharing. If not, it never signs.
+    #[doc(hidden)]
     #[must_use]
     pub fn holds_active(&self) -> bool {
         self.held.contains(&self.sharing())
@@ -208,14 +216,16 @@ impl Lineage {
 
     /// Whether this node refuses requests and certificates without
     /// [proofs of possession](Request::with_possession_proofs).
+    #[doc(hidden)]
     #[must_use]
     pub const fn requires_possession_proofs(&self) -> bool {
         self.proofs_required
     }
 
     /// Requires proofs of possession from the start, for a key that is never reshared without them.
+    #[cfg(not(quorate_node_only))]
     #[must_use]
-    pub const fn requiring_proofs(mut self) -> Self {
+    pub(crate) const fn requiring_proofs(mut self) -> Self {
         self.proofs_required = true;
         self
     }
@@ -225,6 +235,7 @@ impl Lineage {
     ///
     /// # Errors
     /// A [`LineageRefusal`], whose documentation gives the remedy.
+    #[doc(hidden)]
     pub fn admit(&self, request: &Request, me: &NodeId) -> Result<(), LineageRefusal> {
         let active = self.sharing();
         if request.key_id() != self.key_id() {
@@ -266,6 +277,7 @@ impl Lineage {
     /// # Errors
     /// As [`Self::admit`]; [`LineageRefusal::OtherKey`] also for a sharing that the request is
     /// not about.
+    #[doc(hidden)]
     pub fn prepare(
         &mut self,
         sharing: Sharing,
@@ -292,6 +304,7 @@ impl Lineage {
     /// # Errors
     /// [`LineageRefusal::OtherKey`], [`LineageRefusal::Gap`], [`LineageRefusal::Unproven`],
     /// [`LineageRefusal::Fork`] or [`LineageRefusal::Conflict`].
+    #[doc(hidden)]
     pub fn learn(
         &mut self,
         certificate: Certificate,
@@ -307,6 +320,7 @@ impl Lineage {
     ///
     /// # Errors
     /// As [`Self::learn`], but never [`LineageRefusal::Fork`].
+    #[doc(hidden)]
     pub fn replay(
         &mut self,
         certificate: Certificate,
@@ -504,11 +518,13 @@ impl Lineage {
 
     /// Drops the side-branch certificates, which [`Self::adopt`] cannot check. Use it on a lineage
     /// from untrusted storage. A node that continued from one of them will send it again.
+    #[doc(hidden)]
     pub fn keep_chain(&mut self) {
         self.side_branches.clear();
     }
 
     /// Records that the share of a sharing is gone, through disk loss or an operator's erasure.
+    #[doc(hidden)]
     pub fn lose(&mut self, sharing: &Sharing) {
         self.held.remove(sharing);
     }

@@ -9,14 +9,14 @@ pub mod extension;
 mod record;
 #[cfg(test)]
 mod vectors;
-#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod vole;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::secret::SecretStorage;
 
-pub use record::{PairRecord, RECORD_BYTES};
+pub use record::PairRecord;
+pub(crate) use record::RECORD_BYTES;
 
 /// Number of base OTs of a setup, and of columns of an OT extension.
 pub const COLUMNS: usize = 128;

@@ -67,7 +67,7 @@ impl<G: Group> SecretPolynomial<G> {
 
     /// The coefficients, lowest first.
     #[must_use]
-    pub fn coefficients(&self) -> &[SecretScalar<G>] {
+    pub(crate) fn coefficients(&self) -> &[SecretScalar<G>] {
         &self.0
     }
 }
@@ -85,7 +85,7 @@ impl<G: Group> Commitment<G> {
 
     /// The points, lowest coefficient first.
     #[must_use]
-    pub fn points(&self) -> &[EncodedPoint<G>] {
+    pub(crate) fn points(&self) -> &[EncodedPoint<G>] {
         &self.0
     }
 
@@ -103,21 +103,21 @@ impl<G: Group> Commitment<G> {
 
     /// `f(index)` in the exponent. About ten point additions per coefficient.
     #[must_use]
-    pub fn evaluate_vartime(&self, index: PartyIndex) -> Point<G> {
+    pub(crate) fn evaluate_vartime(&self, index: PartyIndex) -> Point<G> {
         horner_vartime(self.0.iter().map(EncodedPoint::point), index)
     }
 }
 
 /// The sum of dealers' polynomials in the exponent. Public.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PublicPolynomial<G: Group>(Vec<Point<G>>);
+pub(crate) struct PublicPolynomial<G: Group>(Vec<Point<G>>);
 
 impl<G: Group> PublicPolynomial<G> {
     /// The sum of commitments of one length, coefficient by coefficient.
     ///
     /// # Errors
     /// [`Misuse::InvalidKey`] when the lengths differ or there is nothing to add.
-    pub fn sum<'a>(
+    pub(crate) fn sum<'a>(
         commitments: impl IntoIterator<Item = &'a Commitment<G>>,
     ) -> Result<Self, Misuse> {
         let mut commitments = commitments.into_iter();
@@ -136,13 +136,13 @@ impl<G: Group> PublicPolynomial<G> {
 
     /// `f(0)` in the exponent; the identity if there are no points.
     #[must_use]
-    pub fn constant(&self) -> Point<G> {
+    pub(crate) fn constant(&self) -> Point<G> {
         self.0.first().copied().unwrap_or_else(Point::identity)
     }
 
     /// `f(index)` in the exponent. About ten point additions per coefficient.
     #[must_use]
-    pub fn evaluate_vartime(&self, index: PartyIndex) -> Point<G> {
+    pub(crate) fn evaluate_vartime(&self, index: PartyIndex) -> Point<G> {
         horner_vartime(self.0.iter(), index)
     }
 }
@@ -172,7 +172,7 @@ pub fn lagrange_at_zero<G: Group>(
 ///
 /// # Errors
 /// [`Misuse::InvalidSigners`] for an empty set.
-pub fn lagrange_at<G: Group>(
+pub(crate) fn lagrange_at<G: Group>(
     parties: &BTreeSet<PartyIndex>,
     x: Scalar<G>,
 ) -> Result<BTreeMap<PartyIndex, Scalar<G>>, Misuse> {
@@ -208,7 +208,7 @@ pub(crate) fn lagrange_vartime<G: Group>(
 ///
 /// # Errors
 /// [`Misuse::InvalidSigners`] for an empty set.
-pub fn interpolate_vartime<G: Group>(
+pub(crate) fn interpolate_vartime<G: Group>(
     shares: &BTreeMap<PartyIndex, Point<G>>,
     x: Scalar<G>,
 ) -> Result<Point<G>, Misuse> {

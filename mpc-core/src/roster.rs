@@ -37,7 +37,7 @@ impl Member {
     /// Decodes a member and validates both keys.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let index = PartyIndex::new(reader.u16("index")?)
@@ -144,7 +144,7 @@ impl Roster {
     /// Decodes a roster and checks its invariants.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let roster = Self::read(&mut reader)?;

@@ -20,6 +20,7 @@ use crate::codec::DecodeError;
 use crate::group::{Group, Point, Scalar};
 
 /// A scalar that is a secret. 32 bytes, wiped when dropped.
+#[doc(hidden)]
 pub struct SecretScalar<G: Group>(SecretStorage<Scalar<G>>);
 
 /// The storage of a secret, in its own heap allocation or inline.
@@ -112,7 +113,7 @@ impl<G: Group> SecretScalar<G> {
     /// The difference of two secrets.
     #[must_use]
     #[expect(clippy::arithmetic_side_effects, reason = "field operations wrap by definition")]
-    pub fn minus(&self, other: &Self) -> Self {
+    pub(crate) fn minus(&self, other: &Self) -> Self {
         Self::boxed(*self.0.get() - *other.0.get())
     }
 

@@ -128,16 +128,19 @@ pub struct Step<O> {
 
 impl<O> Step<O> {
     /// A step without effects.
+    #[doc(hidden)]
     pub const fn idle() -> Self {
         Self::now(Effects { send: Vec::new(), output: None })
     }
 
     /// A step that needs nothing durable.
+    #[doc(hidden)]
     pub const fn now(effects: Effects<O>) -> Self {
         Self { write: None, effects }
     }
 
     /// A step whose effects wait for `write`.
+    #[doc(hidden)]
     pub const fn after(write: Write, effects: Effects<O>) -> Self {
         Self { write: Some(write), effects }
     }
@@ -216,6 +219,7 @@ pub struct Write {
 
 impl Write {
     /// A write of `bytes`.
+    #[doc(hidden)]
     pub fn new(kind: WriteKind, bytes: Zeroizing<Vec<u8>>) -> Self {
         let id = transcript::body_digest(&bytes);
         #[cfg(quorate_constant_time)]
@@ -246,7 +250,7 @@ impl Write {
     /// | `replay.<session>`, `entry.<entry>` | refuse the write, whatever its bytes: it is a second use |
     /// | `share.<sharing>`, `certificate.<sharing>` | replace the value |
     ///
-    /// Names are 64 hex digits. A share or certificate made with [`Self::new`] is named by a digest
+    /// Names are 64 hex digits. A share or certificate made outside a session is named by a digest
     /// of its bytes.
     #[must_use]
     pub fn key(&self) -> String {

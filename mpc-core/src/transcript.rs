@@ -109,7 +109,7 @@ impl<const LANES: usize> Transcript<LANES> {
 
     /// Adds a scalar in its fixed encoding.
     #[must_use]
-    pub fn scalar_field<G: Group>(self, scalar: &Scalar<G>) -> Self {
+    pub(crate) fn scalar_field<G: Group>(self, scalar: &Scalar<G>) -> Self {
         self.field(zeroize::Zeroizing::new(scalar.encode()).as_slice())
     }
 

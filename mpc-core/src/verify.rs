@@ -29,7 +29,7 @@ pub fn ed25519_verify_recurring(
 }
 
 /// Enables a process-wide cache of the last 8,192 signatures that [`ed25519_verify_recurring`] or
-/// [`IdentityPublic::verify`] found valid, so that they are not verified again. Results do not
+/// `IdentityPublic::verify` found valid, so that they are not verified again. Results do not
 /// change.
 ///
 /// Intended for a process that runs one party. A benchmark of several parties in one process would

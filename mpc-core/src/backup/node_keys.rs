@@ -33,7 +33,7 @@ use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 
 /// Length of the sealed keys of a node in bytes.
-pub const NODE_KEYS_BYTES: usize = 128;
+const NODE_KEYS_BYTES: usize = 128;
 
 /// A node's public keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -106,6 +106,7 @@ impl DkgCertificate {
     }
 
     /// The signed round-3 messages, by node.
+    #[doc(hidden)]
     #[must_use]
     pub const fn parts(&self) -> &BTreeMap<NodeId, Vec<u8>> {
         &self.parts

@@ -87,12 +87,14 @@ impl KeyGeneration {
     }
 
     /// The session seed (`ssid0`), which the replay cache stores and round 1 headers carry.
+    #[doc(hidden)]
     #[must_use]
     pub const fn session_seed(&self) -> SessionId {
         self.0.session_seed()
     }
 
     /// The session id (`ssid`), once round 1 is complete.
+    #[doc(hidden)]
     #[must_use]
     pub const fn session_id(&self) -> Option<SessionId> {
         self.0.session_id()

@@ -50,8 +50,8 @@ impl fmt::Debug for Signature {
 /// every culprit is identified.
 ///
 /// # Security
-/// The returned signature has been verified under [`Package::output_key`]. No error contains a sum
-/// of shares.
+/// The returned signature has been verified under the key after derivation and tweak. No error
+/// contains a sum of shares.
 ///
 /// # Errors
 /// [`Misuse::InvalidSigners`] unless there is exactly one share, on the key's curve, for every
@@ -115,6 +115,7 @@ fn accuse(package: &Package, shares: &BTreeMap<PartyIndex, SignatureShare>) -> E
 ///
 /// # Timing
 /// Variable in its inputs, which are public.
+#[doc(hidden)]
 pub fn verify_share(
     package: &Package,
     index: PartyIndex,

@@ -110,18 +110,21 @@ pub struct Nonces {
 
 impl Nonces {
     /// The public commitment to these nonces.
+    #[doc(hidden)]
     #[must_use]
     pub const fn commitment(&self) -> &Commitment {
         &self.commitment
     }
 
     /// The key they are for.
+    #[doc(hidden)]
     #[must_use]
     pub const fn key_id(&self) -> KeyId {
         self.key_id
     }
 
     /// The epoch of the share they are for.
+    #[doc(hidden)]
     #[must_use]
     pub const fn epoch(&self) -> Epoch {
         self.epoch
@@ -143,7 +146,7 @@ impl fmt::Debug for Nonces {
 /// # Security
 /// The nonces are hedged with the share only. A generator that gives the same 64 bytes to two calls
 /// gives the same nonces, which reveals the share, and this function cannot notice it. Prefer
-/// [`commit_for_session`] or a [`super::Pool`].
+/// [`commit_for_session`].
 ///
 /// # Errors
 /// [`Error::RandomnessUnavailable`] if the generator gives the same 32 bytes twice in this call;

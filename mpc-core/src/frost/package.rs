@@ -262,12 +262,14 @@ impl Package {
     }
 
     /// The signing request.
+    #[doc(hidden)]
     #[must_use]
     pub const fn request(&self) -> &SigningRequest {
         &self.request
     }
 
     /// The key.
+    #[doc(hidden)]
     #[must_use]
     pub const fn key_id(&self) -> KeyId {
         self.facts.key_id
@@ -278,30 +280,35 @@ impl Package {
     }
 
     /// The epoch of the key's shares.
+    #[doc(hidden)]
     #[must_use]
     pub const fn epoch(&self) -> Epoch {
         self.facts.epoch
     }
 
     /// The purpose of the key and the request.
+    #[doc(hidden)]
     #[must_use]
     pub const fn purpose(&self) -> Purpose {
         self.facts.purpose
     }
 
     /// The signers and their nodes.
+    #[doc(hidden)]
     #[must_use]
     pub const fn signers(&self) -> &BTreeMap<PartyIndex, NodeId> {
         &self.nodes
     }
 
     /// The index of a node that signs.
+    #[doc(hidden)]
     #[must_use]
     pub fn index_of(&self, node: &NodeId) -> Option<PartyIndex> {
         self.nodes.iter().find_map(|(index, signer)| (signer == node).then_some(*index))
     }
 
     /// The commitment of one signer.
+    #[doc(hidden)]
     #[must_use]
     pub fn commitment(&self, index: PartyIndex) -> Option<Commitment> {
         match &self.typed {
@@ -316,6 +323,7 @@ impl Package {
 
     /// The key that the signature verifies under, path and tweak included: 32 bytes, for BIP 340
     /// the x coordinate.
+    #[doc(hidden)]
     #[must_use]
     pub fn output_key(&self) -> [u8; 32] {
         let mut bytes = [0; 32];

@@ -64,7 +64,7 @@ impl fmt::Debug for SignatureShare {
 ///
 /// # Errors
 /// All are [`Misuse`] and nothing was signed: [`Misuse::SharingMismatch`] if the package is for
-/// another sharing of the share's key (see [`crate::keys::Sharing::ensure_matches`]),
+/// another sharing of the share's key (see `Sharing::ensure_matches`),
 /// [`Misuse::WrongKey`] if share, nonces and package are otherwise not of one key and epoch,
 /// [`Misuse::NonceMismatch`] if the package has another commitment for this signer than the one to
 /// these nonces, [`Misuse::InvalidSigners`] if this signer is not in the package.

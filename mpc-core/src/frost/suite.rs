@@ -21,6 +21,7 @@ mod sealed {
     /// RFC.
     pub trait Sealed {}
     impl Sealed for super::Ed25519Sha512 {}
+    #[cfg(test)]
     impl Sealed for super::Secp256k1Sha256 {}
     impl Sealed for super::Secp256k1Sha256Tr {}
 }
@@ -113,12 +114,13 @@ impl Suite for Ed25519Sha512 {
 ///
 /// No key purpose uses it, because no chain verifies its signatures; it ties the shared code to the
 /// RFC's own vectors for this curve.
+#[cfg(test)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Secp256k1Sha256;
+pub(crate) struct Secp256k1Sha256;
 
 /// FROST-secp256k1-SHA256-TR-v1, as in `frost-secp256k1-tr`. Its signatures verify under BIP 340.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Secp256k1Sha256Tr;
+pub(crate) struct Secp256k1Sha256Tr;
 
 /// hash_to_field of RFC 9380 for one scalar, with `context || domain` as domain separation tag.
 fn hash_to_scalar(context: &str, domain: &str, parts: &[&[u8]]) -> Scalar<Secp256k1> {
@@ -155,6 +157,7 @@ macro_rules! secp256k1_hashes {
     };
 }
 
+#[cfg(test)]
 impl Suite for Secp256k1Sha256 {
     secp256k1_hashes!();
 

@@ -133,18 +133,18 @@ impl Curve for Ristretto255 {
 
 /// A 30 KiB table of multiples of one public point, which cuts a multiplication to a third of the
 /// time. Building it takes as long as thirty multiplications.
-pub struct Multiples(Box<RistrettoBasepointTable>);
+pub(crate) struct Multiples(Box<RistrettoBasepointTable>);
 
 impl Multiples {
     /// Builds the table of `point`.
     #[must_use]
-    pub fn new(point: &Point<Ristretto255>) -> Self {
+    pub(crate) fn new(point: &Point<Ristretto255>) -> Self {
         Self(Box::new(RistrettoBasepointTable::create(&point.0)))
     }
 
     /// `scalar * point`, in constant time.
     #[must_use]
-    pub fn mul(&self, scalar: &SecretScalar<Ristretto255>) -> Point<Ristretto255> {
+    pub(crate) fn mul(&self, scalar: &SecretScalar<Ristretto255>) -> Point<Ristretto255> {
         Point(&*self.0 * &scalar.expose_secret().0)
     }
 }
@@ -169,7 +169,7 @@ impl Point<Ristretto255> {
 
     /// Swaps the two points if `exchange` is set, in constant time.
     #[must_use]
-    pub fn select_pair([one, other]: [Self; 2], exchange: Choice) -> [Self; 2] {
+    pub(crate) fn select_pair([one, other]: [Self; 2], exchange: Choice) -> [Self; 2] {
         let first = RistrettoPoint::conditional_select(&one.0, &other.0, exchange);
         let second = RistrettoPoint::conditional_select(&other.0, &one.0, exchange);
         [Self(first), Self(second)]

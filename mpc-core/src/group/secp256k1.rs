@@ -221,7 +221,7 @@ impl PointBytes<Secp256k1> {
 
     /// Whether the y coordinate of an encoded point is odd.
     #[must_use]
-    pub const fn has_odd_y(&self) -> bool {
+    pub(crate) const fn has_odd_y(&self) -> bool {
         let [prefix, ..] = self.bytes;
         prefix == 3
     }
@@ -244,7 +244,7 @@ impl Scalar<Secp256k1> {
 
     /// The inverse, `None` for 0. For public values.
     #[must_use]
-    pub fn invert_vartime(&self) -> Option<Self> {
+    pub(crate) fn invert_vartime(&self) -> Option<Self> {
         self.0.invert_vartime().into_option().map(Self)
     }
 

@@ -71,6 +71,7 @@ impl Dealer {
     }
 
     /// The session seed (`ssid0`).
+    #[doc(hidden)]
     #[must_use]
     pub const fn session_seed(&self) -> SessionId {
         self.0.session_seed()

@@ -21,6 +21,7 @@ pub struct Sharing {
 
 impl Sharing {
     /// The sharing of a public key package.
+    #[doc(hidden)]
     #[must_use]
     pub const fn of(package: &PublicKeyPackage) -> Self {
         Self::from_facts(package.facts())
@@ -28,6 +29,7 @@ impl Sharing {
 
     /// The epoch and attempt. Two different sharings must never both be certified for the same
     /// epoch and attempt.
+    #[doc(hidden)]
     #[must_use]
     pub const fn epoch_and_attempt(&self) -> (Epoch, Attempt) {
         (self.epoch, self.attempt)
@@ -47,6 +49,7 @@ impl Sharing {
     ///
     /// # Errors
     /// [`Misuse::SharingMismatch`] if the two differ in epoch, attempt or id.
+    #[doc(hidden)]
     pub fn ensure_matches(self, remote: Self) -> Result<(), Misuse> {
         if self == remote { Ok(()) } else { Err(Misuse::SharingMismatch { local: self, remote }) }
     }

@@ -24,6 +24,7 @@ pub(super) const MAX_PACKAGE: usize = 1 << 16;
 
 impl Lineage {
     /// Returns the canonical encoding.
+    #[doc(hidden)]
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         fn count(items: usize) -> u16 {
@@ -61,6 +62,7 @@ impl Lineage {
     /// # Errors
     /// A [`DecodeError`] for the first invalid field; `chain` for certificates that do not continue
     /// each other.
+    #[doc(hidden)]
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let version = reader.u8("version")?;

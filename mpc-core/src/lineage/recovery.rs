@@ -14,6 +14,7 @@ impl Lineage {
     ///
     /// # Errors
     /// [`LineageRefusal::NotResumable`] if it lacks either; otherwise as [`Self::resume_chain`].
+    #[doc(hidden)]
     pub fn resume(&mut self, sharing: &Sharing) -> Result<(), LineageRefusal> {
         let refusal = LineageRefusal::NotResumable { sharing: *sharing };
         if !self.held.contains(sharing) {
@@ -41,6 +42,7 @@ impl Lineage {
     /// [`LineageRefusal::Unproven`] if one without proofs of possession continues one with them;
     /// [`LineageRefusal::Passed`] if a known certificate for the same or a higher epoch and attempt
     /// has proofs, and so is genuine.
+    #[doc(hidden)]
     pub fn resume_chain(&mut self, chain: Vec<Certificate>) -> Result<(), LineageRefusal> {
         let mut last = &self.base;
         let mut is_proven = false;

@@ -39,7 +39,7 @@ use check::Matrix;
 pub const ROWS: usize = 768;
 
 /// Number of additional OTs consumed by the consistency check.
-pub const CHECK_ROWS: usize = 128;
+pub(crate) const CHECK_ROWS: usize = 128;
 
 /// Statistical parameter of one multiplication. Its error is about `2 * 2^-STATISTICAL`.
 const STATISTICAL: usize = (ROWS - SCALAR_BITS - 2 * COMPUTATIONAL) / 3;
@@ -213,12 +213,12 @@ impl core::fmt::Debug for Sender {
 
 /// The receiver's choices of one extension, and the bits that hide their combinations: 112 bytes,
 /// wiped when dropped.
-pub struct Choices(Box<Zeroizing<[u8; COLUMN_BYTES]>>);
+pub(crate) struct Choices(Box<Zeroizing<[u8; COLUMN_BYTES]>>);
 
 impl Choices {
     /// Fresh choices.
     #[must_use]
-    pub fn random(rng: &mut impl CryptoRng) -> Self {
+    pub(crate) fn random(rng: &mut impl CryptoRng) -> Self {
         let mut choices = Box::new(Zeroizing::new([0; COLUMN_BYTES]));
         rng.fill_bytes(choices.as_mut_slice());
         Self(choices)
@@ -244,7 +244,7 @@ pub fn receive(
 
 /// As [`receive`], with choices that were drawn before. Use them once.
 #[must_use]
-pub fn receive_with(
+pub(crate) fn receive_with(
     seeds: &ReceiverSeeds,
     nonce: &Nonce,
     direction: &Direction,

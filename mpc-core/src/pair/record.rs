@@ -18,7 +18,7 @@ use crate::{Abort, Error, Fault};
 const VERSION: u8 = 1;
 
 /// Length of an encoded record in bytes.
-pub const RECORD_BYTES: usize = 1 + 32 + 4 + 32 + COLUMNS * 3 * SEED_BYTES + COLUMNS / 8;
+pub(crate) const RECORD_BYTES: usize = 1 + 32 + 4 + 32 + COLUMNS * 3 * SEED_BYTES + COLUMNS / 8;
 
 /// One node's half of the setup with one peer. Secret; wiped when dropped. Only one process may own
 /// it: two processes that do not share its poison state would let the peer guess at `delta` twice.

@@ -10,7 +10,7 @@
 //! | ECDSA, or [`Channel::prepare`] | 2 |
 //! | prepared ECDSA, Ed25519, Taproot | 1 |
 //!
-//! A [`PairSigner`] runs the same steps between any two holders of a committee, without I/O.
+//! The crate `quorate-committee` runs the same steps between any two holders of a committee.
 //!
 //! # Security
 //! Pair setups and nonces exist only in the memory of one channel, so a restored or copied store
@@ -74,6 +74,7 @@ pub use self::device::Channel;
 pub use self::error::{ChannelError, CloseReason, Decline};
 pub use self::example::example_key;
 pub use self::ledger::{Charge, Outcome};
+#[doc(hidden)]
 pub use self::pair::{
     FailedCheck, Frames, PairClient, PairError, PairHandshake, PairRound, PairServer, PairSigner,
     RoundStep,

@@ -16,6 +16,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`PartyError::Store`].
+    #[doc(hidden)]
     pub async fn key_names(&mut self) -> Result<Vec<String>, PartyError> {
         self.records.key_names().await
     }
@@ -64,6 +65,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// Those of [`Self::sync`].
+    #[doc(hidden)]
     pub async fn sync_with(
         &mut self,
         name: &str,

@@ -11,8 +11,10 @@ use std::collections::VecDeque;
 use std::io;
 
 pub use self::error::{RemoteError, ServerRefusal};
+pub use self::message::MAX_HTTP_BODY;
 use self::message::RequestHeader;
-pub use self::message::{MAX_HTTP_BODY, SignedReply, SignedRequest};
+#[doc(hidden)]
+pub use self::message::{SignedReply, SignedRequest};
 use super::{PartyError, channel, random_nonce, records, wallet};
 use crate::Transport;
 use crate::identity::{IdentityKey, IdentityPublic};
@@ -28,6 +30,7 @@ const REQUEST_BYTES_PER_MS: u64 = 4;
 
 /// Returns whether `name` can name a wallet or a replica: 1 to 64 characters from `a-z`, `0-9`,
 /// `-` and `_`.
+#[doc(hidden)]
 #[must_use]
 pub fn is_valid_name(name: &str) -> bool {
     records::is_valid_name(name)
@@ -101,6 +104,7 @@ impl<P: HttpPost> RemoteTransport<P> {
     }
 
     /// The HTTP client, for example to renew its login.
+    #[doc(hidden)]
     pub const fn http_mut(&mut self) -> &mut P {
         &mut self.http
     }

@@ -64,7 +64,7 @@ impl ReshareSpec {
     /// that and the threshold unless you trust the sender.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         read_version(&mut reader)?;

@@ -148,7 +148,7 @@ impl Signers {
     /// their first messages in one batch. It is not generic, so that the protocol is compiled in
     /// this crate, which the fuzz targets optimise.
     #[doc(hidden)]
-    pub fn preprocess_batched(
+    pub(crate) fn preprocess_batched(
         &self,
         signers: &BTreeSet<NodeId>,
         batching: &BTreeSet<NodeId>,

@@ -125,7 +125,7 @@ impl<const DONE: usize> Blocks<DONE> {
 }
 
 /// Words of a pseudorandom column.
-pub const COLUMN_WORDS: usize = 14;
+pub(crate) const COLUMN_WORDS: usize = 14;
 
 /// The pseudorandom columns of seeds: `SHA256(seed || nonce || u8(c))` for c = 0, 1, 2, 3, one
 /// after the other, cut to 112 bytes. Wiped when dropped.
@@ -134,7 +134,7 @@ pub struct Columns(Blocks<0>);
 
 impl Columns {
     /// Columns that are computed together.
-    pub const BATCH: usize = LANES / 4;
+    pub(crate) const BATCH: usize = LANES / 4;
 
     /// Creates the expander of one OT extension.
     #[must_use]

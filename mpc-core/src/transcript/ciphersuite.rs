@@ -26,7 +26,7 @@ pub fn keccak256(message: &[u8]) -> [u8; 32] {
 
 /// HMAC-SHA-512 of the concatenation of `parts` under a key of 32 bytes (BIP 32).
 #[must_use]
-pub fn hmac_sha512(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
+pub(crate) fn hmac_sha512(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
     let mut block = [0; 128];
     let (head, _) = block.split_at_mut(32);
     head.copy_from_slice(key);
@@ -52,7 +52,7 @@ pub fn bip340_tagged(tag: &str, parts: &[&[u8]]) -> [u8; 32] {
 /// The message is the concatenation of `parts`, the domain separation tag that of `dst`, at most
 /// 255 bytes.
 #[must_use]
-pub fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] {
+pub(crate) fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] {
     let dst: Vec<u8> = dst.concat();
     let dst_len = [u8::try_from(dst.len()).unwrap_or(u8::MAX)];
     let first = parts

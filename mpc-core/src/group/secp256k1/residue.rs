@@ -49,7 +49,7 @@ impl Residue {
 
     /// Any four words as a big-endian integer.
     #[must_use]
-    pub const fn from_be_words([a, b, c, d]: [u64; WORDS]) -> Self {
+    pub(crate) const fn from_be_words([a, b, c, d]: [u64; WORDS]) -> Self {
         Self([d, c, b, a])
     }
 
@@ -103,7 +103,7 @@ impl Residue {
 
     /// This residue if `choice` is set, else 0.
     #[must_use]
-    pub fn only_if(&self, choice: Choice) -> Self {
+    pub(crate) fn only_if(&self, choice: Choice) -> Self {
         let mask = u64::conditional_select(&0, &u64::MAX, choice);
         Self(self.0.map(|word| word & mask))
     }

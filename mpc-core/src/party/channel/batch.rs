@@ -155,7 +155,7 @@ impl Item {
     /// Decodes [`Self::encode`]. The preimage is the rest of `bytes`, whatever its length.
     ///
     /// # Errors
-    /// A [`DecodeError`] for the first invalid field.
+    /// A `DecodeError` for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let scheme = match reader.u8("scheme")? {

@@ -58,12 +58,14 @@ impl<'a, S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 
     }
 
     /// Returns whether this end is open. The server may have closed its end since the last call.
+    #[doc(hidden)]
     #[must_use]
     pub const fn is_open(&self) -> bool {
         self.secrets.is_some()
     }
 
     /// The number of prepared ECDSA signatures.
+    #[doc(hidden)]
     #[must_use]
     pub fn prepared(&self) -> usize {
         self.pool().map_or(0, EntryPool::len)

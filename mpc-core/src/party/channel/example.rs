@@ -9,7 +9,7 @@ use crate::keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints};
 /// device. **Its private key is 1, so never send funds to its addresses.**
 ///
 /// # Errors
-/// None today; the result is that of [`PublicKeyPackage::new`].
+/// None: the example passes the checks that every key must pass.
 pub fn example_key(purpose: Purpose) -> Result<PublicKeyPackage, Misuse> {
     match purpose.suite() {
         Suite::Ed25519 => example_key_on::<Ed25519>(purpose),

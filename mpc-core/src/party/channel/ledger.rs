@@ -68,6 +68,7 @@ impl Charge {
 
     /// Replaces the limit. If it is exceeded, [`Decline::LimitExceeded`] has `description` after the
     /// counter's name and a space.
+    #[doc(hidden)]
     #[must_use]
     pub fn with_limit(self, limit: u128, description: impl Into<String>) -> Self {
         Self { limit, description: Some(description.into()), ..self }

@@ -142,6 +142,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`PartyError::UnknownKey`], or a failure of the store.
+    #[doc(hidden)]
     pub async fn is_device_blocked(
         &mut self,
         name: &str,

@@ -52,6 +52,7 @@ impl ServerRefusal {
     ];
 
     /// The HTTP status.
+    #[doc(hidden)]
     #[must_use]
     pub const fn status(self) -> u16 {
         match self {
