@@ -6,7 +6,7 @@ use ruint::aliases::U256;
 
 use crate::base::amount::Amount;
 use crate::base::id::{RuleId, WalletId};
-use crate::base::path::parse_path;
+use crate::base::path::{parse_path, path_text};
 use crate::chains::calls::definition::FunctionDefinition;
 use crate::chains::context::entries::{AssetEntry, SmartAccounts};
 use crate::chains::context::queries::PolicyQueries;
@@ -17,7 +17,8 @@ use crate::chains::family::WalletRef;
 use crate::chains::payload::PayloadKind;
 use crate::chains::refusal::DecodeError;
 use crate::chains::solana::plain_text;
-use crate::chains::transaction::{Remarks, Transaction, WalletKeys};
+use crate::chains::transaction::change::{GAP_LIMIT, PAYS_NOBODY};
+use crate::chains::transaction::{Remarks, Transaction, Transfer, WalletKeys};
 use crate::chains::types::{Address, Asset, Chain, Family, Kind, Selector};
 use crate::chains::{message, token_address};
 use crate::rules::decode::counting::add_outflows;
@@ -163,6 +164,7 @@ impl AssetList {
         let (mut transaction, mut remarks) = decode_with_remarks(&wallet, raw)?;
         add_outflows(&wallet, &mut transaction, &mut remarks)?;
         check_violations(&remarks)?;
+        count_distant_change(&wallet, &remarks, &mut transaction)?;
 
         let (_, totals) = add_up(&id, chain, &transaction, &remarks, &remarks.vault_payments)
             .map_err(|reason| violation(reason.message))?;
@@ -203,6 +205,40 @@ fn check_violations(remarks: &Remarks) -> Result<(), SpendingError> {
     }
     if remarks.is_attempt_only {
         return Err(violation("only a relayer may create or reclaim a marker; use another seed"));
+    }
+    Ok(())
+}
+
+/// Counts the gain of each address above the gap limit as a payment. Wallet software does not scan
+/// that far, so a thief could otherwise put any amount out of the owner's sight.
+fn count_distant_change(
+    wallet: &WalletRef<'_>,
+    remarks: &Remarks,
+    transaction: &mut Transaction,
+) -> Result<(), DecodeError> {
+    for (path, change) in &remarks.terms.change {
+        let is_distant = matches!(path.strip_prefix(wallet.path), Some([.., (GAP_LIMIT..)]));
+        if !is_distant || change.gain == 0 {
+            continue;
+        }
+
+        // The zero transfer stands for a transaction that pays nobody.
+        transaction.transfers.retain(|transfer| !transfer.is_empty());
+        transaction.rendering.retain(|line| line != PAYS_NOBODY);
+        transaction.transfers.push(Transfer {
+            kind: Kind::Transfer,
+            asset: Asset::Native,
+            from: wallet.address()?,
+            to: change.address,
+            amount: Amount::from_u64(change.gain),
+            instruction: change.output,
+            selector: None,
+        });
+        transaction.rendering.push(format!(
+            "{} satoshi of change at {} count as a payment, because its index is {GAP_LIMIT} or more",
+            change.gain,
+            path_text(path)
+        ));
     }
     Ok(())
 }

@@ -116,6 +116,24 @@ fn payments_and_fees_are_charged_and_change_is_not() {
 }
 
 #[test]
+fn change_above_index_19_is_charged_as_a_payment() {
+    for purpose in PURPOSES {
+        for branch in [&[84][..], &[84, 0], &[84, 1]] {
+            for (index, charge) in [(19, 31_000), (20, COIN), (999_999, COIN)] {
+                let spend = Spend::new(purpose, &[BASE], (&[branch, &[index]].concat(), 69_000));
+                spend.batch().assert_charges(&[(BTC, charge.into())]);
+            }
+        }
+
+        // Coins that were there already stay spendable, and only the address's gain counts.
+        let distant: &[u32] = &[84, 1, 20];
+        Spend::new(purpose, &[distant], (distant, 69_000)).batch().assert_charges(&[(BTC, 31_000)]);
+        let gain = Spend::new(purpose, &[BASE, distant], (distant, 169_000));
+        gain.batch().assert_charges(&[(BTC, COIN.into())]);
+    }
+}
+
+#[test]
 fn change_cannot_hide_funds() {
     let remote: &[u32] = &[84, 1_234_567_890, 987_654_321];
     for purpose in PURPOSES {
