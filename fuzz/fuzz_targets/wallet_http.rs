@@ -23,7 +23,7 @@ use quorate_core::verify::ed25519_verify_strict;
 use quorate_fuzz::{last_round, script::Script};
 use quorate_wallet_server::http::{HeaderMap, Request};
 use quorate_wallet_server::{
-    Backend, Database, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
+    Backend, Database, MasterKey, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
 };
 use tempfile::TempDir;
 
@@ -136,8 +136,9 @@ impl Fixture {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let [database, vault] =
             ["main", "vault"].map(|it| Database::sqlite(folder.path().join(it)));
-        let storage =
-            block_on(Storage::open(database, vault, ServerSecret::from_bytes([1; 32].into())));
+        let secret = ServerSecret::from_bytes([1; 32].into());
+        let keys = vec![MasterKey::from_bytes(1, [2; 32].into())];
+        let storage = block_on(Storage::open_with_master_keys(database, vault, secret, keys));
         let (parties, storage) = (TwoParties::default(), storage.expect("a database"));
         let setup = RecoverySetup::new(Guardians::single(GuardianKey::generate().guardian()));
         let (mut device, server) = (block_on(open(&parties, &storage, &[])), storage.identity());

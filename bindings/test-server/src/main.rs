@@ -7,7 +7,8 @@ use axum::{Router, extract::Request, http::HeaderMap, serve::ListenerExt as _};
 use quorate_core::party::{channel::Charge, wallet::PendingRecovery};
 use quorate_core::{Zeroizing, identity::ExchangeKey, os_rng};
 use quorate_wallet_server::{
-    Backend, Database, Login, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
+    Backend, Database, Login, MasterKey, ServerConfig, ServerSecret, SigningBatch, Storage,
+    WalletServer,
 };
 use tokio::net::TcpListener;
 use tower_http::cors::CorsLayer;
@@ -53,10 +54,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let mut config = ServerConfig::default();
     config.recovery_delay = Duration::from_secs(delay.parse()?);
-    let secret = Zeroizing::new([0; 32]);
+    let secret = ServerSecret::from_bytes(Zeroizing::new([0; 32]));
+    let master_keys = vec![MasterKey::from_bytes(1, Zeroizing::new([1; 32]))];
     let [database, vault] =
         ["wallets.db", "vault.db"].map(|it| Database::sqlite(Path::new(folder).join(it)));
-    let storage = Storage::open(database, vault, ServerSecret::from_bytes(secret)).await?;
+    let storage = Storage::open_with_master_keys(database, vault, secret, master_keys).await?;
 
     let exit_key = ExchangeKey::generate(&mut os_rng()).public();
     let listener = TcpListener::bind("127.0.0.1:0").await?;

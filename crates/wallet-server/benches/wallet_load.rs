@@ -33,7 +33,8 @@ use quorate_core::party::wallet::{GuardianKey, Guardians, PendingRecovery, Recov
 use quorate_core::party::{Party, RecordStore as _};
 use quorate_wallet_server::http::HeaderMap;
 use quorate_wallet_server::{
-    Backend, Database, HttpClient, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
+    Backend, Database, HttpClient, MasterKey, ServerConfig, ServerSecret, SigningBatch, Storage,
+    WalletServer,
 };
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
@@ -77,7 +78,9 @@ async fn open_storage(folder: &Path) -> Storage {
     let [database, vault] = STORES.map(|name| {
         postgres_url(name).map_or_else(|| Database::sqlite(folder.join(name)), Database::postgres)
     });
-    Storage::open(database, vault, ServerSecret::from_bytes([1; 32].into())).await.unwrap()
+    let secret = ServerSecret::from_bytes([1; 32].into());
+    let master_keys = vec![MasterKey::from_bytes(1, [2; 32].into())];
+    Storage::open_with_master_keys(database, vault, secret, master_keys).await.unwrap()
 }
 
 /// Prints the URL, then the processor time for each line of input. Ends with its input.

@@ -30,6 +30,7 @@ pub struct Database {
     location: Location,
     connections: u8,
     tls: Option<Arc<ClientConfig>>,
+    pub(crate) backup_folder: Option<PathBuf>,
 }
 
 #[derive(Clone)]
@@ -50,7 +51,7 @@ impl Database {
     /// one machine can share it.
     #[must_use]
     pub fn sqlite(path: impl Into<PathBuf>) -> Self {
-        Self { location: Location::Sqlite(path.into()), connections: 1, tls: None }
+        Self::at(Location::Sqlite(path.into()), 1)
     }
 
     /// An existing PostgreSQL database. TLS with a verified certificate is required, unless the
@@ -58,8 +59,7 @@ impl Database {
     /// `sslrootcert`, `sslcert` and `sslkey`.
     #[must_use]
     pub fn postgres(url: impl Into<String>) -> Self {
-        let location = Location::Postgres(Zeroizing::new(url.into()));
-        Self { location, connections: DEFAULT_CONNECTIONS, tls: None }
+        Self::at(Location::Postgres(Zeroizing::new(url.into())), DEFAULT_CONNECTIONS)
     }
 
     /// A PostgreSQL database whose URL and TLS files are already loaded.
@@ -67,8 +67,22 @@ impl Database {
     #[doc(hidden)]
     #[must_use]
     pub fn from_connector(connector: Connector) -> Self {
-        let location = Location::Connector(Box::new(connector));
-        Self { location, connections: DEFAULT_CONNECTIONS, tls: None }
+        Self::at(Location::Connector(Box::new(connector)), DEFAULT_CONNECTIONS)
+    }
+
+    const fn at(location: Location, connections: u8) -> Self {
+        Self { location, connections, tls: None, backup_folder: None }
+    }
+
+    /// Keeps an encrypted copy of every wallet in an existing folder, for
+    /// [`Storage::restore`](crate::Storage::restore). No creation, refresh, recovery, revocation,
+    /// retirement, erasure or rewrap succeeds before the folder has it.
+    ///
+    /// Put the folder on a volume that outlives the database, and pass it wherever the database is
+    /// opened. **Without it or a synchronous standby, a lost disk loses users' funds.**
+    #[must_use]
+    pub fn with_backup_folder(self, folder: impl Into<PathBuf>) -> Self {
+        Self { backup_folder: Some(folder.into()), ..self }
     }
 
     /// Sets the size of the pool, at least 1. Default: 1 for SQLite, 8 for PostgreSQL.
@@ -142,6 +156,11 @@ pub(crate) trait SqlConnection {
     /// Returns whether the connection is known to be unusable.
     fn is_closed(&self) -> bool {
         false
+    }
+
+    /// Returns whether commits wait for a copy on another server.
+    fn has_synchronous_standby(&mut self) -> Result<bool> {
+        Ok(false)
     }
 
     /// Begins a transaction that will write.

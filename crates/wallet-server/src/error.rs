@@ -54,6 +54,13 @@ pub enum ServerError {
     /// The identity to revoke is not the wallet's device.
     #[error("the wallet has another device, so nothing was revoked; check with the owner")]
     WrongDevice,
+    /// The backup folder failed. A write may have taken effect in the database.
+    #[error("the backup folder failed ({0}); check that it is mounted and writable, then retry")]
+    BackupFolder(#[source] io::Error),
+    /// A file of the backup folder is damaged, or does not fit the database or the keys. The text
+    /// names the file and the remedy.
+    #[error("{0}")]
+    BackupMismatch(String),
 }
 
 impl ServerError {

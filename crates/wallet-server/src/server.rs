@@ -100,12 +100,15 @@ impl<B> fmt::Debug for WalletServer<B> {
 }
 
 impl<B: Backend> WalletServer<B> {
-    /// Creates a replica and registers its URL for the other replicas.
+    /// Creates a replica, brings the backup folder up to date, and registers the replica's URL for
+    /// the others.
     ///
     /// # Errors
-    /// [`ServerError::Config`], or a failure of the database.
+    /// [`ServerError::Config`], or as [`Storage::update_backup_folder`].
     pub async fn new(storage: Storage, backend: B, config: ServerConfig) -> Result<Self> {
         config.check()?;
+        storage.update_backup_folder().await?;
+
         let forwarder = Forwarder::default();
         if let Some(url) = &config.replica_url {
             forwarder.endpoint(&config, url)?;

@@ -1,5 +1,6 @@
 //! The database, the vault and the keys that all replicas share.
 
+mod backup;
 mod connection_store;
 mod legacy;
 mod limits;
@@ -26,6 +27,7 @@ use quorate_core::party::shared::FencedStore;
 use quorate_core::party::{Party, PartyError, RecordStore};
 use zeroize::Zeroizing;
 
+use self::backup::BackupFolder;
 pub(crate) use self::connection_store::ConnectionStore;
 pub use self::maintenance::WalletCount;
 pub use self::master_key::MasterKey;
@@ -54,6 +56,7 @@ pub struct Storage(Arc<StorageState>);
 struct StorageState {
     database: Pool,
     vault: Vault,
+    backups: Option<Arc<BackupFolder>>,
     secret: ServerSecret,
     identity: IdentityKey,
     /// The master keys that the operator has passed, by id.

@@ -1,6 +1,7 @@
 //! Two replicas with their own pools, one backend, and direct access to the databases.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use quorate_core::party::channel::{Charge, Item};
 use quorate_core::party::wallet::PendingRecovery;
 use quorate_wallet_server::http::HeaderMap;
 use quorate_wallet_server::{
-    Backend, Database, Login, MasterKey, RetiredKeys, ServerConfig, ServerError, ServerEvent,
-    ServerSecret, SigningBatch, Storage, WalletServer,
+    Backend, Database, Login, MasterKey, ServerConfig, ServerError, ServerEvent, ServerSecret,
+    SigningBatch, Storage, WalletServer,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -47,7 +48,23 @@ impl TestDatabase {
         }
     }
 
+    pub(crate) fn literal(&self, bytes: &[u8]) -> String {
+        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        match self {
+            Self::Sqlite(_) => format!("X'{hex}'"),
+            Self::Postgres(_) => format!("'\\x{hex}'"),
+        }
+    }
+
     pub(crate) fn integer(&self, sql: &str) -> i32 {
+        self.value(sql)
+    }
+
+    fn bytes(&self, sql: &str) -> Vec<u8> {
+        self.value(sql)
+    }
+
+    fn value<T: rusqlite::types::FromSql + postgres::types::FromSqlOwned>(&self, sql: &str) -> T {
         match self {
             Self::Sqlite(folder) => {
                 let connection = rusqlite::Connection::open(folder.path().join("db")).unwrap();
@@ -185,12 +202,13 @@ pub(crate) struct Cluster {
     pub(crate) backend: TestBackend,
     pub(crate) database: TestDatabase,
     pub(crate) vault: TestDatabase,
+    /// Takes effect at the next `open`.
+    pub(crate) backup_folder: Option<PathBuf>,
 }
 
 impl Cluster {
     pub(crate) async fn new(database: TestDatabase, vault: TestDatabase) -> Self {
-        let secret = || ServerSecret::from_bytes(SECRET.into());
-        let open = || Storage::open(database.location(), vault.location(), secret());
+        let open = || open_storage(database.location(), vault.location(), master_keys(&[1]));
         let storages = tokio::try_join!(open(), open()).unwrap().into();
         let mut cluster = Self {
             replicas: Vec::new(),
@@ -198,6 +216,7 @@ impl Cluster {
             backend: TestBackend::default(),
             database,
             vault,
+            backup_folder: None,
         };
         cluster.restart(|_| ()).await;
         cluster
@@ -223,9 +242,14 @@ impl Cluster {
     }
 
     pub(crate) async fn open(&self, keys: Vec<MasterKey>) -> Result<Storage, ServerError> {
-        let (database, vault) = (self.database.location(), self.vault.location());
-        let secret = ServerSecret::from_bytes(SECRET.into());
-        Storage::open_with_master_keys(database, vault, secret, keys).await
+        open_storage(self.database_location(), self.vault.location(), keys).await
+    }
+
+    pub(crate) fn database_location(&self) -> Database {
+        match &self.backup_folder {
+            Some(folder) => self.database.location().with_backup_folder(folder),
+            None => self.database.location(),
+        }
     }
 
     /// Restarts both replicas on new storages, which have the master keys with these numbers.
@@ -235,13 +259,20 @@ impl Cluster {
         self.restart(|_| ()).await;
     }
 
-    /// Moves all shares from the vault's master key to the operator's.
-    pub(crate) async fn use_master_key(&mut self, number: u8) {
-        self.reopen(&[number]).await;
-        let storage = &self.storages[0];
-        storage.activate_master_key(number.into()).await.unwrap();
+    /// Moves all shares from master key 1 to key 2, and restarts both replicas with that alone.
+    pub(crate) async fn rotate_master_key(&mut self) {
+        let storage = self.open(master_keys(&[1, 2])).await.unwrap();
+        storage.activate_master_key(2).await.unwrap();
         storage.rewrap_shares().await.unwrap();
-        storage.destroy_keys(storage.retired_master_keys().await.unwrap()).await.unwrap();
+        self.reopen(&[2]).await;
+    }
+
+    /// Makes master key 1 a key of the vault, as earlier releases stored one.
+    pub(crate) fn move_key_to_vault(&self) {
+        let id = self.database.bytes("SELECT key_id FROM quorate_current_key");
+        let (id, key) = (self.vault.literal(&id), self.vault.literal(&[1; 32]));
+        self.vault.execute(&format!("INSERT INTO quorate_epoch_keys VALUES ({id}, {key})"));
+        self.database.execute("UPDATE quorate_master_keys SET number = 0");
     }
 
     pub(crate) fn back_up(&self, backup: &str) {
@@ -261,11 +292,13 @@ impl Cluster {
     }
 }
 
-/// Moves all shares to a new key in the vault, and lists the keys that they have left.
-pub(crate) async fn rotate_and_list(storage: &Storage) -> Result<RetiredKeys, ServerError> {
-    storage.rotate_vault_key().await?;
-    storage.rewrap_shares().await?;
-    storage.retired_master_keys().await
+pub(crate) async fn open_storage(
+    database: Database,
+    vault: Database,
+    keys: Vec<MasterKey>,
+) -> Result<Storage, ServerError> {
+    let secret = ServerSecret::from_bytes(SECRET.into());
+    Storage::open_with_master_keys(database, vault, secret, keys).await
 }
 
 /// Every byte of a key is its number.

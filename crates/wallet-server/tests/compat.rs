@@ -27,7 +27,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use self::outdated_device::OutdatedDevice;
-use crate::cluster::{LIMIT, TestBackend};
+use crate::cluster::{LIMIT, TestBackend, master_keys};
 use crate::device::{TIMEOUT_MS, guardians};
 
 const WALLETS: [(&str, Scheme); 2] = [("eth", Scheme::EcdsaKeccak256), ("sol", Scheme::Ed25519)];
@@ -63,7 +63,8 @@ impl ArchivedWallets {
         let database = Database::sqlite(root.join("wallets.db"));
         let vault = Database::sqlite(root.join("vault.db"));
         let secret = ServerSecret::from_bytes(SERVER_SECRET.into());
-        let storage = Storage::open(database, vault, secret).await.unwrap();
+        let opened = Storage::open_with_master_keys(database, vault, secret, master_keys(&[1]));
+        let storage = opened.await.unwrap();
         Self { storage, root, _dir: dir }
     }
 

@@ -179,7 +179,7 @@ async fn a_copy_survives_a_rotation_and_ends_with_its_master_key(mut cluster: Cl
         "SELECT CAST(count(*) AS INTEGER) FROM quorate_records WHERE length(epoch_key) > 0";
     assert_eq!(cluster.database.integer(wrapped), 3, "the share, the backup and the copy");
 
-    cluster.use_master_key(1).await;
+    cluster.rotate_master_key().await;
     let mut tablet = Device::new(&cluster, "alice");
     import(&cluster, &mut tablet, SECRET).await.unwrap();
     tablet.pay(&cluster, "after", 1).await.unwrap();

@@ -7,19 +7,19 @@ use quorate_core::party::{PartyError, RecordStore as _};
 use quorate_testkit::size::quick_or_full;
 use quorate_wallet_server::ServerError;
 
-use crate::cluster::{Cluster, TestDatabase, rotate_and_list};
+use crate::cluster::{Cluster, TestDatabase};
 use crate::device::{Device, payment, refusal};
 
 on_both_databases!(
     a_crash_at_any_write_leaves_a_matching_share_and_backup,
     no_share_leaves_unless_its_charge_and_mark_are_stored,
     a_restore_freezes_the_wallets_that_lost_a_change,
-    retired_keys_outlive_a_refresh_until_they_are_destroyed,
+    the_vaults_key_opens_earlier_backups_until_it_is_destroyed,
     a_partial_restore_does_not_destroy_a_live_key,
 );
 
 /// Makes `table` refuse a wallet's sequence numbers above `last`, until the result is called.
-fn fail_writes(database: &TestDatabase, table: &str, last: usize) -> impl FnOnce() {
+pub(crate) fn fail_writes(database: &TestDatabase, table: &str, last: usize) -> impl FnOnce() {
     let (add, remove) = match database {
         TestDatabase::Postgres(_) => (
             format!(
@@ -150,24 +150,24 @@ async fn a_restore_freezes_the_wallets_that_lost_a_change(cluster: Cluster) {
     alice.pay(&cluster, "three", 1).await.unwrap();
 }
 
-async fn retired_keys_outlive_a_refresh_until_they_are_destroyed(cluster: Cluster) {
-    let storage = &cluster.storages[0];
+async fn the_vaults_key_opens_earlier_backups_until_it_is_destroyed(mut cluster: Cluster) {
     let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    cluster.move_key_to_vault();
     cluster.back_up("first");
-    device.refresh(&cluster, 1).await.unwrap();
+    cluster.reopen(&[2]).await;
+    let storage = &cluster.storages[0];
 
-    let retired = rotate_and_list(storage).await.unwrap();
+    let retired = storage.retired_master_keys().await.unwrap();
     cluster.back_up("second");
     cluster.restore("first");
     assert_eq!(storage.destroy_keys(retired).await.unwrap(), 0, "the key is in use again");
+    device.pay(&cluster, "one", 1).await.unwrap();
 
     cluster.restore("second");
-    let retired = rotate_and_list(storage).await.unwrap();
-    cluster.back_up("third");
-    drop(rotate_and_list(storage).await.unwrap());
-    assert_eq!(storage.destroy_keys(retired).await.unwrap(), 2);
-    cluster.restore("third");
-    device.pay(&cluster, "one", 1).await.unwrap();
+    assert_eq!(
+        storage.destroy_keys(storage.retired_master_keys().await.unwrap()).await.unwrap(),
+        1
+    );
 
     cluster.restore("first");
     cluster.vault.execute("DELETE FROM quorate_marks");
@@ -180,18 +180,26 @@ async fn retired_keys_outlive_a_refresh_until_they_are_destroyed(cluster: Cluste
     }
 }
 
-async fn a_partial_restore_does_not_destroy_a_live_key(cluster: Cluster) {
-    let storage = &cluster.storages[0];
-    let mut store = storage.store("alice").await.unwrap();
+async fn a_partial_restore_does_not_destroy_a_live_key(mut cluster: Cluster) {
+    let mut store = cluster.storages[0].store("alice").await.unwrap();
     store.put("wallet-share.alice", b"share").await.unwrap();
     cluster.back_up("first");
     store.erase("wallet-share.alice").await.unwrap();
-    let before = rotate_and_list(storage).await.unwrap();
+    cluster.move_key_to_vault();
+    cluster.reopen(&[2]).await;
+    let storage = &cluster.storages[0];
+    let mut store = storage.store("alice").await.unwrap();
+
+    let before = storage.retired_master_keys().await.unwrap();
     cluster.database.execute("INSERT INTO quorate_records SELECT * FROM first_records");
     assert_eq!(storage.destroy_keys(before).await.unwrap(), 0);
     assert_eq!(*store.get("wallet-share.alice").await.unwrap().unwrap(), b"share");
 
-    // The next rotation takes the record along.
-    assert_eq!(storage.destroy_keys(rotate_and_list(storage).await.unwrap()).await.unwrap(), 2);
+    // The next rewrap takes the record along.
+    storage.rewrap_shares().await.unwrap();
+    assert_eq!(
+        storage.destroy_keys(storage.retired_master_keys().await.unwrap()).await.unwrap(),
+        1
+    );
     assert_eq!(*store.get("wallet-share.alice").await.unwrap().unwrap(), b"share");
 }

@@ -10,13 +10,11 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use quorate_core::party::RecordStore as _;
 use quorate_testkit::size::quick_or_full;
-use quorate_wallet_server::{
-    Database, HttpClient, ServerConfig, ServerSecret, Storage, WalletServer, WalletStore,
-};
+use quorate_wallet_server::{Database, HttpClient, ServerConfig, WalletServer, WalletStore};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, LIMIT, SECRET, TestBackend, TestDatabase};
+use crate::cluster::{Cluster, LIMIT, TestBackend, TestDatabase, master_keys, open_storage};
 use crate::device::{Device, payment};
 
 on_both_databases!(
@@ -114,8 +112,9 @@ async fn a_write_that_is_no_longer_polled_delays_no_other(cluster: Cluster) {
 #[tokio::test]
 async fn a_locked_wallet_delays_no_other_of_its_group() {
     let Some(TestDatabase::Postgres(url)) = TestDatabase::postgres() else { return };
-    let (vault, secret) = (TestDatabase::sqlite(), ServerSecret::from_bytes(SECRET.into()));
-    let storage = Storage::open(Database::postgres(&url), vault.location(), secret).await.unwrap();
+    let vault = TestDatabase::sqlite();
+    let opened = open_storage(Database::postgres(&url), vault.location(), master_keys(&[1]));
+    let storage = opened.await.unwrap();
     let mut cluster = Cluster::new(TestDatabase::Postgres(url.clone()), vault).await;
     cluster.storages[0] = storage;
     let [mut locked, mut free] =
@@ -225,7 +224,7 @@ async fn serve(database: &str, vault: &str) {
         true => Database::sqlite(location),
         false => Database::postgres(location),
     });
-    let storage = Storage::open(database, vault, ServerSecret::from_bytes(SECRET.into())).await;
+    let storage = open_storage(database, vault, master_keys(&[1])).await;
     let server =
         WalletServer::new(storage.unwrap(), TestBackend::default(), ServerConfig::default());
 

@@ -36,6 +36,7 @@ macro_rules! assert_fails {
     };
 }
 
+mod backup_folder;
 mod bounds;
 mod cluster;
 mod compat;

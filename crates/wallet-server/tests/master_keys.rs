@@ -8,11 +8,12 @@ use quorate_testkit::archives;
 use quorate_wallet_server::{MasterKey, ServerError, ServerSecret, Storage};
 use rusqlite::types::Value;
 
-use crate::cluster::{Cluster, SECRET, TestDatabase, master_keys, rotate_and_list};
+use crate::cluster::{Cluster, TestDatabase, master_keys, open_storage};
 use crate::device::{Device, payment};
 
 on_both_databases!(
-    the_backup_job_destroys_only_the_keys_of_erased_records,
+    the_backup_job_destroys_no_key_that_a_rewrap_has_retired,
+    a_start_moves_the_shares_from_the_vaults_key,
     an_old_vault_loses_no_share_under_the_operators_keys,
     a_start_is_refused_without_the_keys_of_the_database,
     a_rotation_needs_the_new_key_at_every_replica,
@@ -30,12 +31,26 @@ fn count(database: &TestDatabase, rows: &str) -> i32 {
     database.integer(&format!("SELECT CAST(count(*) AS INTEGER) FROM {rows}"))
 }
 
-async fn rotate_in_vault(storage: &Storage) -> Result<usize, ServerError> {
-    storage.destroy_keys(rotate_and_list(storage).await?).await
+async fn destroy_retired_keys(storage: &Storage) -> Result<usize, ServerError> {
+    storage.destroy_keys(storage.retired_master_keys().await?).await
+}
+
+async fn a_start_moves_the_shares_from_the_vaults_key(mut cluster: Cluster) {
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    cluster.move_key_to_vault();
+    cluster.back_up("old");
+    assert_fails!(cluster.open(Vec::new()).await, ServerError::Config(_));
+
+    cluster.reopen(&[2]).await;
+    cluster.vault.execute("DELETE FROM quorate_epoch_keys");
+    cluster.reopen(&[2]).await;
+    device.pay(&cluster, "one", 1).await.unwrap();
+
+    cluster.restore("old");
+    assert_fails!(cluster.open(master_keys(&[2])).await, ServerError::EpochKeyDestroyed);
 }
 
 async fn an_old_vault_loses_no_share_under_the_operators_keys(mut cluster: Cluster) {
-    cluster.use_master_key(1).await;
     cluster.back_up_vault("old");
     let (device, card) = Device::with_wallet(&cluster, "alice").await;
     device.pay(&cluster, "one", 60).await.unwrap();
@@ -51,25 +66,9 @@ async fn an_old_vault_loses_no_share_under_the_operators_keys(mut cluster: Clust
 
 async fn a_start_is_refused_without_the_keys_of_the_database(mut cluster: Cluster) {
     let (device, _) = Device::with_wallet(&cluster, "alice").await;
-    cluster.back_up("old");
-    cluster.back_up_vault("old");
-    assert_eq!(rotate_in_vault(&cluster.storages[0]).await.unwrap(), 1);
-    cluster.back_up("new");
-    cluster.back_up_vault("new");
-
-    for (database, vault) in [("new", "old"), ("old", "new")] {
-        cluster.restore(database);
-        cluster.restore_vault(vault);
-        assert_fails!(cluster.open(Vec::new()).await, ServerError::EpochKeyDestroyed);
-    }
-    cluster.restore_vault("old");
-    cluster.reopen(&[]).await;
-    device.pay(&cluster, "one", 1).await.unwrap();
-
-    cluster.use_master_key(1).await;
     cluster.back_up("first");
     let key = |number, byte| MasterKey::from_bytes(number, [byte; 32].into());
-    for keys in [Vec::new(), master_keys(&[2]), vec![key(1, 2)], vec![key(2, 1)]] {
+    for keys in [master_keys(&[2]), vec![key(1, 2)], vec![key(2, 1)]] {
         assert_fails!(cluster.open(keys).await, ServerError::MasterKeyMissing(1));
     }
     for keys in [vec![key(0, 1)], vec![key(1, 1), key(1, 2)], vec![key(1, 1), key(2, 1)]] {
@@ -88,7 +87,6 @@ async fn a_start_is_refused_without_the_keys_of_the_database(mut cluster: Cluste
 }
 
 async fn a_rotation_needs_the_new_key_at_every_replica(mut cluster: Cluster) {
-    cluster.use_master_key(1).await;
     let (device, _) = Device::with_wallet(&cluster, "alice").await;
     let (ahead, behind) = (cluster.open(master_keys(&[1, 2])).await.unwrap(), &cluster.storages[0]);
     let mut store = behind.store("bob").await.unwrap();
@@ -110,20 +108,21 @@ async fn a_rotation_needs_the_new_key_at_every_replica(mut cluster: Cluster) {
     let rewrapped = tokio::spawn(async move {
         assert_eq!(ahead.rewrap_shares().await.unwrap(), 3);
         assert_eq!(ahead.rewrap_shares().await.unwrap(), 0);
-        assert_fails!(rotate_in_vault(&ahead).await, ServerError::Config(_));
     });
     rewrapped.await.unwrap();
 
     channel.sign("open", &payment(1)).await.unwrap();
-    cluster.vault.execute("DELETE FROM quorate_epoch_keys");
     device.pay(&cluster, "one", 1).await.unwrap();
 }
 
-async fn a_rotation_that_races_refreshes_leaves_no_share_behind(cluster: Cluster) {
+async fn a_rotation_that_races_refreshes_leaves_no_share_behind(mut cluster: Cluster) {
     const LEFT_BEHIND: &str = "quorate_records, quorate_current_key
         WHERE length(epoch_key) > 0 AND substr(epoch_key, 1, 16) <> key_id";
     let (device, card) = Device::with_wallet(&cluster, "alice").await;
-    let (operator, is_done) = (cluster.open(Vec::new()).await.unwrap(), Cell::new(false));
+    let numbers = Vec::from_iter(1..=u8::MAX);
+    cluster.reopen(&numbers).await;
+    let operator = cluster.open(master_keys(&numbers)).await.unwrap();
+    let is_done = Cell::new(false);
 
     let refresh = async {
         for epoch in 1..=3 {
@@ -141,15 +140,15 @@ async fn a_rotation_that_races_refreshes_leaves_no_share_behind(cluster: Cluster
         }
     };
     let rotate = async {
-        while !is_done.get() {
-            drop(rotate_and_list(&operator).await.unwrap());
+        for number in (2..=u8::MAX).take_while(|_| !is_done.get()) {
+            operator.activate_master_key(number.into()).await.unwrap();
+            operator.rewrap_shares().await.unwrap();
             tokio::time::sleep(Duration::from_millis(20)).await;
             assert_eq!(count(&cluster.database, LEFT_BEHIND), 0);
         }
     };
     tokio::join!(Box::pin(refresh), write, rotate);
 
-    assert!(rotate_in_vault(&operator).await.unwrap() > 1);
     assert!(operator.verify_shares().await.unwrap().is_empty());
     let new = Device::new(&cluster, "alice");
     new.recover(&cluster, &card).await.unwrap();
@@ -186,19 +185,17 @@ fn load_version_1(cluster: &mut Cluster) {
 }
 
 fn literal(database: &TestDatabase, value: &Value) -> String {
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    match (value, database) {
-        (Value::Integer(number), _) => number.to_string(),
-        (Value::Blob(bytes), TestDatabase::Sqlite(_)) => format!("X'{}'", hex(bytes)),
-        (Value::Blob(bytes), TestDatabase::Postgres(_)) => format!("'\\x{}'", hex(bytes)),
+    match value {
+        Value::Integer(number) => number.to_string(),
+        Value::Blob(bytes) => database.literal(bytes),
         _ => panic!("{value:?}"),
     }
 }
 
-async fn open_archive(cluster: &Cluster) -> Result<Storage, ServerError> {
+async fn open_archive(cluster: &Cluster, numbers: &[u8]) -> Result<Storage, ServerError> {
     let (database, vault) = (cluster.database.location(), cluster.vault.location());
     let secret = ServerSecret::from_bytes(ARCHIVE_SECRET.into());
-    Storage::open_with_master_keys(database, vault, secret, master_keys(&[1])).await
+    Storage::open_with_master_keys(database, vault, secret, master_keys(numbers)).await
 }
 
 async fn read_shares(storage: &Storage) -> Vec<Vec<u8>> {
@@ -213,71 +210,83 @@ async fn read_shares(storage: &Storage) -> Vec<Vec<u8>> {
     shares
 }
 
-/// Makes every change of a row in `tables` use up one of the writes in the table `budget`.
-fn limit_writes(database: &TestDatabase, tables: &[&str]) {
-    const SPEND: &str = "UPDATE budget SET writes = writes - 1;";
-    let mut script =
-        "CREATE TABLE budget (writes INTEGER CHECK (writes >= 0)); INSERT INTO budget VALUES (0);"
-            .to_owned();
-    let action = match database {
-        TestDatabase::Sqlite(_) => format!("BEGIN {SPEND} END"),
-        TestDatabase::Postgres(_) => {
-            script += &format!(
-                "CREATE FUNCTION spend() RETURNS trigger LANGUAGE plpgsql
-                AS 'BEGIN {SPEND} RETURN NULL; END';"
-            );
-            "EXECUTE FUNCTION spend()".to_owned()
-        }
-    };
+const SPEND: &str = "UPDATE budget SET writes = writes - 1;";
 
-    for table in tables {
-        for change in ["INSERT", "UPDATE", "DELETE"] {
-            script += &format!(
-                "CREATE TRIGGER {table}_{change} AFTER {change} ON quorate_{table}
-                FOR EACH ROW {action};"
-            );
-        }
+/// Creates the table `budget` without any writes, and counts those of `tables`.
+fn limit_writes(database: &TestDatabase, tables: &[&str]) {
+    database.execute(
+        "CREATE TABLE budget (writes INTEGER CHECK (writes >= 0)); INSERT INTO budget VALUES (0)",
+    );
+    if let TestDatabase::Postgres(_) = database {
+        database.execute(&format!(
+            "CREATE FUNCTION spend() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN {SPEND} RETURN NULL; END'"
+        ));
     }
-    database.execute(&script);
+    count_writes(database, tables);
 }
 
-/// Rotates within the vault, and then to the operator's key.
-async fn rotate_twice(storage: &Storage) -> Result<(), ServerError> {
-    match rotate_in_vault(storage).await {
-        // An earlier attempt has activated the operator's key.
-        Ok(_) | Err(ServerError::Config(_)) => {}
+/// Makes every change of a row in `tables` use up one of the writes in the table `budget`.
+fn count_writes(database: &TestDatabase, tables: &[&str]) {
+    let action = match database {
+        TestDatabase::Sqlite(_) => format!("BEGIN {SPEND} END"),
+        TestDatabase::Postgres(_) => "EXECUTE FUNCTION spend()".to_owned(),
+    };
+    for table in tables {
+        for change in ["INSERT", "UPDATE", "DELETE"] {
+            database.execute(&format!(
+                "CREATE TRIGGER {table}_{change} AFTER {change} ON quorate_{table}
+                FOR EACH ROW {action}"
+            ));
+        }
+    }
+}
+
+/// Leaves the vault's keys at the start, rotates to key 2, and destroys the vault's keys.
+async fn start_and_rotate(cluster: &Cluster) -> Result<Storage, ServerError> {
+    // An earlier attempt may have activated key 2.
+    match open_archive(cluster, &[1]).await {
+        Ok(_) | Err(ServerError::MasterKeyMissing(2)) => {}
         Err(error) => return Err(error),
     }
 
-    storage.activate_master_key(1).await?;
+    let storage = open_archive(cluster, &[1, 2]).await?;
+    storage.activate_master_key(2).await?;
     storage.rewrap_shares().await?;
-    storage.destroy_keys(storage.retired_master_keys().await?).await.map(drop)
+    destroy_retired_keys(&storage).await?;
+    Ok(storage)
+}
+
+/// Migrates the schema, and stops before the first share is rewrapped.
+async fn interrupt_first_start(cluster: &Cluster) {
+    limit_writes(&cluster.database, &["records"]);
+    assert_fails!(open_archive(cluster, &[1]).await, ServerError::Database(_));
+}
+
+fn allow_writes(database: &TestDatabase, writes: u32) {
+    database.execute(&format!("UPDATE budget SET writes = {writes}"));
 }
 
 async fn a_crash_at_any_write_of_a_rotation_loses_no_share(mut cluster: Cluster) {
     load_version_1(&mut cluster);
-    let storage = open_archive(&cluster).await.unwrap();
-    let shares = read_shares(&storage).await;
+    let shares = read_shares(&open_archive(&cluster, &[1]).await.unwrap()).await;
+
+    load_version_1(&mut cluster);
+    interrupt_first_start(&cluster).await;
     cluster.back_up("start");
     cluster.back_up_vault("start");
-
-    limit_writes(&cluster.database, &["records", "retired_keys", "master_keys", "current_key"]);
+    count_writes(&cluster.database, &["retired_keys", "master_keys", "current_key"]);
     limit_writes(&cluster.vault, &["epoch_keys"]);
-    let allow = |database: &TestDatabase, writes: u32| {
-        database.execute(&format!("UPDATE budget SET writes = {writes}"));
-    };
-    allow(&cluster.vault, 1_000_000);
+    allow_writes(&cluster.vault, 1_000_000);
 
-    for (database, least_writes) in [(&cluster.database, 20), (&cluster.vault, 7)] {
+    for (database, least_writes) in [(&cluster.database, 20), (&cluster.vault, 5)] {
         for writes in 0.. {
-            allow(database, writes);
-            let result = rotate_twice(&storage).await;
-            allow(database, 1_000_000);
+            allow_writes(database, writes);
+            let result = start_and_rotate(&cluster).await;
+            allow_writes(database, 1_000_000);
 
-            let restarted = open_archive(&cluster).await.unwrap();
+            let restarted = start_and_rotate(&cluster).await.unwrap();
             assert_eq!(read_shares(&restarted).await, shares, "{writes}");
-            rotate_twice(&restarted).await.unwrap();
-            assert_eq!(read_shares(&storage).await, shares, "{writes}");
             assert_eq!(count(&cluster.database, "quorate_retired_keys"), 0, "{writes}");
 
             cluster.restore("start");
@@ -299,9 +308,12 @@ async fn version_1_needs_its_vault_until_it_is_rewrapped(mut cluster: Cluster) {
         Storage::replace_vault(cluster.database.location(), empty.location(), secret, keys)
     };
     assert_fails!(replace_vault().await, ServerError::EpochKeyDestroyed);
+    interrupt_first_start(&cluster).await;
+    assert_fails!(replace_vault().await, ServerError::EpochKeyDestroyed);
 
-    let (storage, other) =
-        tokio::try_join!(open_archive(&cluster), open_archive(&cluster)).unwrap();
+    allow_writes(&cluster.database, 1_000_000);
+    let open = || open_archive(&cluster, &[1]);
+    let (storage, other) = tokio::try_join!(open(), open()).unwrap();
     let shares = read_shares(&other).await;
     assert_eq!(shares.len(), 4);
     assert_eq!(storage.thaw_all().await.unwrap(), Default::default());
@@ -311,14 +323,11 @@ async fn version_1_needs_its_vault_until_it_is_rewrapped(mut cluster: Cluster) {
     assert_eq!(storage.thaw_all().await.unwrap().frozen, ["eth", "sol"]);
     cluster.database.execute("UPDATE quorate_wallets SET sequence = sequence + 1");
 
-    storage.activate_master_key(1).await.unwrap();
-    assert_fails!(replace_vault().await, ServerError::EpochKeyDestroyed);
-    assert_eq!(storage.rewrap_shares().await.unwrap(), 4);
     assert_eq!(read_shares(&replace_vault().await.unwrap()).await, shares);
-    assert_fails!(open_archive(&cluster).await, ServerError::StorageMismatch);
+    assert_fails!(open().await, ServerError::StorageMismatch);
 }
 
-async fn a_damaged_share_is_listed_and_stops_no_rotation(cluster: Cluster) {
+async fn a_damaged_share_is_listed_and_stops_no_rotation(mut cluster: Cluster) {
     let storage = &cluster.storages[0];
     // More than one page of wallets.
     let names: Vec<_> = (0..260).map(|number| format!("w{number:03}")).collect();
@@ -337,45 +346,38 @@ async fn a_damaged_share_is_listed_and_stops_no_rotation(cluster: Cluster) {
         UPDATE quorate_records SET value = substr(value, 1, 30) WHERE wallet = {last}"
     ));
 
-    assert_eq!(rotate_in_vault(storage).await.unwrap(), 0, "the damaged record keeps its key");
+    cluster.move_key_to_vault();
+    cluster.reopen(&[2]).await;
+    let storage = &cluster.storages[0];
+    assert_eq!(destroy_retired_keys(storage).await.unwrap(), 0, "the damaged record keeps its key");
     assert_eq!(storage.verify_shares().await.unwrap(), ["w000", "w259"]);
     storage.store("w000").await.unwrap().erase("share.one").await.unwrap();
-    assert_eq!(rotate_in_vault(storage).await.unwrap(), 2);
+    assert_eq!(destroy_retired_keys(storage).await.unwrap(), 1);
     assert_eq!(storage.verify_shares().await.unwrap(), ["w259"]);
 }
 
-async fn an_empty_database_retires_no_key_of_another(cluster: Cluster) {
+async fn an_empty_database_retires_no_key_of_another(mut cluster: Cluster) {
     let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    cluster.move_key_to_vault();
 
-    let (empty, secret) = (cluster.database.another(), ServerSecret::from_bytes(SECRET.into()));
-    let mistaken = Storage::open(empty.location(), cluster.vault.location(), secret).await.unwrap();
-    rotate_in_vault(&mistaken).await.unwrap();
+    let empty = cluster.database.another();
+    let mistaken = open_storage(empty.location(), cluster.vault.location(), master_keys(&[2]));
+    assert_eq!(destroy_retired_keys(&mistaken.await.unwrap()).await.unwrap(), 0);
 
+    cluster.reopen(&[2]).await;
     device.pay(&cluster, "one", 1).await.unwrap();
 }
 
-async fn the_backup_job_destroys_only_the_keys_of_erased_records(mut cluster: Cluster) {
+async fn the_backup_job_destroys_no_key_that_a_rewrap_has_retired(mut cluster: Cluster) {
     load_version_1(&mut cluster);
-    let storage = open_archive(&cluster).await.unwrap();
-    let run_job =
-        async || storage.destroy_keys(storage.retired_keys().await.unwrap()).await.unwrap();
-    run_job().await;
-    let shares = read_shares(&storage).await;
+    interrupt_first_start(&cluster).await;
     cluster.back_up("previous");
-    cluster.back_up_vault("lagging");
+    allow_writes(&cluster.database, 1_000_000);
 
-    run_job().await;
-    cluster.restore_vault("lagging");
-    assert_eq!(read_shares(&open_archive(&cluster).await.unwrap()).await, shares);
+    let storage = open_archive(&cluster, &[1]).await.unwrap();
+    let shares = read_shares(&storage).await;
+    storage.destroy_keys(storage.retired_keys().await.unwrap()).await.unwrap();
 
-    storage.rotate_vault_key().await.unwrap();
-    storage.rewrap_shares().await.unwrap();
-    assert_eq!(run_job().await, 0);
     cluster.restore("previous");
-    assert_eq!(read_shares(&open_archive(&cluster).await.unwrap()).await, shares);
-
-    let mut store = storage.store("eth").await.unwrap();
-    let name = store.list("wallet-share.").await.unwrap().remove(0);
-    store.erase(&name).await.unwrap();
-    assert_eq!(run_job().await, 1);
+    assert_eq!(read_shares(&storage).await, shares);
 }

@@ -206,7 +206,7 @@ async fn a_lost_undo_revives_no_device(cluster: Cluster) {
 async fn retired_shares_are_rewrapped_and_verified(mut cluster: Cluster) {
     let (device, key) = create(&cluster).await;
     cluster.storages[0].retire_wallet("alice", key).await.unwrap();
-    cluster.use_master_key(1).await;
+    cluster.rotate_master_key().await;
     let storage = &cluster.storages[1];
     assert!(storage.verify_shares().await.unwrap().is_empty());
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::party::PartyError;
 use quorate_core::party::remote::ServerRefusal;
-use quorate_core::party::wallet::WalletError;
+use quorate_core::party::wallet::{WalletCard, WalletError};
 use quorate_wallet_server::{ServerError, ServerSecret, Storage};
 
 use crate::cluster::{Cluster, SECRET, TestDatabase, master_keys};
@@ -16,6 +16,7 @@ on_both_databases!(
     a_revocation_closes_connections_until_the_device_is_reinstated,
     accepting_a_lost_refresh_does_not_revive_a_copy,
     only_wallets_that_lost_charges_thaw,
+    a_lost_start_or_veto_costs_the_owner_no_veto,
     the_revocation_of_a_frozen_wallet_outlasts_a_replay_of_the_log,
     undoing_a_rollbacks_revocation_keeps_the_operators,
     undoing_a_rollbacks_revocation_keeps_that_of_an_earlier_rollback,
@@ -24,18 +25,25 @@ on_both_databases!(
 );
 
 /// A thief's copy of the device's disk.
-fn copy_of(device: &Device) -> Device {
+pub(crate) fn copy_of(device: &Device) -> Device {
     let mut copy = device.clone();
     copy.store = MemoryStore::default();
     *copy.store.records.lock().unwrap() = device.store.records.lock().unwrap().clone();
     copy
 }
 
-async fn veto(cluster: &Cluster, device: &Device) -> Result<(), PartyError> {
+pub(crate) async fn veto(cluster: &Cluster, device: &Device) -> Result<(), PartyError> {
     Box::pin(device.party(cluster).await.veto_recovery(&device.wallet)).await.map(drop)
 }
 
-async fn assert_revoked(cluster: &Cluster, device: &Device) {
+/// A change of state that needs no device.
+async fn release_backup(cluster: &Cluster, card: &WalletCard) {
+    let new = Device::new(cluster, card.name());
+    let request = new.start_recovery(cluster, card).await.unwrap();
+    new.collect_parts(cluster, card, &request).await.unwrap();
+}
+
+pub(crate) async fn assert_revoked(cluster: &Cluster, device: &Device) {
     assert_eq!(refusal(device.pay(cluster, "revoked", 1).await), ServerRefusal::WrongDevice);
 }
 
@@ -153,6 +161,23 @@ async fn only_wallets_that_lost_charges_thaw(cluster: Cluster) {
     }
 }
 
+async fn a_lost_start_or_veto_costs_the_owner_no_veto(cluster: Cluster) {
+    let (device, card) = Device::with_wallet(&cluster, "alice").await;
+    let thief = Device::new(&cluster, "alice");
+    cluster.back_up("idle");
+    let request = thief.start_recovery(&cluster, &card).await.unwrap();
+    cluster.back_up("pending");
+    veto(&cluster, &device).await.unwrap();
+
+    for backup in ["idle", "pending"] {
+        cluster.restore(backup);
+        assert_eq!(cluster.storages[0].thaw_all().await.unwrap().thawed, ["alice"]);
+        let revived = thief.finish_recovery(&cluster, &card, &request).await;
+        assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
+        device.pay(&cluster, backup, 1).await.unwrap();
+    }
+}
+
 async fn the_revocation_of_a_frozen_wallet_outlasts_a_replay_of_the_log(cluster: Cluster) {
     let storage = &cluster.storages[0];
     let (device, _) = Device::with_wallet(&cluster, "alice").await;
@@ -186,7 +211,7 @@ async fn undoing_a_rollbacks_revocation_keeps_the_operators(cluster: Cluster) {
     let identity = stolen.identity().public();
     storage.revoke_device("alice", identity).await.unwrap();
     cluster.back_up("old");
-    Device::new(&cluster, "alice").start_recovery(&cluster, &card).await.unwrap();
+    release_backup(&cluster, &card).await;
 
     cluster.restore("old");
     assert_eq!(storage.revoked_device("alice").await.unwrap(), Some(identity));
@@ -201,7 +226,7 @@ async fn undoing_a_rollbacks_revocation_keeps_that_of_an_earlier_rollback(cluste
     let (stolen, card) = Device::with_wallet(&cluster, "alice").await;
     for backup in ["first", "second"] {
         cluster.back_up(backup);
-        Device::new(&cluster, "alice").start_recovery(&cluster, &card).await.unwrap();
+        release_backup(&cluster, &card).await;
         cluster.restore(backup);
         storage.accept_rollback("alice").await.unwrap();
     }
@@ -231,9 +256,6 @@ async fn a_new_vault_must_be_empty_and_cancels_pending_recoveries(mut cluster: C
         Storage::replace_vault(database.location(), vault.location(), secret, master_keys(&[1]))
     };
     let (empty, new) = (cluster.vault.another(), Device::new(&cluster, "alice"));
-    assert_fails!(replace(&cluster.database, &empty, SECRET).await, ServerError::EpochKeyDestroyed);
-
-    cluster.use_master_key(1).await;
     let request = new.start_recovery(&cluster, &card).await.unwrap();
     assert_fails!(replace(&cluster.database, &empty, [1; 32]).await, ServerError::StorageMismatch);
     for (database, vault) in [

@@ -10,11 +10,7 @@ use quorate_wallet_server::{Database, MasterKey, ServerError, ServerSecret, Stor
 use crate::cluster::{Cluster, SECRET, TestDatabase, master_keys};
 use crate::device::{Device, refusal};
 
-on_both_databases!(
-    a_backup_restores_with_its_vault,
-    a_backup_restores_without_its_vault,
-    a_copy_of_the_vault_verifies_a_backup
-);
+on_both_databases!(a_backup_restores_with_its_vault, a_backup_restores_without_its_vault);
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/library/wallet-restore.md");
 
@@ -97,32 +93,11 @@ fn lacks_sqlite_shell(cluster: &Cluster) -> bool {
     is_missing
 }
 
-async fn a_copy_of_the_vault_verifies_a_backup(cluster: Cluster) {
-    if lacks_sqlite_shell(&cluster) {
-        return;
-    }
-    Device::with_wallet(&cluster, "alice").await;
-
-    let copies = [&cluster.database, &cluster.vault].map(|original| {
-        let (archive, copy) = (tempfile::tempdir().unwrap(), original.another());
-        run_step("Back up", original, archive.path());
-        run_step("Restore", &copy, archive.path());
-        copy
-    });
-
-    let databases = copies.each_ref().map(TestDatabase::location);
-    let secret = ServerSecret::from_bytes(SECRET.into());
-    let storage = open_restored(databases, secret, Vec::new(), false).await.unwrap();
-    assert_eq!(storage.wallets(None, 10).await.unwrap(), ["alice"]);
-}
-
 async fn restore(mut cluster: Cluster, is_vault_lost: bool) {
     if lacks_sqlite_shell(&cluster) {
         return;
     }
 
-    (cluster.database, cluster.vault) = (cluster.database.another(), cluster.vault.another());
-    cluster.reopen(&[1]).await;
     let (paying, _) = Device::with_wallet(&cluster, "paying").await;
     let (refreshed, card) = Device::with_wallet(&cluster, "refreshed").await;
     let (recovering, pending_card) = Device::with_wallet(&cluster, "recovering").await;

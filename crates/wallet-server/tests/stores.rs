@@ -4,7 +4,7 @@ use quorate_core::party::shared::{FencedStore, StaleHandle, check_shared_store};
 use quorate_core::party::{ConformanceError, RecordStore as _};
 use quorate_wallet_server::{Database, ServerError, ServerSecret, Storage};
 
-use crate::cluster::{Cluster, SECRET, TestDatabase};
+use crate::cluster::{Cluster, SECRET, TestDatabase, master_keys, open_storage};
 use crate::memory_store::MemoryStore;
 
 on_both_databases!(
@@ -25,7 +25,13 @@ async fn the_store_conforms_and_is_bound_to_its_vault_and_secret(cluster: Cluste
     let (database, empty) = (&cluster.database, TestDatabase::sqlite());
     for (vault, secret) in [(&cluster.vault, [1; 32]), (&empty, SECRET), (database, SECRET)] {
         let secret = ServerSecret::from_bytes(secret.into());
-        let result = Storage::open(database.location(), vault.location(), secret).await;
+        let result = Storage::open_with_master_keys(
+            database.location(),
+            vault.location(),
+            secret,
+            master_keys(&[1]),
+        )
+        .await;
         assert_fails!(result, ServerError::StorageMismatch);
     }
 }
@@ -74,25 +80,24 @@ async fn the_conformance_test_finds_a_swap_that_is_not_atomic() {
 async fn sqlite_files_hold_neither_a_share_nor_a_destroyed_key() {
     use std::process::Command;
 
-    // One replica, because a second could leave an unused key in the vault at their first start.
-    let mut cluster = Cluster::sqlite().await;
-    (cluster.database, cluster.vault) = (TestDatabase::sqlite(), TestDatabase::sqlite());
-    let storage = cluster.open(Vec::new()).await.unwrap();
+    let cluster = Cluster::sqlite().await;
 
     // In another process, because closing a file here would release SQLite's locks on it.
     let contains = |database: &TestDatabase, text: &str| {
         let TestDatabase::Sqlite(folder) = database else { panic!("not SQLite") };
         Command::new("grep").args(["-rqaF", text]).arg(folder.path()).status().unwrap().success()
     };
-    let mut store = storage.store("alice").await.unwrap();
+    let mut store = cluster.storages[0].store("alice").await.unwrap();
     store.put("share.alice", b"the plain share").await.unwrap();
     assert!(
         contains(&cluster.database, "share.alice") && !contains(&cluster.database, "plain share")
     );
+    cluster.move_key_to_vault();
     cluster.vault.execute("UPDATE quorate_epoch_keys SET secret = CAST('the epoch key' AS BLOB)");
     store.erase("share.alice").await.unwrap();
     assert!(contains(&cluster.vault, "the epoch key"));
-    storage.destroy_keys(crate::cluster::rotate_and_list(&storage).await.unwrap()).await.unwrap();
+    let storage = cluster.open(master_keys(&[2])).await.unwrap();
+    storage.destroy_keys(storage.retired_master_keys().await.unwrap()).await.unwrap();
     assert!(!contains(&cluster.vault, "the epoch key"));
 }
 
@@ -101,8 +106,7 @@ async fn a_reconnect_does_not_create_a_deleted_sqlite_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("wallets.db");
     let vault = Database::sqlite(folder.path().join("vault.db"));
-    let secret = ServerSecret::from_bytes(SECRET.into());
-    let storage = Storage::open(Database::sqlite(&path), vault, secret).await.unwrap();
+    let storage = open_storage(Database::sqlite(&path), vault, master_keys(&[1])).await.unwrap();
 
     // A failed statement closes the connection.
     rusqlite::Connection::open(&path).unwrap().execute_batch("DROP TABLE quorate_wallets").unwrap();
@@ -119,8 +123,7 @@ async fn no_connection_works_while_a_sqlite_file_is_not_at_its_path() {
         let folder = tempfile::tempdir().unwrap();
         let [database, vault] =
             ["wallets.db", "vault.db"].map(|file| Database::sqlite(folder.path().join(file)));
-        let secret = ServerSecret::from_bytes(SECRET.into());
-        let storage = Storage::open(database, vault, secret).await.unwrap();
+        let storage = open_storage(database, vault, master_keys(&[1])).await.unwrap();
         let write = async |value: &[u8]| -> Result<(), ServerError> {
             Ok(storage.store("alice").await?.put("check.once", value).await?)
         };

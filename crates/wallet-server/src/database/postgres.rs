@@ -96,6 +96,12 @@ impl SqlConnection for PostgresConnection {
         self.connection.is_closed()
     }
 
+    /// [`SETTINGS`] makes every commit wait for the standbys that this setting names.
+    fn has_synchronous_standby(&mut self) -> Result<bool> {
+        const SELECT: &str = "SELECT WHERE current_setting('synchronous_standby_names') <> ''";
+        Ok(!self.query(SELECT, &[])?.is_empty())
+    }
+
     fn begin(&mut self) -> Result<()> {
         self.batch("BEGIN")
     }

@@ -11,7 +11,7 @@ use quorate_core::session::{Inbound, Outbound};
 
 use super::retirement::{former_name, wallet_record};
 use super::{PAGE_LENGTH, Storage, WalletStore, retry_if_stale, select_names};
-use crate::error::Result;
+use crate::error::{Result, ServerError};
 
 /// A party without a peer.
 type LocalParty = Party<FencedStore<WalletStore>, NoTransport>;
@@ -47,6 +47,14 @@ impl Storage {
         const SELECT: &str =
             "SELECT wallet FROM quorate_wallets WHERE wallet > $1 ORDER BY wallet LIMIT $2";
         select_names(&self.0.database, SELECT, after.unwrap_or_default(), limit).await
+    }
+
+    /// Returns whether the database is PostgreSQL, and its commits wait for a standby.
+    ///
+    /// # Errors
+    /// A failure of the database.
+    pub async fn has_synchronous_standby(&self) -> Result<bool> {
+        self.0.database.run(|sql| sql.has_synchronous_standby()).await
     }
 
     /// Reads a wallet's public state, or `None` if the wallet does not exist.
@@ -87,6 +95,19 @@ impl Storage {
     /// Opens a party whose clock stands at the database's time.
     pub(crate) async fn local_party(&self, wallet: &str) -> Result<LocalParty> {
         self.party(wallet, NoTransport { now_ms: self.now_ms().await? }).await
+    }
+
+    /// Cancels any recovery and voids all approvals, because a veto may have been lost. Changes
+    /// neither the wallet's position nor its mark.
+    pub(super) async fn cancel_after_restore(&self, wallet: &str) -> Result<()> {
+        match self.cancel_in(WalletStore::frozen(self.clone(), wallet, i64::MAX), wallet).await {
+            // One damaged wallet must not stop the work on all others.
+            Err(error @ (ServerError::Corrupt | ServerError::Party(_))) => {
+                tracing::error!(wallet, %error, "a wallet is unreadable");
+                Ok(())
+            }
+            result => result.map(drop),
+        }
     }
 
     /// Cancels any recovery and voids all approvals through `store`. Returns the party that did so,

@@ -36,7 +36,11 @@ impl MasterKey {
         Self { number, bytes }
     }
 
-    pub(super) fn check_distinct(keys: &[Self]) -> Result<()> {
+    pub(super) fn check_list(keys: &[Self]) -> Result<()> {
+        if keys.is_empty() {
+            return Err(ServerError::Config("there is no master key; pass at least one"));
+        }
+
         for (index, key) in keys.iter().enumerate() {
             let repeats = |other: &Self| {
                 other.number == key.number || other.bytes.ct_eq(key.bytes.as_slice()).into()
@@ -80,6 +84,24 @@ impl Storage {
             ));
         }
         self.swap_current_key(current.id, id.clone(), number).await
+    }
+
+    /// Makes the highest of the operator's keys current, and rewraps every share under it.
+    pub(super) async fn move_to_highest_key(&self) -> Result<()> {
+        let highest = self.0.master_keys.values().map(|key| key.number).max().unwrap_or_default();
+        match self.activate_master_key(highest).await {
+            // Another replica that is starting may be first.
+            Ok(()) | Err(ServerError::Conflict) => self.rewrap_shares().await.map(drop),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns whether a share may still depend on a key in the vault.
+    pub(super) async fn has_key_in_vault(&self) -> Result<bool> {
+        const SELECT: &str = "SELECT id FROM quorate_master_keys WHERE number = $1";
+
+        let found = self.0.database.run(|sql| sql.lookup(SELECT, &[Int(IN_VAULT.into())]));
+        Ok(found.await?.is_some())
     }
 
     /// Makes a key current if `previous` still is. `previous` is empty for the first key.

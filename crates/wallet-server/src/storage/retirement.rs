@@ -19,9 +19,9 @@ use crate::error::{Result, ServerError};
 /// A retired record is named `<prefix><key id>.<former name>`.
 pub(super) const RETIRED_PREFIX: &str = "wallet-retired.";
 /// Idempotency keys are many and hold no secret, so their prefix is one that rewraps skip.
-const RETIRED_LEDGER_PREFIX: &str = "retired-ledger.";
+pub(super) const RETIRED_LEDGER_PREFIX: &str = "retired-ledger.";
 /// The record of [`FencedStore`]: a count of writes and 32 random bytes.
-const REVISION: &str = "revision";
+pub(super) const REVISION: &str = "revision";
 /// The records that stay with the name, so that no charge is refunded and no id is spent twice.
 const KEPT_PREFIXES: [&str; 7] =
     ["channels.", "entry.", "ledger.", "replay.", REVISION, RETIRED_PREFIX, RETIRED_LEDGER_PREFIX];
@@ -40,7 +40,8 @@ impl Storage {
     /// [`WalletError::NotFound`] if the name has no such key, an invalid name, or a failure of
     /// either database.
     pub async fn retire_wallet(&self, wallet: &str, key: KeyId) -> Result<()> {
-        retry_if_stale(|| self.try_retire(wallet, key)).await
+        retry_if_stale(|| self.try_retire(wallet, key)).await?;
+        self.back_up(wallet).await
     }
 
     /// Gives a retired wallet its name back, with its device, guardians and revocations. Cancels a
@@ -61,7 +62,8 @@ impl Storage {
     /// # Errors
     /// An invalid name, or a failure of either database.
     pub async fn erase_wallets(&self, wallet: &str, keys: &[KeyId]) -> Result<()> {
-        retry_if_stale(|| self.try_erase(wallet, keys)).await
+        retry_if_stale(|| self.try_erase(wallet, keys)).await?;
+        self.back_up(wallet).await
     }
 
     /// Reads the public state of the name's retired wallets, even if the name is frozen.
@@ -184,8 +186,16 @@ impl Storage {
         name: &str,
     ) -> Result<Option<Wallet>> {
         let Some(value) = store.get(name).await? else { return Ok(None) };
-        let records = RecordSet([(wallet_record(wallet), value)].into());
-        Ok(Some(self.party_on(records, NoTransport::default()).await?.wallet(wallet).await?))
+        self.decode_wallet(wallet, value).await.map(Some)
+    }
+
+    pub(super) async fn decode_wallet(
+        &self,
+        wallet: &str,
+        record: Zeroizing<Vec<u8>>,
+    ) -> Result<Wallet> {
+        let records = RecordSet([(wallet_record(wallet), record)].into());
+        Ok(self.party_on(records, NoTransport::default()).await?.wallet(wallet).await?)
     }
 
     /// Writes all changes at once, as [`FencedStore`] writes a single one.

@@ -25,7 +25,8 @@ impl Storage {
     /// [`ServerError::WrongDevice`], an unknown wallet, or a failure of either database. Repeating
     /// the call is safe: it cancels no later recovery, and revokes no later device.
     pub async fn revoke_device(&self, wallet: &str, device: IdentityPublic) -> Result<()> {
-        retry_if_stale(|| self.try_revoke(wallet, device)).await
+        retry_if_stale(|| self.try_revoke(wallet, device)).await?;
+        self.back_up(wallet).await
     }
 
     /// Withdraws all revocations of the wallet, the operator's too. **Every copy of the device can

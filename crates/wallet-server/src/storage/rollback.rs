@@ -32,7 +32,7 @@ pub(super) struct Rollback {
 impl Storage {
     /// Thaws every frozen wallet that has lost only charges, and lists the others. Lost charges and
     /// their idempotency keys are forgotten. A pending recovery is cancelled, because its delay ran
-    /// while nobody could veto.
+    /// while nobody could veto. So a wallet that has lost the start or veto of one thaws too.
     ///
     /// # Errors
     /// A failure of either database. Another call continues the work.
@@ -89,7 +89,8 @@ impl Storage {
     pub async fn freeze_wallet(&self, wallet: &str) -> Result<()> {
         check_name(wallet)?;
         let stored = Mark::select(&self.0.database, SELECT_POSITION, wallet).await?;
-        self.0.vault.raise_mark(wallet, stored.beyond_log(true)).await
+        self.0.vault.raise_mark(wallet, stored.beyond_log(true)).await?;
+        self.back_up(wallet).await
     }
 
     /// Returns `None` unless the wallet is frozen.
@@ -105,9 +106,8 @@ impl Storage {
     }
 
     async fn thaw(&self, wallet: &str, rollback: &Rollback) -> Result<()> {
-        const UPSERT: &str = "INSERT INTO quorate_wallets AS w VALUES ($1, $2, $3)
-            ON CONFLICT (wallet) DO UPDATE SET sequence = $2, state_sequence = $3
-            WHERE w.sequence < $2";
+        // Fails if the backup folder has the lost change, which thawing would overwrite.
+        self.back_up(wallet).await?;
 
         let store = WalletStore::frozen(self.clone(), wallet, rollback.mark.sequence);
         if let Some(mut party) = self.cancel_in(store, wallet).await?
@@ -132,11 +132,22 @@ impl Storage {
         }
 
         // A return to the abandoned history must freeze the wallet again.
-        let (mark, name) = (rollback.mark.beyond_log(rollback.has_lost_state), Vec::from(wallet));
-        let raised = self.0.database.run(move |sql| {
-            sql.query(UPSERT, &[Bytes(&name), Int(mark.sequence), Int(mark.state_sequence)])
-        });
-        raised.await?;
+        let mark = rollback.mark.beyond_log(rollback.has_lost_state);
+        self.advance_to(wallet, mark).await?;
+        self.back_up(wallet).await?;
         self.0.vault.raise_mark(wallet, mark).await
+    }
+
+    /// Sets the wallet's position in the database, unless its sequence number is higher.
+    pub(super) async fn advance_to(&self, wallet: &str, position: Mark) -> Result<()> {
+        const UPSERT: &str = "INSERT INTO quorate_wallets AS w VALUES ($1, $2, $3)
+            ON CONFLICT (wallet) DO UPDATE SET sequence = $2, state_sequence = $3
+            WHERE w.sequence <= $2";
+
+        let name = Vec::from(wallet);
+        let advanced = self.0.database.run(move |sql| {
+            sql.query(UPSERT, &[Bytes(&name), Int(position.sequence), Int(position.state_sequence)])
+        });
+        advanced.await.map(drop)
     }
 }

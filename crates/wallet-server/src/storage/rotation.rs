@@ -37,8 +37,8 @@ impl Storage {
     /// A record that no key opens is logged and left as it is.
     ///
     /// # Errors
-    /// A missing key, [`ServerError::Conflict`], or a failure of either database. Every share stays
-    /// readable, and another call continues the work.
+    /// A missing key, [`ServerError::Conflict`], or a failure of either database or the backup
+    /// folder. Every share stays readable, and another call continues the work.
     pub async fn rewrap_shares(&self) -> Result<usize> {
         let current = self.current_key().await?;
         self.check_required_keys().await?;
@@ -59,6 +59,8 @@ impl Storage {
             count = count.saturating_add(changed.await?);
         }
 
+        // Until then, a restore needs the earlier keys.
+        self.back_up_all().await?;
         self.0.database.run(move |sql| retire_earlier_keys(sql, &current.id)).await?;
         Ok(count)
     }
@@ -83,22 +85,6 @@ impl Storage {
 
         unreadable.dedup();
         Ok(unreadable)
-    }
-
-    /// Creates a master key in the vault and makes it current. Then call [`Self::rewrap_shares`].
-    /// **No earlier copy of the vault can read the shares after that.**
-    ///
-    /// # Errors
-    /// [`ServerError::Config`] if an operator's key is current, [`ServerError::Conflict`], or a
-    /// failure of either database.
-    pub async fn rotate_vault_key(&self) -> Result<()> {
-        let current = self.current_key().await?;
-        if current.number != IN_VAULT {
-            return Err(ServerError::Config(
-                "the current master key is not in the vault; call `activate_master_key`",
-            ));
-        }
-        self.swap_current_key(current.id, self.0.vault.create_key().await?, IN_VAULT).await
     }
 
     /// Lists up to a million keys of erased records that schema version 1 wrote. Call this

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use super::backup::BackupFolder;
 use super::master_key::IN_VAULT;
 use super::vault::{ID_BYTES, Vault};
-use super::{MasterKey, PAGE_LENGTH, ServerSecret, Storage, StorageState, WalletStore, bind};
+use super::{MasterKey, PAGE_LENGTH, ServerSecret, Storage, StorageState, bind};
 use crate::database::Parameter::Bytes;
 use crate::database::{Database, Pool};
 use crate::error::{Result, ServerError};
@@ -23,27 +24,19 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS quorate_current_key (id BIGINT PRIMARY KEY, key_id BYTEA NOT NULL)";
 
 impl Storage {
-    /// Opens the storage with its master keys in the vault. **Losing that vault, or rolling it
-    /// back, loses every server share**, so prefer [`Self::open_with_master_keys`].
-    ///
-    /// # Errors
-    /// As [`Self::open_with_master_keys`].
-    pub async fn open(database: Database, vault: Database, secret: ServerSecret) -> Result<Self> {
-        Self::open_with_master_keys(database, vault, secret, Vec::new()).await
-    }
-
     /// Opens the storage. All replicas must use the same arguments, except during a rotation.
     ///
     /// A backup of `database`, `secret` and `master_keys` restore every share. The `vault` is a
     /// second database that detects such a restore: replicate it, and never roll it back.
     ///
     /// A new database starts with the highest of `master_keys`. An existing one keeps its current
-    /// key until [`Self::activate_master_key`]. Stop all replicas of an earlier schema first.
+    /// key until [`Self::activate_master_key`]. If an earlier release kept that key in the vault,
+    /// this call moves every share to the highest of `master_keys`, so stop its replicas first.
     ///
     /// # Errors
     /// [`ServerError::StorageMismatch`]; [`ServerError::MasterKeyMissing`] or
     /// [`ServerError::EpochKeyDestroyed`] if the database needs a key that is not there;
-    /// [`ServerError::Config`]; or a failure of either database.
+    /// [`ServerError::Config`], also if `master_keys` is empty; or a failure of either database.
     pub async fn open_with_master_keys(
         database: Database,
         vault: Database,
@@ -62,13 +55,12 @@ impl Storage {
         storage.create_first_key(version).await?;
         storage.check_required_keys().await?;
         if version < SCHEMA_VERSION {
-            // Logs each share whose key the vault lacks. Later starts read no wallet.
-            storage.verify_shares().await?;
             storage.rebind(&vault_id).await?;
         }
 
-        if !storage.0.master_keys.is_empty() && storage.current_key().await?.number == IN_VAULT {
-            tracing::warn!("the shares depend on the vault; activate a master key and rewrap them");
+        if storage.has_key_in_vault().await? {
+            storage.claim_backup_folder().await?;
+            storage.move_to_highest_key().await?;
         }
         Ok(storage)
     }
@@ -118,14 +110,17 @@ impl Storage {
         secret: ServerSecret,
         master_keys: Vec<MasterKey>,
     ) -> Result<Self> {
-        MasterKey::check_distinct(&master_keys)?;
+        MasterKey::check_list(&master_keys)?;
+        let identity = secret.identity()?;
+        let backups = BackupFolder::of(&database, identity.public());
         let master_keys = master_keys.into_iter().map(|key| Ok((secret.key_id(&key)?, key)));
 
         Ok(Self(Arc::new(StorageState {
             master_keys: master_keys.collect::<Result<_>>()?,
             database: Pool::open(database, SCHEMA).await?,
             vault: Vault::open(vault).await?,
-            identity: secret.identity()?,
+            backups,
+            identity,
             secret,
         })))
     }
@@ -176,19 +171,12 @@ impl Storage {
         }
     }
 
-    /// Also voids all approvals, because a veto may have been lost. Raises no mark, so that the
-    /// vault stays empty for another attempt.
+    /// Raises no mark, so that the vault stays empty for another attempt.
     async fn cancel_all_recoveries(&self) -> Result<()> {
         let mut wallets = self.wallets(None, PAGE_LENGTH).await?;
         while !wallets.is_empty() {
             for wallet in &wallets {
-                let store = WalletStore::frozen(self.clone(), wallet, i64::MAX);
-                match self.cancel_in(store, wallet).await {
-                    Err(error @ (ServerError::Corrupt | ServerError::Party(_))) => {
-                        tracing::error!(wallet, %error, "a wallet is unreadable");
-                    }
-                    result => drop(result?),
-                }
+                self.cancel_after_restore(wallet).await?;
             }
             wallets = self.wallets(wallets.last().map(String::as_str), PAGE_LENGTH).await?;
         }

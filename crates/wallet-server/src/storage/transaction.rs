@@ -22,9 +22,9 @@ const ADVANCE: &str = "INSERT INTO quorate_wallets VALUES ($1, $2, 0) ON CONFLIC
 const ADVANCE_STATE: &str =
     "UPDATE quorate_wallets SET state_sequence = sequence WHERE wallet = $1";
 const GET_VALUE: &str = "SELECT value FROM quorate_records WHERE wallet = $1 AND name = $2";
-const PUT: &str = "INSERT INTO quorate_records VALUES ($1, $2, $3, $4)
+pub(super) const PUT: &str = "INSERT INTO quorate_records VALUES ($1, $2, $3, $4)
     ON CONFLICT (wallet, name) DO UPDATE SET epoch_key = $3, value = $4";
-const ERASE: &str = "DELETE FROM quorate_records WHERE wallet = $1 AND name = $2";
+pub(super) const ERASE: &str = "DELETE FROM quorate_records WHERE wallet = $1 AND name = $2";
 
 pub(super) struct EncryptedRecord {
     /// The wrapped epoch key; empty if the record has none.
@@ -50,11 +50,11 @@ pub(super) struct WriteTransaction {
 impl WriteTransaction {
     /// Returns the wallet's position, and whether the changes were committed.
     pub(super) async fn run(self, database: &Pool) -> Result<(Mark, bool)> {
-        // A change of state may wait for a rotation's locks, so only signing joins a group.
-        let is_signing = !self.changes_state && !self.is_frozen;
+        // A change of state may wait for a rotation's locks, so it joins no group.
+        let may_share_commit = !self.changes_state && !self.is_frozen;
         let transaction = Arc::new(self);
 
-        if is_signing {
+        if may_share_commit {
             let member = Arc::clone(&transaction);
             if let Some(result) = database.run_grouped(move |sql| member.run_in_group(sql)).await? {
                 return Ok(result);

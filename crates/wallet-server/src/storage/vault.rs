@@ -1,5 +1,5 @@
-//! The state that stays outside the database's backups: high-water marks, and the keys that the
-//! operator does not keep elsewhere.
+//! The state that stays outside the database's backups: high-water marks, and the keys that earlier
+//! releases kept here.
 
 use zeroize::Zeroizing;
 
@@ -17,11 +17,12 @@ pub(super) const ID_BYTES: usize = 16;
 const LOG_MARGIN: i64 = 1 << 32;
 
 /// A position in a wallet's history.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) sequence: i64,
-    /// The sequence number of the last write that was more than a charge. A row of schema version
-    /// 1 stores NULL, which stands for `sequence`.
+    /// The sequence number of the last write that was more than a charge, or the start or
+    /// cancellation of a recovery. A row of schema version 1 stores NULL, which stands for
+    /// `sequence`.
     pub(super) state_sequence: i64,
 }
 
@@ -35,6 +36,14 @@ impl Mark {
         let wallet = Vec::from(wallet);
         let mut rows = pool.run(move |sql| sql.query(statement, &[Bytes(&wallet)])).await?;
         rows.first_mut().map_or_else(|| Ok(Self::default()), Self::read)
+    }
+
+    /// The lowest mark that covers both positions.
+    pub(super) fn max(self, other: Self) -> Self {
+        Self {
+            sequence: self.sequence.max(other.sequence),
+            state_sequence: self.state_sequence.max(other.state_sequence),
+        }
     }
 
     /// A later position that no replay of the database's log reaches.

@@ -1,18 +1,21 @@
 //! One wallet's records.
 //!
 //! No call returns a state that the vault's high-water mark does not cover, so the loss of any
-//! state that was acted on leaves the wallet's sequence number below the mark.
+//! state that was acted on leaves the wallet's sequence number below the mark. The mark covers
+//! a change of state only once the backup folder has it.
 
 use std::sync::Arc;
 use std::{fmt, io};
 
 use quorate_core::party::RecordStore;
 use quorate_core::party::shared::{RecordChange, SharedStore};
+use quorate_core::party::wallet::Wallet;
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use super::master_key::CurrentKey;
-use super::retirement::RETIRED_PREFIX;
+use super::retirement::{RETIRED_PREFIX, REVISION, wallet_record};
+use super::revocation::BY_OPERATOR;
 use super::transaction::{EncryptedRecord, Precondition, WriteTransaction};
 use super::vault::Mark;
 use super::{Storage, random, text};
@@ -43,8 +46,8 @@ const LIST: &str = "SELECT w.sequence, COALESCE(w.state_sequence, w.sequence), r
 pub struct WalletStore {
     storage: Storage,
     wallet: Arc<str>,
-    /// The sequence number of the highest mark that this handle has seen.
-    mark: i64,
+    /// The highest mark that this handle has seen.
+    mark: Mark,
     /// Whether the handle works below the mark, on a frozen wallet, and nowhere else.
     is_frozen: bool,
     /// The last record of a channel that was read. Its swap need not read it again.
@@ -66,13 +69,14 @@ struct StoredRecord {
 
 impl WalletStore {
     pub(super) async fn open(storage: Storage, wallet: Arc<str>) -> Result<Self> {
-        let mark = storage.0.vault.mark(&wallet).await?.sequence;
+        let mark = storage.0.vault.mark(&wallet).await?;
         Ok(Self { storage, wallet, mark, is_frozen: false, last_read: None })
     }
 
     /// Opens a wallet that is below `mark`. The handle's writes leave the sequence number, so the
     /// wallet stays frozen. They are refused once it has thawed, because no mark would cover them.
     pub(super) fn frozen(storage: Storage, wallet: &str, mark: i64) -> Self {
+        let mark = Mark { sequence: mark, ..Mark::default() };
         Self { storage, wallet: wallet.into(), mark, is_frozen: true, last_read: None }
     }
 
@@ -81,13 +85,16 @@ impl WalletStore {
         if self.is_frozen {
             return Ok(());
         }
-        if position.sequence < self.mark {
+        if position.sequence < self.mark.sequence {
             return Err(ServerError::Frozen);
         }
 
-        if position.sequence > self.mark {
+        if position.sequence > self.mark.sequence {
+            if position.state_sequence > self.mark.state_sequence {
+                self.storage.back_up(&self.wallet).await?;
+            }
             self.storage.0.vault.raise_mark(&self.wallet, position).await?;
-            self.mark = position.sequence;
+            self.mark = self.mark.max(position);
         }
         Ok(())
     }
@@ -136,10 +143,18 @@ impl WalletStore {
         precondition: Option<Precondition>,
         changes: &[RecordChange<'_>],
     ) -> Result<bool> {
+        let changes_state = Box::pin(self.changes_state(changes)).await?;
+        if changes_state {
+            self.probe_backup_folder(changes).await?;
+        }
+
         for _ in 0..MAX_ATTEMPTS {
-            let transaction = self.prepare(precondition.clone(), changes).await?;
+            let transaction = self.prepare(precondition.clone(), changes, changes_state).await?;
             match transaction.run(&self.storage.0.database).await {
                 Ok((position, is_committed)) => {
+                    if is_committed && !changes_state && !self.is_frozen {
+                        self.storage.back_up_soon(&self.wallet);
+                    }
                     return self.observe(position).await.map(|()| is_committed);
                 }
                 Err(ServerError::Conflict) => {}
@@ -149,18 +164,51 @@ impl WalletStore {
         Err(ServerError::Conflict)
     }
 
+    /// Returns whether the loss of these changes could lose a share or revive a device.
+    async fn changes_state(&mut self, changes: &[RecordChange<'_>]) -> Result<bool> {
+        if self.is_frozen {
+            return Ok(false);
+        }
+
+        if let [(name, Some(record)), (REVISION, _)] = changes
+            && *name == wallet_record(&self.wallet)
+            && let Some(stored) = self.read(name).await?
+        {
+            // The start or veto of a recovery changes neither of these. Every restore cancels
+            // pending recoveries, so a veto need not depend on the backup folder.
+            let state = |wallet: Wallet| (wallet.public().sharing(), wallet.is_backup_released());
+            let before = self.storage.decode_wallet(&self.wallet, stored.value).await?;
+            let after = self.storage.decode_wallet(&self.wallet, record.to_vec().into()).await?;
+            return Ok(state(before) != state(after));
+        }
+
+        let is_signing =
+            |name: &str| name.starts_with(UNSEQUENCED_PREFIX) || name.starts_with(LEDGER_PREFIX);
+        Ok(changes.iter().any(|(name, _)| !is_signing(name)))
+    }
+
+    /// A committed change of state stops the wallet until the backup folder has it. So a folder
+    /// that is full or missing must fail the change before its commit.
+    async fn probe_backup_folder(&self, changes: &[RecordChange<'_>]) -> Result<()> {
+        let is_revocation = matches!(changes, [(BY_OPERATOR, Some(_)), ..]);
+        match self.storage.rewrite_backup(&self.wallet).await {
+            // Stopping the device is the purpose, so it does not wait for the folder.
+            Err(ServerError::BackupFolder(_)) if is_revocation => Ok(()),
+            result => result,
+        }
+    }
+
     async fn prepare(
         &mut self,
         precondition: Option<Precondition>,
         changes: &[RecordChange<'_>],
+        changes_state: bool,
     ) -> Result<WriteTransaction> {
-        let is_sequenced = |name: &str| !self.is_frozen && !name.starts_with(UNSEQUENCED_PREFIX);
-        let is_state = |name: &str| is_sequenced(name) && !name.starts_with(LEDGER_PREFIX);
-        let changes_state = changes.iter().any(|(name, _)| is_state(name));
-        let is_sequenced = changes.iter().any(|(name, _)| is_sequenced(name));
+        let is_sequenced = !self.is_frozen
+            && changes.iter().any(|(name, _)| !name.starts_with(UNSEQUENCED_PREFIX));
         if is_sequenced {
             // The database may have lost another handle's change that this one has never seen.
-            self.mark = self.mark.max(self.storage.0.vault.mark(&self.wallet).await?.sequence);
+            self.mark = self.mark.max(self.storage.0.vault.mark(&self.wallet).await?);
         }
 
         let wraps = changes.iter().any(|(name, value)| value.is_some() && has_epoch_key(name));
@@ -173,7 +221,7 @@ impl WalletStore {
 
         Ok(WriteTransaction {
             wallet: Arc::clone(&self.wallet),
-            mark: self.mark,
+            mark: self.mark.sequence,
             is_frozen: self.is_frozen,
             is_sequenced,
             changes_state,

@@ -16,7 +16,7 @@ async fn open(database: Database, vault: Database, key_bytes: Zeroizing<[u8; 32]
 }
 
 async fn rotate(storage: Storage) -> Outcome {
-    storage.rotate_vault_key().await?;
+    storage.activate_master_key(2).await?;
     storage.rewrap_shares().await?; // Earlier copies of the vault now read no share.
     let retired = storage.retired_master_keys().await?;
     take_and_verify_database_backup().await?;

@@ -53,7 +53,10 @@ async fn start_server(folder: &Path) -> Result<(String, IdentityPublic)> {
     config.recovery_delay = Duration::ZERO;
 
     let [database, vault] = ["wallets.db", "vault.db"].map(|it| Database::sqlite(folder.join(it)));
-    let storage = Storage::open(database, vault, ServerSecret::from_bytes(secret)).await?;
+    let mut master_key = Zeroizing::new([0; 32]);
+    os_rng().fill_bytes(&mut *master_key);
+    let keys = vec![quorate_wallet_server::MasterKey::from_bytes(1, master_key)];
+    let storage = Storage::open_with_master_keys(database, vault, ServerSecret::from_bytes(secret), keys).await?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}", listener.local_addr()?);
     tokio::spawn(WalletServer::new(storage.clone(), DemoBackend, config).await?.serve(listener));

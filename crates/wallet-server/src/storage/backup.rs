@@ -1,0 +1,197 @@
+//! Copies wallets to the backup folder, and restores them from it.
+//!
+//! A copy is always of the database's present state, and is read and written under a file lock. So
+//! an earlier state never replaces a later one, whichever replica or command writes it.
+
+mod folder;
+mod snapshot;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+
+pub(super) use self::folder::BackupFolder;
+use self::snapshot::WalletSnapshot;
+use super::{MasterKey, PAGE_LENGTH, ServerSecret, Storage, ThawReport};
+use crate::database::Database;
+use crate::error::{Result, ServerError};
+use crate::lock;
+
+/// The pause between two rounds of copying the wallets that have only signed.
+const ROUND_PAUSE: Duration = Duration::from_secs(1);
+/// Takes the place of the wallet when a snapshot is encrypted. No wallet has this name.
+const BACKUP_SCOPE: &str = ".backups";
+
+/// The cases in which a wallet's file is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WriteMode {
+    IfChanged,
+    Always,
+}
+
+impl Storage {
+    /// Opens the storage, and restores every wallet from the
+    /// [backup folder](Database::with_backup_folder). The database may be empty or an earlier copy.
+    /// The vault may be empty, unless the database is bound to another. Stop all replicas first,
+    /// and repeat the call if it fails.
+    ///
+    /// Cancels every pending recovery, and moves every share to the highest of `master_keys`. Ends
+    /// with [`Self::thaw_all`], whose result it returns.
+    ///
+    /// # Errors
+    /// [`ServerError::BackupMismatch`] for a file that is damaged or needs other keys, and
+    /// [`ServerError::BackupFolder`]. Otherwise as [`Self::open_with_master_keys`].
+    pub async fn restore(
+        database: Database,
+        vault: Database,
+        secret: ServerSecret,
+        master_keys: Vec<MasterKey>,
+    ) -> Result<(Self, ThawReport)> {
+        // First, so that a wrong folder leaves no empty database on which a replica could start.
+        let folder = BackupFolder::of(&database, secret.identity()?.public());
+        let folder = folder.ok_or(ServerError::Config("there is no backup folder; name it"))?;
+        let wallets = folder.run(BackupFolder::wallets).await?;
+
+        let storage = Self::open_with_master_keys(database, vault, secret, master_keys).await?;
+        for wallet in wallets {
+            storage.restore_wallet(&folder, wallet).await?;
+        }
+
+        // The folder may be from the middle of a rotation.
+        storage.move_to_highest_key().await?;
+        let report = storage.thaw_all().await?;
+        Ok((storage, report))
+    }
+
+    /// Checks every file of the backup folder, and copies the wallets that it lacks or that have
+    /// changed. Does nothing without a folder. A replica calls this when it starts.
+    ///
+    /// # Errors
+    /// [`ServerError::BackupMismatch`] if a file is damaged or later than the database,
+    /// [`ServerError::BackupFolder`], or a failure of either database.
+    pub async fn update_backup_folder(&self) -> Result<()> {
+        self.claim_backup_folder().await?;
+        self.back_up_all().await
+    }
+
+    /// Only a start may begin a new folder. For any other call, an empty one is not mounted.
+    pub(super) async fn claim_backup_folder(&self) -> Result<()> {
+        let Some(folder) = &self.0.backups else { return Ok(()) };
+        folder.run(BackupFolder::claim).await
+    }
+
+    pub(super) async fn back_up_all(&self) -> Result<()> {
+        let Some(folder) = &self.0.backups else { return Ok(()) };
+
+        // The folder also knows the wallets that the database has lost entirely.
+        let mut wallets = folder.run(BackupFolder::wallets).await?;
+        let mut page = self.wallets(None, PAGE_LENGTH).await?;
+        while let Some(last) = page.last().cloned() {
+            wallets.extend(page);
+            page = self.wallets(Some(&last), PAGE_LENGTH).await?;
+        }
+
+        for wallet in wallets {
+            self.back_up(&wallet).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns once the backup folder, if there is one, has the wallet's present state.
+    pub(super) async fn back_up(&self, wallet: &str) -> Result<()> {
+        self.write_backup(wallet, WriteMode::IfChanged).await
+    }
+
+    /// As [`Self::back_up`], but writes even an unchanged wallet, which tests the folder.
+    pub(super) async fn rewrite_backup(&self, wallet: &str) -> Result<()> {
+        self.write_backup(wallet, WriteMode::Always).await
+    }
+
+    /// Copies the wallet in the background. So its charges and failed checks outlast a restore,
+    /// although signing never waits for the folder.
+    pub(super) fn back_up_soon(&self, wallet: &Arc<str>) {
+        let Some(folder) = &self.0.backups else { return };
+        let mut waiting = lock(&folder.waiting);
+        if waiting.is_none() {
+            tokio::spawn(self.clone().back_up_waiting(Arc::clone(folder)));
+        }
+        waiting.get_or_insert_default().insert(Arc::clone(wallet));
+    }
+
+    async fn back_up_waiting(self, folder: Arc<BackupFolder>) {
+        loop {
+            tokio::time::sleep(ROUND_PAUSE).await;
+            let wallets = {
+                let mut waiting = lock(&folder.waiting);
+                let Some(wallets) = waiting.take().filter(|it| !it.is_empty()) else { return };
+                *waiting = Some(BTreeSet::new());
+                wallets
+            };
+
+            let mut last_error = None;
+            for wallet in wallets {
+                if let Err(error) = self.back_up(&wallet).await {
+                    last_error = Some(error);
+                    self.back_up_soon(&wallet);
+                }
+            }
+            if let Some(error) = last_error {
+                tracing::warn!(%error, "the backup folder lacks recent charges");
+            }
+        }
+    }
+
+    async fn write_backup(&self, wallet: &str, mode: WriteMode) -> Result<()> {
+        let Some(folder) = &self.0.backups else { return Ok(()) };
+        let storage = self.clone();
+        let wallet = wallet.to_owned();
+
+        let written = folder.run(move |folder| {
+            let _lock = folder.lock(&wallet)?;
+            let stored = storage.read_backup(folder, &wallet)?;
+            let present = Handle::current().block_on(WalletSnapshot::select(&storage, &wallet))?;
+
+            if stored.has_later_state_than(&present) {
+                let problem = "has a change that the database has lost; stop all replicas, and \
+                    restore from the backup folder";
+                return Err(folder.mismatch(&wallet, problem));
+            }
+            if stored == present && mode == WriteMode::IfChanged {
+                return Ok(());
+            }
+
+            let bytes = storage.0.secret.encrypt(&[], BACKUP_SCOPE, &wallet, &present.encode())?;
+            folder.write(&wallet, &bytes)
+        });
+        written.await
+    }
+
+    /// A wallet without a file is at the start of its history. This blocks.
+    fn read_backup(&self, folder: &BackupFolder, wallet: &str) -> Result<WalletSnapshot> {
+        let Some(bytes) = folder.read(wallet)? else { return Ok(WalletSnapshot::default()) };
+        let plaintext = self.0.secret.decrypt(&[], BACKUP_SCOPE, wallet, &bytes).ok();
+
+        // The file may be the only copy of a later state, so only the operator discards it.
+        let problem = "is damaged; keep it elsewhere, and remove it from the backup folder";
+        let snapshot = plaintext.and_then(|plaintext| WalletSnapshot::decode(&plaintext));
+        snapshot.ok_or_else(|| folder.mismatch(wallet, problem))
+    }
+
+    async fn restore_wallet(&self, folder: &Arc<BackupFolder>, wallet: String) -> Result<()> {
+        let storage = self.clone();
+        let name = wallet.clone();
+        let snapshot = folder.run(move |folder| storage.read_backup(folder, &name)).await?;
+        if !snapshot.key_ids().all(|id| self.0.master_keys.contains_key(id)) {
+            let problem = "needs a master key that is missing; add the later keys to the list";
+            return Err(folder.mismatch(&wallet, problem));
+        }
+
+        // The wallet is frozen from here until its position is stored, so a crash revives nothing.
+        self.0.vault.raise_mark(&wallet, snapshot.mark).await?;
+        let position = snapshot.store_records(self, &wallet).await?;
+        self.cancel_after_restore(&wallet).await?;
+        self.advance_to(&wallet, position).await
+    }
+}

@@ -1,0 +1,152 @@
+//! One wallet's rows at one moment, still encrypted as they are in the database.
+//!
+//! The encoding is `u8 1 | position | mark | (<name> <epoch_key> <value>)*`. A position and a mark
+//! are two `u64` each, and `<x>` is a `u64` length followed by `x`.
+
+use crate::database::Parameter::Bytes;
+use crate::database::SqlConnection;
+use crate::error::Result;
+use crate::storage::Storage;
+use crate::storage::retirement::RETIRED_LEDGER_PREFIX;
+use crate::storage::transaction::{ERASE, PUT};
+use crate::storage::vault::{ID_BYTES, Mark};
+
+const VERSION: u8 = 1;
+
+/// Returns the position, and keeps the wallet's writers out until the transaction ends.
+const LOCK: &str = "INSERT INTO quorate_wallets VALUES ($1, 0, 0) ON CONFLICT (wallet)
+    DO UPDATE SET sequence = quorate_wallets.sequence
+    RETURNING sequence, COALESCE(state_sequence, sequence)";
+/// As [`LOCK`], but writes nothing, and so returns nothing for an unknown wallet.
+const LOCK_FOR_READING: &str = "SELECT sequence, COALESCE(state_sequence, sequence)
+    FROM quorate_wallets WHERE wallet = $1 FOR SHARE";
+const SELECT_RANGE: &str = "SELECT name, epoch_key, value FROM quorate_records
+    WHERE wallet = $1 AND name >= $2 AND name < $3 ORDER BY name";
+
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct WalletSnapshot {
+    position: Mark,
+    /// Above `position` if the wallet is frozen, and otherwise equal to it.
+    pub(super) mark: Mark,
+    records: Vec<RecordRow>,
+}
+
+#[derive(PartialEq, Eq)]
+struct RecordRow {
+    name: Vec<u8>,
+    epoch_key: Vec<u8>,
+    value: Vec<u8>,
+}
+
+impl WalletSnapshot {
+    pub(super) async fn select(storage: &Storage, wallet: &str) -> Result<Self> {
+        // In this order, a concurrent write cannot look like a loss.
+        let mark = storage.0.vault.mark(wallet).await?;
+
+        let wallet = wallet.to_owned();
+        let selected = storage.0.database.run(move |sql| {
+            let mut snapshot = Self { mark, ..Self::default() };
+            sql.begin()?;
+            if let Some(mut row) = sql.query(LOCK_FOR_READING, &[Bytes(wallet.as_bytes())])?.pop() {
+                snapshot.position = Mark::read(&mut row)?;
+                snapshot.mark = mark.max(snapshot.position);
+                snapshot.records = select_records(sql, &wallet)?;
+            }
+            sql.batch("ROLLBACK").map(|()| snapshot)
+        });
+        selected.await
+    }
+
+    /// Replaces the wallet's records, unless the database has later ones. Returns the position of
+    /// the records that the database then has, which the caller must store.
+    pub(super) async fn store_records(self, storage: &Storage, wallet: &str) -> Result<Mark> {
+        let wallet = wallet.to_owned();
+        let stored = storage.0.database.run(move |sql| {
+            let key = Bytes(wallet.as_bytes());
+            sql.begin()?;
+            let present = Mark::read(&mut sql.one(LOCK, &[key])?)?;
+            let order = |position: Mark| (position.state_sequence, position.sequence);
+            if order(present) > order(self.position) {
+                return sql.batch("ROLLBACK").map(|()| present);
+            }
+
+            for record in select_records(sql, &wallet)? {
+                sql.query(ERASE, &[key, Bytes(&record.name)])?;
+            }
+            for RecordRow { name, epoch_key, value } in &self.records {
+                sql.query(PUT, &[key, Bytes(name), Bytes(epoch_key), Bytes(value)])?;
+            }
+            sql.batch("COMMIT").map(|()| self.position.max(present))
+        });
+        stored.await
+    }
+
+    /// The marks differ after a change to a frozen wallet, which leaves its position.
+    pub(super) const fn has_later_state_than(&self, other: &Self) -> bool {
+        self.position.state_sequence > other.position.state_sequence
+            || self.mark.state_sequence > other.mark.state_sequence
+    }
+
+    /// The ids of the master keys that the shares need.
+    pub(super) fn key_ids(&self) -> impl Iterator<Item = &[u8]> {
+        self.records.iter().filter_map(|record| record.epoch_key.get(..ID_BYTES))
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut bytes = vec![VERSION];
+        for Mark { sequence, state_sequence } in [self.position, self.mark] {
+            bytes.extend(sequence.to_be_bytes());
+            bytes.extend(state_sequence.to_be_bytes());
+        }
+        for field in self.records.iter().flat_map(|it| [&it.name, &it.epoch_key, &it.value]) {
+            bytes.extend((field.len() as u64).to_be_bytes());
+            bytes.extend(field);
+        }
+        bytes
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let rest = &mut bytes.strip_prefix(&[VERSION])?;
+        let mut mark = || Some(Mark { sequence: number(rest)?, state_sequence: number(rest)? });
+        let mut snapshot = Self { position: mark()?, mark: mark()?, records: Vec::new() };
+
+        while !rest.is_empty() {
+            let record =
+                RecordRow { name: field(rest)?, epoch_key: field(rest)?, value: field(rest)? };
+            snapshot.records.push(record);
+        }
+        Some(snapshot)
+    }
+}
+
+/// Leaves out the idempotency keys and the spent session ids, which grow without bound.
+fn select_records(sql: &mut dyn SqlConnection, wallet: &str) -> Result<Vec<RecordRow>> {
+    let idempotency_prefix = format!("ledger.{wallet}.");
+    // In ascending order. No name has the byte 255, so the last entry only ends the last range.
+    let skipped =
+        [idempotency_prefix.as_bytes(), b"replay.", RETIRED_LEDGER_PREFIX.as_bytes(), &[u8::MAX]];
+
+    let mut records = Vec::new();
+    let mut start = Vec::new();
+    for prefix in skipped {
+        let range = [Bytes(wallet.as_bytes()), Bytes(&start), Bytes(prefix)];
+        for mut row in sql.query(SELECT_RANGE, &range)? {
+            records.push(RecordRow {
+                name: row.bytes()?.to_vec(),
+                epoch_key: row.bytes()?.to_vec(),
+                value: row.bytes()?.to_vec(),
+            });
+        }
+        start = [prefix, &[u8::MAX]].concat();
+    }
+    Ok(records)
+}
+
+fn number(rest: &mut &[u8]) -> Option<i64> {
+    Some(i64::from_be_bytes(rest.split_off(..8)?.try_into().ok()?))
+}
+
+fn field(rest: &mut &[u8]) -> Option<Vec<u8>> {
+    let length = usize::try_from(number(rest)?).ok()?;
+    Some(rest.split_off(..length)?.to_vec())
+}

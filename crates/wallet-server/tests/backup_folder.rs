@@ -1,0 +1,381 @@
+//! The loss of the database and the vault, and their restore from the backup folder.
+
+use std::fs;
+use std::mem::replace;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_core::id::Purpose;
+use quorate_core::party::remote::ServerRefusal;
+use quorate_core::party::wallet::WalletError;
+use quorate_core::party::{PartyError, RecordStore as _};
+use quorate_wallet_server::{ServerError, ServerSecret, Storage, ThawReport};
+use tempfile::TempDir;
+
+use crate::cluster::{Cluster, LIMIT, SECRET, TestDatabase, master_keys};
+use crate::device::{Device, refusal};
+use crate::durability::fail_writes;
+use crate::revocation::{assert_revoked, copy_of, veto};
+
+on_both_databases!(
+    new_and_existing_wallets_sign_and_recover_after_a_restore,
+    a_refresh_that_is_aborted_at_any_write_leaves_a_wallet_that_signs,
+    a_rotation_succeeds_only_once_the_folder_needs_no_earlier_key,
+    devices_that_were_shut_out_stay_out,
+    a_restore_keeps_charges_and_cancels_recoveries,
+    without_the_folder_a_wallet_signs_and_vetoes_and_keeps_its_share,
+    no_reply_shows_a_commit_that_the_folder_lacks,
+    an_earlier_database_never_overwrites_the_folder,
+    a_surviving_vault_detects_an_earlier_copy_of_the_folder,
+    a_damaged_or_foreign_folder_is_refused,
+);
+
+/// A backup folder on a volume that can be unmounted.
+struct Volume(TempDir);
+
+impl Volume {
+    /// Restarts the cluster with a new backup folder.
+    async fn attach(cluster: &mut Cluster) -> Self {
+        let volume = Self(tempfile::tempdir().unwrap());
+        fs::create_dir(volume.folder()).unwrap();
+        cluster.backup_folder = Some(volume.folder());
+        cluster.reopen(&[1]).await;
+        volume
+    }
+
+    fn folder(&self) -> PathBuf {
+        self.0.path().join("mount")
+    }
+
+    fn file(&self, wallet: &str) -> PathBuf {
+        self.folder().join(format!("{wallet}.wallet"))
+    }
+
+    /// Leaves an empty mount point, until the result is called.
+    fn unmount(&self) -> impl FnOnce() {
+        let aside = self.0.path().join("unmounted");
+        fs::rename(self.folder(), &aside).unwrap();
+        fs::create_dir(self.folder()).unwrap();
+        move || {
+            fs::rename(self.folder(), self.0.path().join("mount point")).unwrap();
+            fs::rename(aside, self.folder()).unwrap();
+        }
+    }
+
+    /// Moves the cluster to empty databases, and to a copy of the folder as it is now, which the
+    /// lost replicas cannot write.
+    fn lose_disk(&self, cluster: &mut Cluster) -> Self {
+        let copy = Self(tempfile::tempdir().unwrap());
+        fs::create_dir(copy.folder()).unwrap();
+        for entry in fs::read_dir(self.folder()).unwrap().map(Result::unwrap) {
+            if entry.path().extension().is_none_or(|extension| extension == "wallet") {
+                fs::copy(entry.path(), copy.folder().join(entry.file_name())).unwrap();
+            }
+        }
+
+        cluster.replicas.clear();
+        cluster.backup_folder = Some(copy.folder());
+        take_databases(cluster);
+        copy
+    }
+}
+
+/// Gives the cluster an empty database and vault, and returns the earlier ones.
+fn take_databases(cluster: &mut Cluster) -> [TestDatabase; 2] {
+    [&mut cluster.database, &mut cluster.vault].map(|it| replace(it, it.another()))
+}
+
+/// Restores with these master keys, and starts the replicas.
+async fn restore(cluster: &mut Cluster, numbers: &[u8]) -> Result<ThawReport, ServerError> {
+    let (database, vault) = (cluster.database_location(), cluster.vault.location());
+    let secret = ServerSecret::from_bytes(SECRET.into());
+    let (_, report) = Storage::restore(database, vault, secret, master_keys(numbers)).await?;
+    cluster.reopen(numbers).await;
+    Ok(report)
+}
+
+async fn new_and_existing_wallets_sign_and_recover_after_a_restore(mut cluster: Cluster) {
+    let existing = Device::with_wallet(&cluster, "existing").await;
+    let volume = Volume::attach(&mut cluster).await;
+    let new = Device::with_wallet(&cluster, "new").await;
+
+    let _volume = volume.lose_disk(&mut cluster);
+    for _repeat in 0..2 {
+        assert_eq!(restore(&mut cluster, &[1]).await.unwrap(), ThawReport::default());
+    }
+
+    for (device, card) in [existing, new] {
+        device.pay(&cluster, "one", 1).await.unwrap();
+        let next = Device::new(&cluster, &device.wallet);
+        next.recover(&cluster, &card).await.unwrap();
+        next.pay(&cluster, "two", 1).await.unwrap();
+    }
+}
+
+async fn a_refresh_that_is_aborted_at_any_write_leaves_a_wallet_that_signs(mut cluster: Cluster) {
+    const SEQUENCE: &str = "SELECT CAST(min(sequence) AS INTEGER) FROM quorate_wallets";
+    let volume = Volume::attach(&mut cluster).await;
+
+    // The writes are the session's id, the backup, the share, the certificate and two erasures.
+    let mut devices = Vec::new();
+    for writes in 0..6 {
+        let (device, _) = Device::with_wallet(&cluster, &format!("w{writes}")).await;
+        let created = usize::try_from(cluster.database.integer(SEQUENCE)).unwrap();
+        let repair = fail_writes(&cluster.database, "quorate_wallets", created + writes);
+        device.refresh(&cluster, 1).await.unwrap_err();
+        repair();
+        devices.push(device);
+    }
+
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    let mut epochs = Vec::new();
+    for device in devices {
+        let mut party = device.party(&cluster).await;
+        Box::pin(party.sync_wallet(&device.wallet)).await.unwrap();
+        epochs.push(party.wallet(&device.wallet).await.unwrap().public().epoch().0);
+        device.pay(&cluster, "one", 1).await.unwrap();
+    }
+    assert_eq!(epochs, [0, 0, 0, 0, 1, 1]);
+}
+
+async fn a_rotation_succeeds_only_once_the_folder_needs_no_earlier_key(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let operator = cluster.open(master_keys(&[1, 2])).await.unwrap();
+    operator.activate_master_key(2).await.unwrap();
+
+    let mount = volume.unmount();
+    assert_fails!(operator.rewrap_shares().await, ServerError::BackupFolder(_));
+    assert_fails!(cluster.open(master_keys(&[2])).await, ServerError::MasterKeyMissing(1));
+    mount();
+
+    // The disk is lost before the rewrap is repeated.
+    let _original = take_databases(&mut cluster);
+    let _volume = volume.lose_disk(&mut cluster);
+    assert_fails!(restore(&mut cluster, &[2]).await, ServerError::BackupMismatch(_));
+    restore(&mut cluster, &[1, 2]).await.unwrap();
+    cluster.reopen(&[2]).await;
+    device.pay(&cluster, "one", 1).await.unwrap();
+
+    // The disk is lost after it.
+    assert_eq!(operator.rewrap_shares().await.unwrap(), 0);
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[2]).await.unwrap();
+    device.pay(&cluster, "two", 1).await.unwrap();
+}
+
+async fn devices_that_were_shut_out_stay_out(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let storage = cluster.storages[0].clone();
+    let key_of = async |name| storage.wallet(name).await.unwrap().unwrap().public().key_id();
+
+    let (refreshed, _) = Device::with_wallet(&cluster, "refreshed").await;
+    let stolen_copy = copy_of(&refreshed);
+    refreshed.refresh(&cluster, 1).await.unwrap();
+
+    let (replaced, card) = Device::with_wallet(&cluster, "replaced").await;
+    Device::new(&cluster, "replaced").recover(&cluster, &card).await.unwrap();
+
+    let (released, card) = Device::with_wallet(&cluster, "released").await;
+    let next = Device::new(&cluster, "released");
+    let request = next.start_recovery(&cluster, &card).await.unwrap();
+    next.collect_parts(&cluster, &card, &request).await.unwrap();
+
+    let (revoked, _) = Device::with_wallet(&cluster, "revoked").await;
+    storage.revoke_device("revoked", revoked.identity().public()).await.unwrap();
+
+    let (retired, _) = Device::with_wallet(&cluster, "retired").await;
+    let retired_key = key_of("retired").await;
+    storage.retire_wallet("retired", retired_key).await.unwrap();
+
+    let (erased, _) = Device::with_wallet(&cluster, "erased").await;
+    let erased_key = key_of("erased").await;
+    storage.freeze_wallet("erased").await.unwrap();
+    storage.erase_wallets("erased", &[erased_key]).await.unwrap();
+
+    let (frozen, _) = Device::with_wallet(&cluster, "frozen").await;
+    storage.freeze_wallet("frozen").await.unwrap();
+
+    let _volume = volume.lose_disk(&mut cluster);
+    assert_eq!(restore(&mut cluster, &[1]).await.unwrap().frozen, ["erased", "frozen"]);
+
+    for device in [&replaced, &revoked, &retired] {
+        assert_revoked(&cluster, device).await;
+    }
+    for device in [&frozen, &erased] {
+        assert_eq!(refusal(device.pay(&cluster, "one", 1).await), ServerRefusal::Frozen);
+    }
+    for device in [&stolen_copy, &released] {
+        device.pay(&cluster, "one", 1).await.unwrap_err();
+    }
+    refreshed.pay(&cluster, "one", 1).await.unwrap();
+
+    let storage = &cluster.storages[0];
+    assert!(storage.wallet_even_if_frozen("erased").await.unwrap().is_none());
+    storage.undo_retirement("retired", retired_key).await.unwrap();
+    retired.pay(&cluster, "one", 1).await.unwrap();
+}
+
+async fn a_restore_keeps_charges_and_cancels_recoveries(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, card) = Device::with_wallet(&cluster, "alice").await;
+    // A change of guardians is pending, and signing goes on.
+    let request = device.start_recovery(&cluster, &card).await.unwrap();
+    device.pay(&cluster, "one", 60).await.unwrap();
+
+    // Failed checks are in this record.
+    let channels = async |cluster: &Cluster| {
+        let mut store = cluster.storages[0].store("alice").await.unwrap();
+        store.get("channels.alice").await.unwrap().unwrap()
+    };
+    let before = channels(&cluster).await;
+
+    // Only the background task copies these changes, so restore until it has.
+    let _lost = take_databases(&mut cluster);
+    let restored = async {
+        loop {
+            let copy = volume.lose_disk(&mut cluster);
+            restore(&mut cluster, &[1]).await.unwrap();
+            let remaining = cluster.storages[0].remaining_limit("alice", "daily", LIMIT).await;
+            if remaining.unwrap() == 40 {
+                return copy;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let _volume = tokio::time::timeout(Duration::from_mins(1), restored).await.unwrap();
+
+    assert_eq!(channels(&cluster).await, before);
+    let revived = device.finish_recovery(&cluster, &card, &request).await;
+    assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
+    device.assert_remaining(&cluster, 40).await;
+}
+
+async fn without_the_folder_a_wallet_signs_and_vetoes_and_keeps_its_share(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let storage = &cluster.storages[0];
+    let (device, card) = Device::with_wallet(&cluster, "alice").await;
+    let mount = volume.unmount();
+
+    let new = Device::new(&cluster, "bob");
+    new.generate(&cluster, Purpose::Ed25519).await.unwrap_err();
+    device.refresh(&cluster, 1).await.unwrap_err();
+    let key = storage.wallet("alice").await.unwrap().unwrap().public().key_id();
+    assert_fails!(storage.retire_wallet("alice", key).await, ServerError::BackupFolder(_));
+    assert_fails!(storage.erase_wallets("alice", &[key]).await, ServerError::BackupFolder(_));
+
+    let thief = Device::new(&cluster, "alice");
+    let request = thief.start_recovery(&cluster, &card).await.unwrap();
+    thief.collect_parts(&cluster, &card, &request).await.map(drop).unwrap_err();
+    veto(&cluster, &device).await.unwrap();
+    device.pay(&cluster, "one", 1).await.unwrap();
+
+    // A revocation stops the device at once, but succeeds only with the folder.
+    let revoke = || storage.revoke_device("alice", device.identity().public());
+    assert_fails!(revoke().await, ServerError::BackupFolder(_));
+    device.pay(&cluster, "two", 1).await.unwrap_err();
+    mount();
+    revoke().await.unwrap();
+    new.generate(&cluster, Purpose::Ed25519).await.unwrap();
+
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+    assert_revoked(&cluster, &device).await;
+    new.pay(&cluster, "one", 1).await.unwrap();
+}
+
+async fn no_reply_shows_a_commit_that_the_folder_lacks(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let created = fs::read(volume.file("alice")).unwrap();
+    cluster.back_up_vault("created");
+    let interrupted = copy_of(&device);
+    device.refresh(&cluster, 1).await.unwrap();
+
+    // The state after a crash between the commit and its copy.
+    fs::write(volume.file("alice"), created).unwrap();
+    cluster.restore_vault("created");
+    let mount = volume.unmount();
+    let sync = Box::pin(interrupted.party(&cluster).await.sync_wallet("alice")).await;
+    assert_eq!(refusal(sync), ServerRefusal::Unavailable);
+
+    mount();
+    cluster.storages[0].wallet("alice").await.unwrap();
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
+    device.pay(&cluster, "one", 1).await.unwrap();
+}
+
+async fn an_earlier_database_never_overwrites_the_folder(mut cluster: Cluster) {
+    let _volume = Volume::attach(&mut cluster).await;
+    let (alice, _) = Device::with_wallet(&cluster, "alice").await;
+    let stolen_copy = copy_of(&alice);
+    cluster.back_up("old");
+    cluster.back_up_vault("old");
+    alice.refresh(&cluster, 1).await.unwrap();
+    let (bob, _) = Device::with_wallet(&cluster, "bob").await;
+
+    let storage = cluster.storages[0].clone();
+    cluster.restore("old");
+    assert_fails!(storage.accept_rollback("alice").await, ServerError::BackupMismatch(_));
+
+    // The whole machine returns to a snapshot, so the vault detects nothing.
+    cluster.restore_vault("old");
+    assert_fails!(storage.update_backup_folder().await, ServerError::BackupMismatch(_));
+    let revoked = storage.revoke_device("alice", alice.identity().public()).await;
+    assert_fails!(revoked, ServerError::BackupMismatch(_));
+    Device::new(&cluster, "bob").generate(&cluster, Purpose::Ed25519).await.unwrap_err();
+
+    assert_eq!(restore(&mut cluster, &[1]).await.unwrap(), ThawReport::default());
+    stolen_copy.pay(&cluster, "one", 1).await.unwrap_err();
+    for device in [alice, bob] {
+        device.pay(&cluster, "one", 1).await.unwrap();
+    }
+}
+
+async fn a_surviving_vault_detects_an_earlier_copy_of_the_folder(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (charged, _) = Device::with_wallet(&cluster, "charged").await;
+    let (revoked, _) = Device::with_wallet(&cluster, "revoked").await;
+    let files = ["charged", "revoked"].map(|name| (name, fs::read(volume.file(name)).unwrap()));
+    charged.pay(&cluster, "one", 1).await.unwrap();
+    cluster.storages[0].revoke_device("revoked", revoked.identity().public()).await.unwrap();
+
+    let [_, vault] = take_databases(&mut cluster);
+    let volume = volume.lose_disk(&mut cluster);
+    cluster.vault = vault;
+    for (name, bytes) in files {
+        fs::write(volume.file(name), bytes).unwrap();
+    }
+
+    let report = restore(&mut cluster, &[1]).await.unwrap();
+    assert_eq!([report.thawed, report.frozen], [["charged"], ["revoked"]]);
+    charged.pay(&cluster, "two", 1).await.unwrap();
+    assert_eq!(refusal(revoked.pay(&cluster, "one", 1).await), ServerRefusal::Frozen);
+}
+
+async fn a_damaged_or_foreign_folder_is_refused(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    Device::with_wallet(&cluster, "bob").await;
+    let [whole, foreign] = ["alice", "bob"].map(|name| fs::read(volume.file(name)).unwrap());
+    let volume = volume.lose_disk(&mut cluster);
+
+    let (database, vault) = (cluster.database_location(), cluster.vault.location());
+    let secret = ServerSecret::from_bytes([1; 32].into());
+    let restored = Storage::restore(database, vault, secret, master_keys(&[1])).await;
+    assert_fails!(restored, ServerError::BackupMismatch(_));
+
+    for damaged in [&whole[..0], &whole[..whole.len() - 1], &foreign] {
+        fs::write(volume.file("alice"), damaged).unwrap();
+        let error = restore(&mut cluster, &[1]).await.unwrap_err();
+        assert!(error.to_string().contains("alice.wallet is damaged"), "{error}");
+        assert_eq!(fs::read(volume.file("alice")).unwrap(), damaged);
+    }
+
+    fs::write(volume.file("alice"), whole).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+    device.pay(&cluster, "one", 1).await.unwrap();
+}
