@@ -6,6 +6,7 @@
 
 mod keys;
 mod payloads;
+mod replaced;
 mod settings;
 mod summary;
 
@@ -76,7 +77,8 @@ pub enum Refusal {
 }
 
 impl Reviewer {
-    /// The limits, in the order of the settings.
+    /// The limits in the order of the settings, and then the
+    /// [replaced ones](Self::keep_replaced_limits).
     #[must_use]
     pub fn limits(&self) -> &[Limit] {
         &self.limits
@@ -148,7 +150,9 @@ impl Reviewer {
 
         let charges: Vec<_> = parts
             .iter()
-            .filter_map(|(position, parts)| Some(self.limits.get(*position)?.charge(parts)))
+            .filter_map(|(position, parts)| Some((self.limits.get(*position)?, parts)))
+            .filter(|(limit, _)| limit.is_in_force())
+            .map(|(limit, parts)| limit.charge(parts))
             .collect();
         if charges.len() > MAX_CHARGES {
             let reason = format!("the batch counts against over {MAX_CHARGES} limits; split it");

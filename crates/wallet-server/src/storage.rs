@@ -3,6 +3,8 @@
 mod backup;
 mod connection_store;
 mod legacy;
+#[cfg(feature = "review")]
+mod limit_history;
 mod limits;
 mod maintenance;
 mod master_key;
@@ -29,6 +31,8 @@ use zeroize::Zeroizing;
 
 use self::backup::BackupFolder;
 pub(crate) use self::connection_store::ConnectionStore;
+#[cfg(feature = "review")]
+pub(crate) use self::limit_history::StoredLimit;
 pub use self::maintenance::WalletCount;
 pub use self::master_key::MasterKey;
 pub use self::rollback::ThawReport;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::time::Instant;
 
 use bitcoin::hex::DisplayHex as _;
 use quorate_core::party::channel::Charge;
@@ -108,6 +109,8 @@ pub struct Limit {
     /// The name of the limit counter. It depends only on chain, asset and window.
     pub counter: String,
     pub(super) chain_and_asset: (Chain, Asset),
+    /// The end of a replaced limit's last window.
+    pub(super) ends_at: Option<Instant>,
 }
 
 impl Reviewer {
@@ -131,12 +134,16 @@ impl Reviewer {
         };
 
         for limit in &settings.limits {
-            reviewer.add_limit(limit)?;
+            reviewer.add_limit(limit, None)?;
         }
         Ok(reviewer)
     }
 
-    fn add_limit(&mut self, written: &LimitSettings) -> Result<(), SettingsError> {
+    pub(super) fn add_limit(
+        &mut self,
+        written: &LimitSettings,
+        ends_at: Option<Instant>,
+    ) -> Result<(), SettingsError> {
         let table = &format!("limit[{}]", self.limits.len());
         let (chain, asset) = read_chain_and_asset(table, &written.chain, &written.asset)?;
         check_limited_asset(chain, asset).map_err(invalid(table, ".asset"))?;
@@ -178,6 +185,7 @@ impl Reviewer {
             window_ms: window.as_ms(),
             counter,
             chain_and_asset: (chain, asset),
+            ends_at,
         };
         self.positions.entry((chain, asset)).or_default().push(self.limits.len());
         self.limits.push(limit);

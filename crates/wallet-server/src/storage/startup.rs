@@ -21,7 +21,9 @@ const SCHEMA: &str = "
         wallet BYTEA NOT NULL, name BYTEA NOT NULL);
     CREATE TABLE IF NOT EXISTS quorate_replicas (name BYTEA PRIMARY KEY, url BYTEA NOT NULL);
     CREATE TABLE IF NOT EXISTS quorate_master_keys (id BYTEA PRIMARY KEY, number BIGINT NOT NULL);
-    CREATE TABLE IF NOT EXISTS quorate_current_key (id BIGINT PRIMARY KEY, key_id BYTEA NOT NULL)";
+    CREATE TABLE IF NOT EXISTS quorate_current_key (id BIGINT PRIMARY KEY, key_id BYTEA NOT NULL);
+    CREATE TABLE IF NOT EXISTS quorate_limits (counter BYTEA PRIMARY KEY, value BYTEA NOT NULL,
+        window_ms BIGINT NOT NULL, ends_at_ms BIGINT NOT NULL)";
 
 impl Storage {
     /// Opens the storage. All replicas must use the same arguments, except during a rotation.

@@ -1,6 +1,7 @@
 //! The review in a real server, with a real device.
 
 use std::io;
+use std::time::Duration;
 
 use alloy_primitives::{U256, keccak256};
 use bitcoin::secp256k1::{Message, PublicKey, Secp256k1, ecdsa};
@@ -9,6 +10,7 @@ use quorate_core::party::PartyError;
 use quorate_core::party::channel::{ChannelError, Charge, Decline};
 use quorate_core::party::wallet::{PendingRecovery, RecoverySetup};
 use quorate_wallet_server::http::HeaderMap;
+use quorate_wallet_server::review::Reviewer;
 use quorate_wallet_server::{Backend, HttpClient, ServerConfig, SigningBatch, WalletServer};
 use tokio::net::TcpListener;
 
@@ -87,4 +89,30 @@ async fn a_device_gets_signatures_only_within_its_limits() {
         assert_eq!(remaining.unwrap(), expected);
     }
     serving.abort();
+}
+
+on_both_databases!(a_replaced_limit_stays_for_one_window_while_its_asset_is_limited);
+
+async fn a_replaced_limit_stays_for_one_window_while_its_asset_is_limited(cluster: Cluster) {
+    let start = async |chain: &str, window: &str| {
+        let settings = format!(
+            "limit = [{{ chain = '{chain}', asset = 'native', amount = '7', window = '{window}' }}]"
+        );
+        let reviewer = Reviewer::new(&toml::from_str(&settings).unwrap()).unwrap();
+        reviewer.keep_replaced_limits(&cluster.storages[0]).await.unwrap()
+    };
+    let windows = |reviewer: &Reviewer| {
+        let in_force = reviewer.limits().iter().filter(|limit| limit.is_in_force());
+        Vec::from_iter(in_force.map(|limit| limit.window.clone()))
+    };
+
+    start("ethereum:1", "1d").await;
+    assert_eq!(windows(&start("solana:mainnet", "2d").await), ["2d"]);
+    assert_eq!(windows(&start("ethereum:1", "1s").await), ["1s", "1d"]);
+
+    let reviewer = start("ethereum:1", "24h").await;
+    tokio::time::sleep(Duration::from_millis(1100)).await;
+    assert_eq!(windows(&reviewer), ["24h"]);
+    assert_eq!(batch(&payment(1)).review(&reviewer).unwrap().charges.len(), 1);
+    assert_eq!(start("ethereum:1", "24h").await.limits().len(), 1);
 }
