@@ -24,8 +24,8 @@ const newAddress = () => viem.getAddress(viem.bytesToHex(randomBytes(20)));
 const [{ chain, node, fund }, token] = [await startChain(), newAddress()];
 const ether = { chain: `ethereum:${chain.id}`, asset: "native", amount: viem.parseEther("1") };
 const tokens = { chain: ether.chain, asset: `erc20:${token}`, amount: 1_000n };
-const sol = { chain: "solana:mainnet", asset: "native", amount: 1_000_000_000n };
-const bitcoin = { chain: "bitcoin:mainnet", asset: "native", amount: 100_000n };
+const sol = { chain: "solana:devnet", asset: "native", amount: 1_000_000_000n };
+const bitcoin = { chain: "bitcoin:regtest", asset: "native", amount: 100_000n };
 const newAccount = await startReadyServer([ether, tokens, sol, bitcoin]);
 
 test("wagmi's payment is charged with its fee, and one above the limit is declined with the reason", async () => {

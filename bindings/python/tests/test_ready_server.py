@@ -66,7 +66,7 @@ def issuer() -> Iterator[str]:
 @pytest.fixture
 def ready_server(issuer: str, tmp_path: Path) -> Iterator[Server]:
     options = ["--issuer", issuer, "--audience", "wallet", "--events-url", issuer, "--listen", "127.0.0.1:0"]
-    options += ["--limit", f"ethereum:1,native,{ETHER},1d", "--allow-copies"]
+    options += ["--limit", f"ethereum:31337,native,{ETHER},1d", "--allow-copies"]
     subprocess.run([PROGRAM, "init", *options], cwd=tmp_path, check=True)
     config = tmp_path / "wallet-server.toml"
     config.write_text('recovery_delay = "1s"\n' + config.read_text())
@@ -81,7 +81,7 @@ def ready_server(issuer: str, tmp_path: Path) -> Iterator[Server]:
             process.terminate()
 
 
-def pay(wallet: Wallet, nonce: int, amount: int, chain_id: int = 1) -> None:
+def pay(wallet: Wallet, nonce: int, amount: int, chain_id: int = 31337) -> None:
     """Signs an EIP-1559 transfer, and checks that eth-account finds the wallet to be its sender."""
     fields = [chain_id, nonce, 10**9, 10**9, 21_000, b"\x11" * 20, amount, b"", []]
     item = Item(scheme=Scheme.ECDSA_KECCAK256, preimage=b"\x02" + rlp.encode(fields))

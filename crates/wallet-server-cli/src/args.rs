@@ -20,7 +20,7 @@ fn help_width() -> usize {
 pub(crate) struct Args {
     /// The configuration file.
     #[arg(long, global = true, value_name = "FILE", env = "QUORATE_WALLET_CONFIG")]
-    #[arg(default_value = "wallet-server.toml")]
+    #[arg(default_value = crate::config::DEFAULT_FILE)]
     pub(crate) config: PathBuf,
     /// Print the result as one JSON object.
     #[arg(long, global = true)]
@@ -36,7 +36,7 @@ pub(crate) enum Command {
     Init(InitArgs),
     /// Serve devices until SIGTERM or SIGINT.
     Run,
-    /// Check the configuration, the keys and the databases, and print the public keys.
+    /// Check the configuration, keys and databases, update the backup folder, and print the public keys.
     Check,
     /// List wallets by name.
     List {
@@ -60,6 +60,13 @@ pub(crate) enum Command {
     Wallet(WalletCommand),
     /// Free a wallet's name for a new wallet. First identify the owner without the login.
     Retire(RetireArgs),
+    /// Restore every wallet from the backup folder, and cancel every recovery. Stop all replicas first.
+    Restore,
+    /// Copy the keys and the configuration to another file system. A restore needs them.
+    CopyKeys {
+        /// The folder for the copy, which must not exist yet.
+        folder: PathBuf,
+    },
     /// Thaw the frozen wallets that lost only charges, and list the others.
     Thaw,
     /// Bind an empty vault in place of a lost one, and cancel every recovery. Stop all replicas first.
@@ -182,6 +189,9 @@ pub(crate) struct InitArgs {
     /// The address and port for devices.
     #[arg(long, value_name = "ADDRESS", default_value = crate::config::DEFAULT_LISTEN)]
     pub(crate) listen: String,
+    /// An existing folder on another file system, which gets an encrypted copy of every wallet.
+    #[arg(long, value_name = "FOLDER")]
+    pub(crate) backup_folder: Option<PathBuf>,
     /// Keep an encrypted copy of a device's share on request, for a second device.
     #[arg(long)]
     pub(crate) allow_copies: bool,

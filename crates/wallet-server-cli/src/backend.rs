@@ -63,13 +63,13 @@ impl Deref for ConfiguredBackend {
 }
 
 impl ConfiguredBackend {
-    pub(crate) fn new(config: &Config) -> Result<Self> {
+    pub(crate) fn new(config: &Config, reviewer: Reviewer) -> Result<Self> {
         let metrics = Arc::<Metrics>::default();
         let hook = config.hook.as_ref().map(|it| Hook::new(it, &config.keys, Arc::clone(&metrics)));
 
         Ok(Self(Arc::new(BackendState {
             tokens: TokenVerifier::new(config.login.clone()),
-            reviewer: config.reviewer.clone(),
+            reviewer,
             rates: RateLimits::new(config.rates),
             deliveries: TaskTracker::new(),
             hook: hook.transpose()?,

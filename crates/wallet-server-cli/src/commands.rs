@@ -1,5 +1,6 @@
 //! Dispatches the subcommands.
 
+mod copy_keys;
 mod init;
 mod maintenance;
 mod retire;
@@ -34,6 +35,8 @@ pub(crate) async fn execute(args: &Args) -> Result<()> {
         }
         Command::Wallet(command) => wallets::change(config, command).await,
         Command::Retire(args) => retire::retire(config, args).await,
+        Command::Restore => maintenance::restore(config).await,
+        Command::CopyKeys { folder } => copy_keys::copy_keys(config, &args.config, folder),
         Command::Thaw => maintenance::thaw(config).await,
         Command::ReplaceVault => maintenance::replace_vault(config).await,
         Command::Backup { file } => maintenance::backup(config, file).await,
@@ -48,6 +51,7 @@ pub(crate) async fn execute(args: &Args) -> Result<()> {
     if let Command::Init(_)
     | Command::Wallet(_)
     | Command::Retire(_)
+    | Command::Restore
     | Command::Thaw
     | Command::ReplaceVault
     | Command::Rotate(RotateCommand::Activate { .. }) = args.command

@@ -24,6 +24,7 @@ use crate::keys::KeyFolder;
 use crate::login::LoginSettings;
 use crate::webhook::WebhookSettings;
 
+pub(crate) const DEFAULT_FILE: &str = "wallet-server.toml";
 pub(crate) const DEFAULT_LISTEN: &str = "127.0.0.1:8080";
 pub(crate) const WALLETS_PATH: &str = "/v1/wallets";
 const DAY_MS: u64 = 86_400_000;
@@ -44,6 +45,7 @@ pub(crate) struct Config {
     pub(crate) rates: Rates,
     pub(crate) database: DatabaseSettings,
     pub(crate) vault: DatabaseSettings,
+    pub(crate) backup_folder: Option<PathBuf>,
     pub(crate) keys: KeyFolder,
     /// Without `replica_tls`, which is loaded from `replica_ca`.
     pub(crate) replica: ServerConfig,
@@ -115,6 +117,7 @@ impl Tables<'_> {
             hook: self.hook(),
             database: self.database("database", "wallets.db"),
             vault: self.database("vault", "vault.db"),
+            backup_folder: self.path("backup", "folder"),
             replica_ca: self.path("replica", "ca"),
             listen: listen?,
             origins: origins?,

@@ -73,16 +73,18 @@ impl From<ServerError> for Failure {
                 separate vault, or run `replace-vault` if that vault is lost"
                     .to_owned(),
             ),
-            ServerError::Config(_)
+            ServerError::BackupMismatch(_)
+            | ServerError::Config(_)
             | ServerError::EpochKeyDestroyed
             | ServerError::MasterKeyMissing(_)
             | ServerError::WrongDevice
             | ServerError::Party(
                 PartyError::InvalidName | PartyError::UnknownKey(_) | PartyError::Wallet(_),
             ) => Self::Invalid(error.to_string()),
-            ServerError::Conflict | ServerError::Database(_) | ServerError::Io(_) => {
-                Self::Unavailable(error.to_string())
-            }
+            ServerError::BackupFolder(_)
+            | ServerError::Conflict
+            | ServerError::Database(_)
+            | ServerError::Io(_) => Self::Unavailable(error.to_string()),
             _ => Self::Failed(error.to_string()),
         }
     }

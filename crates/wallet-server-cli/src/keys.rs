@@ -4,9 +4,11 @@
 //! each seal, the last two in hexadecimal. The ciphertext is a nonce and the key under
 //! XChaCha20-Poly1305, bound to the key's name. Its key is the one that the device gives for the
 //! ticket.
+//!
+//! The file `copied` has the SHA-256 hash of each key file that `copy-keys` has last copied.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
@@ -16,12 +18,14 @@ use quorate_proto::settings::sync_folder_of;
 use quorate_proto::{bounded, disk};
 use quorate_service::secrets::{SecretOwner, check_secret};
 use quorate_service::sinks::webhook;
+use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use crate::failure::{Failure, Result};
 
 pub(crate) const SECRET: &str = "secret";
 const WEBHOOK: &str = "webhook";
+const COPIED_FILE: &str = "copied";
 const MASTER_PREFIX: &str = "master-";
 const NONCE_BYTES: usize = 24;
 
@@ -39,8 +43,7 @@ impl KeyFolder {
         self.path.join(format!("{name}.key"))
     }
 
-    /// The numbers of the master keys. There is at least one, or the library would keep its own
-    /// in the vault.
+    /// The numbers of the master keys. There is at least one.
     pub(crate) fn master_keys(&self) -> Result<BTreeSet<u32>> {
         let shown = self.path.display();
         let unreadable = |error| Failure::Invalid(format!("{shown}: {error}; check `keys`"));
@@ -57,6 +60,43 @@ impl KeyFolder {
             return Err(Failure::Invalid(message));
         }
         Ok(numbers)
+    }
+
+    /// Copies every key file as it is into the empty folder `target`, and records that in both.
+    pub(crate) fn copy_to(&self, target: &Path) -> Result<()> {
+        let mut hashes = String::new();
+        for name in self.names()? {
+            let text = self.read_text(&name)?;
+            write_private(&target.join(format!("{name}.key")), text.as_bytes())?;
+            hashes += &format!("{}\n", hash_of(&text));
+        }
+
+        write_private(&target.join(COPIED_FILE), hashes.as_bytes())?;
+        replace_file(&self.path.join(COPIED_FILE), &hashes)
+    }
+
+    /// Returns a key file that the last copy lacks.
+    pub(crate) fn uncopied_file(&self) -> Result<Option<PathBuf>> {
+        let hashes = bounded::read_text(&self.path.join(COPIED_FILE), bounded::CONFIG_FILE);
+        let hashes = hashes.unwrap_or_default();
+        for name in self.names()? {
+            if !hashes.contains(&hash_of(&self.read_text(&name)?)) {
+                return Ok(Some(self.file(&name)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn names(&self) -> Result<Vec<String>> {
+        let master_keys = self.master_keys()?.into_iter().map(master_key_name);
+        Ok(master_keys.chain([SECRET, WEBHOOK].map(str::to_owned)).collect())
+    }
+
+    fn read_text(&self, name: &str) -> Result<Zeroizing<String>> {
+        let path = self.file(name);
+        check_secret(&path, SecretOwner::RootOrSelf).map_err(Failure::Invalid)?;
+        let text = bounded::read_text(&path, bounded::KEY_FILE).map(Zeroizing::new);
+        text.map_err(|error| Failure::Invalid(format!("{}: {error}", path.display())))
     }
 
     pub(crate) fn webhook_key(&self) -> Result<webhook::Key> {
@@ -86,22 +126,14 @@ impl KeyFolder {
             return Err(Failure::Invalid(message));
         }
         let text = self.sealed_text(name, &self.read(name)?, seals)?;
-
-        let path = self.file(name);
-        let draft = disk::with_suffix(&path, ".part");
-        create_draft(&draft)
-            .and_then(|file| disk::write_and_rename(file, text.as_bytes(), &draft, &path))
-            .and_then(|()| sync_folder_of(&path))
-            .map_err(Failure::system(&format!("replace {}", path.display())))
+        replace_file(&self.file(name), &text)
     }
 
     /// Reads a plain key, or opens a sealed one with the first seal that works.
     pub(crate) fn read(&self, name: &str) -> Result<Key> {
         let path = self.file(name);
         let invalid = |problem: &str| Failure::Invalid(format!("{}: {problem}", path.display()));
-        check_secret(&path, SecretOwner::RootOrSelf).map_err(Failure::Invalid)?;
-        let text = bounded::read_text(&path, bounded::KEY_FILE).map(Zeroizing::new);
-        let text = text.map_err(|error| invalid(&error.to_string()))?;
+        let text = self.read_text(name)?;
 
         let mut key = Key::default();
         if hex::decode_to_slice(text.trim(), key.as_mut_slice()).is_ok() {
@@ -175,6 +207,18 @@ impl<'a> SealedKey<'a> {
         let (ticket, ciphertext) = (hex::decode(ticket).ok()?, hex::decode(ciphertext).ok()?);
         Some(Self { seal, ticket, ciphertext })
     }
+}
+
+fn replace_file(path: &Path, text: &str) -> Result<()> {
+    let draft = disk::with_suffix(path, ".part");
+    create_draft(&draft)
+        .and_then(|file| disk::write_and_rename(file, text.as_bytes(), &draft, path))
+        .and_then(|()| sync_folder_of(path))
+        .map_err(Failure::system(&format!("replace {}", path.display())))
+}
+
+fn hash_of(text: &str) -> String {
+    hex::encode(Sha256::digest(text))
 }
 
 fn cipher(key: &Key) -> XChaCha20Poly1305 {

@@ -9,12 +9,14 @@
 //! | answering a veto without the provider | `routes.rs` |
 //! | the order of the review and the hook | `backend.rs` |
 //! | the format of sealed keys | `keys.rs` |
+//! | the backups that a main network needs | `durability.rs` |
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
 mod args;
 mod backend;
 mod commands;
 mod config;
+mod durability;
 mod events;
 mod failure;
 mod hook;

@@ -142,7 +142,7 @@ impl Routes {
         allowed.map_err(|_| RouteError::RateLimited)?;
 
         let mut limits = Vec::new();
-        for limit in self.backend.reviewer.limits() {
+        for limit in self.backend.reviewer.limits().iter().filter(|limit| limit.is_in_force()) {
             let read = self.storage.remaining_limit(wallet, &limit.counter, limit.amount).await;
             let remaining = match read {
                 Ok(remaining) => remaining,

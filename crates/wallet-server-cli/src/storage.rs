@@ -4,13 +4,15 @@ use quorate_net::postgres::{Connector, PemReader, TlsRules};
 use quorate_proto::disk::folder_of;
 use quorate_service::outbound::pem::{certificates, private_key};
 use quorate_service::secrets::read_secret_line;
-use quorate_wallet_server::{Database, MasterKey, ServerSecret, Storage, checkpoint_sqlite};
+use quorate_wallet_server::{
+    Database, MasterKey, ServerSecret, Storage, ThawReport, checkpoint_sqlite,
+};
 
 use crate::config::{Config, DatabaseSettings};
 use crate::failure::{Failure, Result};
 use crate::keys::{SECRET, master_key_name};
 
-const RESTORE_DATABASE: &str = "correct database.path, or restore a backup there";
+const RESTORE_DATABASE: &str = "correct database.path, or run `restore` if the database is lost";
 
 pub(crate) async fn open(config: &Config) -> Result<Storage> {
     require_file(&config.database, RESTORE_DATABASE)?;
@@ -19,16 +21,25 @@ pub(crate) async fn open(config: &Config) -> Result<Storage> {
 }
 
 pub(crate) async fn open_or_create(config: &Config) -> Result<Storage> {
-    let (database, vault) = (locate(&config.database)?, locate(&config.vault)?);
+    let (database, vault) = (locate_database(config)?, locate(&config.vault)?);
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::open_with_master_keys(database, vault, secret, master_keys).await?)
 }
 
 pub(crate) async fn replace_vault(config: &Config) -> Result<Storage> {
     require_file(&config.database, RESTORE_DATABASE)?;
-    let (database, vault) = (locate(&config.database)?, locate(&config.vault)?);
+    let (database, vault) = (locate_database(config)?, locate(&config.vault)?);
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::replace_vault(database, vault, secret, master_keys).await?)
+}
+
+pub(crate) async fn restore(config: &Config) -> Result<(Storage, ThawReport)> {
+    if config.backup_folder.is_none() {
+        return Err(Failure::Invalid("there is no backup folder; set backup.folder".to_owned()));
+    }
+    let (database, vault) = (locate_database(config)?, locate(&config.vault)?);
+    let (secret, master_keys) = read_keys(config)?;
+    Ok(Storage::restore(database, vault, secret, master_keys).await?)
 }
 
 /// Leaves each SQLite file whole. A failure loses nothing, because the log keeps the commits.
@@ -57,6 +68,14 @@ fn read_keys(Config { keys, .. }: &Config) -> Result<(ServerSecret, Vec<MasterKe
     let read = |number| Ok(MasterKey::from_bytes(number, keys.read(&master_key_name(number))?));
     let master_keys = keys.master_keys()?.into_iter().map(read).collect::<Result<_>>()?;
     Ok((ServerSecret::from_bytes(keys.read(SECRET)?), master_keys))
+}
+
+fn locate_database(config: &Config) -> Result<Database> {
+    let database = locate(&config.database)?;
+    Ok(match &config.backup_folder {
+        Some(folder) => database.with_backup_folder(folder),
+        None => database,
+    })
 }
 
 fn locate(settings: &DatabaseSettings) -> Result<Database> {

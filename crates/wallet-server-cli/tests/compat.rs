@@ -199,6 +199,25 @@ async fn archived_devices_sign_within_their_limits() {
 }
 
 #[tokio::test]
+async fn the_first_start_copies_the_archived_wallets_to_the_backup_folder() {
+    for release in RELEASES {
+        let ArchivedServer { server, installation, manifest, .. } =
+            ArchivedServer::start(release).await;
+        server.stop().await;
+        let wallets = installation.succeeds("list");
+
+        fs::create_dir(installation.path("backups")).unwrap();
+        installation.configure("[backup]\nfolder = 'backups'");
+        installation.run().stop().await;
+        installation.configure("[database]\npath = 'new.db'\n[vault]\npath = 'new-vault.db'");
+
+        assert_eq!(installation.succeeds("restore")["wallets"], manifest.wallets.len());
+        assert_eq!(installation.succeeds("verify")["verified"], true);
+        assert_eq!(installation.succeeds("list"), wallets);
+    }
+}
+
+#[tokio::test]
 async fn archived_copies_sign_on_new_devices() {
     for release in RELEASES {
         let archive = ArchivedServer::start(release).await;

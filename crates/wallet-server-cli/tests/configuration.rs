@@ -57,7 +57,7 @@ async fn init_writes_nothing_for_a_wrong_flag() {
     let line = format!("{} --config new/server.toml", installation.init_line());
 
     installation.fails(&line.replace("1000000,1d", "0,5,1d"), 3);
-    installation.fails(&line.replace("solana:mainnet", "solano:mainnet"), 3);
+    installation.fails(&line.replace("solana:devnet", "solano:devnet"), 3);
     assert!(!installation.path("new").exists());
     assert_ne!(installation.succeeds(&line)["server_key"], installation.keys["server_key"]);
 }
@@ -69,7 +69,7 @@ async fn the_references_example_is_valid() {
     let installation = Installation::new().await;
 
     installation.write_secret(CONFIG, example);
-    assert_eq!(installation.succeeds("check"), installation.keys);
+    installation.succeeds("list");
 }
 
 #[tokio::test]

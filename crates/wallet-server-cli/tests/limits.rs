@@ -15,7 +15,7 @@ use crate::review::limits;
 
 const TOKEN: Address = Address::repeat_byte(0x11);
 const UNLISTED: Address = Address::repeat_byte(0x33);
-const COUNTER: &str = "ethereum:1/native/1d";
+const COUNTER: &str = "ethereum:11155111/native/1d";
 const FEE: u64 = 10;
 
 /// Sets limits of 1,000 wei, with a ceiling of 5,000, and of 1 USD. The hook approves everything.
@@ -24,9 +24,9 @@ async fn installation(hook_settings: &str) -> Installation {
     let url = &installation.services.url;
     installation.configure(&format!(
         "[hook]\nurl = '{url}/hook'\n{hook_settings}
-        [[limit]]\nchain = 'ethereum:1'\nasset = 'native'\namount = '1000'\nceiling = '5000'\nwindow = '1d'
-        [[limit]]\nchain = 'ethereum:1'\nasset = 'erc20:{TOKEN}'\namount = '1 USD'\nwindow = '1d'
-        [[asset]]\nchain = 'ethereum:1'\nasset = 'erc20:{TOKEN}'\nname = 'USD'\ndecimals = 2"
+        [[limit]]\nchain = 'ethereum:11155111'\nasset = 'native'\namount = '1000'\nceiling = '5000'\nwindow = '1d'
+        [[limit]]\nchain = 'ethereum:11155111'\nasset = 'erc20:{TOKEN}'\namount = '1 USD'\nwindow = '1d'
+        [[asset]]\nchain = 'ethereum:11155111'\nasset = 'erc20:{TOKEN}'\nname = 'USD'\ndecimals = 2"
     ));
     raise(&installation, &Value::Null);
     installation
@@ -39,7 +39,7 @@ fn raise(installation: &Installation, limits: &Value) {
 /// Builds a payment whose value and fee add up to `total`.
 fn payment(nonce: u64, total: u64) -> TxEip1559 {
     TxEip1559 {
-        chain_id: 1,
+        chain_id: 11_155_111,
         nonce,
         gas_limit: FEE,
         max_fee_per_gas: 1,
@@ -115,10 +115,30 @@ async fn replicas_charge_a_nonce_once_and_raise_a_limit_for_one_request() {
 
     let call = installation.services.received("batch.review", 1).await[0].json();
     let raisable = json!([{
-        "counter": COUNTER, "chain": "ethereum:1", "asset": "native", "window": "1d",
+        "counter": COUNTER, "chain": "ethereum:11155111", "asset": "native", "window": "1d",
         "amount": "1000", "ceiling": "5000",
     }]);
     assert_eq!(call["data"]["limits"], raisable);
+}
+
+#[tokio::test]
+async fn a_new_window_grants_no_second_allowance() {
+    let installation = Installation::new().await;
+    let server = installation.run();
+    let (device, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
+    device.pay(&server, "1", 600_000).await.unwrap();
+    server.stop().await;
+
+    installation.edit("window = \"1d\"", "window = \"25h\"");
+    for _restart in 0..2 {
+        let server = installation.run();
+        let refused = decline(device.pay(&server, "2", 600_000).await);
+        assert!(matches!(refused, Decline::LimitExceeded(text) if text.contains("/native/1d ")));
+
+        let replaced = &limits(&server, &device).await[2];
+        assert_eq!([&replaced["window"], &replaced["remaining"]], ["1d", "395000"]);
+    }
+    device.pay(&installation.run(), "3", 300_000).await.unwrap();
 }
 
 #[tokio::test]
@@ -127,7 +147,7 @@ async fn a_limit_without_a_ceiling_is_never_raised() {
     let server = installation.run();
     let (device, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
 
-    raise(&installation, &json!({"solana:mainnet/native/1d": "9000000"}));
+    raise(&installation, &json!({"solana:devnet/native/1d": "9000000"}));
     assert!(matches!(
         decline(device.pay(&server, "1", 2_000_000).await),
         Decline::LimitExceeded(_)
@@ -170,6 +190,6 @@ async fn a_refusal_names_the_asset_and_its_limit_and_whether_waiting_helps() {
     assert!(exceeded(approve(1, U256::from(100)).await).ends_with("/1d (1 USD per 1d)"));
     assert!(exceeded(approve(1, U256::from(101)).await).contains("waiting will not help"));
 
-    let reason = "an unlimited amount exceeds the limit of 1 USD per 1d on ethereum:1; name an amount within it";
+    let reason = "an unlimited amount exceeds the limit of 1 USD per 1d on ethereum:11155111; name an amount within it";
     assert_eq!(approve(1, U256::MAX).await, Err(Decline::Application(reason.to_owned())));
 }

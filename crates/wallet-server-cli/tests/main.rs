@@ -13,6 +13,7 @@ mod compat;
 mod configuration;
 mod deployment;
 mod device;
+mod durability;
 mod help;
 mod http;
 mod keys;

@@ -39,7 +39,7 @@ impl Installation {
         format!(
             "init --issuer {url} --audience {AUDIENCE} --events-url {url}/events --origin {ORIGIN} \
             --listen 127.0.0.1:0 --asset ethereum:31337,native,ETH,18 \
-            --limit solana:mainnet,native,1000000,1d \
+            --limit solana:devnet,native,1000000,1d \
             --limit ethereum:31337,native,1000000000000000000,1d"
         )
     }

@@ -45,10 +45,9 @@ pub(super) fn prepare(path: &Path, args: &InitArgs) -> Result<Config> {
 
 /// Creates the databases, and reports the public keys.
 pub(super) async fn finish(config: &Config, path: &Path) -> Result<Report> {
-    storage::open_or_create(config).await?;
-    let report = maintenance::check(config).await?;
+    let report = maintenance::public_keys(config, &storage::open_or_create(config).await?)?;
     let text = format!(
-        "Wrote {}. Back up {} now: without it, no wallet can sign or be recovered.\n{}",
+        "Wrote {}. Run `copy-keys FOLDER` now: without {}, no wallet can sign or be recovered.\n{}",
         path.display(),
         config.keys.path.display(),
         report.text
@@ -72,6 +71,18 @@ fn configuration(args: &InitArgs) -> Result<String> {
         args.allow_copies,
         json!(args.events_url),
     );
+
+    if let Some(folder) = &args.backup_folder {
+        // A relative path in the file would start at the file's folder.
+        let absolute = std::path::absolute(folder).ok().filter(|it| it.is_dir());
+        let Some(absolute) = absolute.as_deref().and_then(Path::to_str) else {
+            return Err(Failure::Invalid(format!(
+                "--backup-folder {} is not a folder; create it on a volume that outlives this host",
+                folder.display()
+            )));
+        };
+        text += &format!("\n[backup]\nfolder = {}\n", json!(absolute));
+    }
 
     for limit in &args.limits {
         let [chain, asset, amount, window] = fields("--limit", limit)?.map(|it| json!(it));

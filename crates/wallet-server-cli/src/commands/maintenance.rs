@@ -7,7 +7,7 @@ use std::path::Path;
 use quorate_keystore::create_private;
 use quorate_proto::disk::with_suffix;
 use quorate_proto::settings::sync_folder_of;
-use quorate_wallet_server::{WalletCount, copy_sqlite};
+use quorate_wallet_server::{Storage, ThawReport, WalletCount, copy_sqlite};
 use serde_json::json;
 
 use crate::backend::ConfiguredBackend;
@@ -15,17 +15,24 @@ use crate::config::{Config, DatabaseSettings};
 use crate::failure::{Failure, Result};
 use crate::keys::{master_key_name, random};
 use crate::output::Report;
-use crate::{storage, tls};
+use crate::{durability, storage, tls};
 
 pub(super) async fn check(config: &Config) -> Result<Report> {
     // Reads the other files that `run` needs.
-    ConfiguredBackend::new(config)?;
+    ConfiguredBackend::new(config, config.reviewer.clone())?;
     config.tls.as_ref().map(|(cert, key)| tls::acceptor(cert, key)).transpose()?;
     for ca in [&config.replica_ca, &config.login.issuer.ca].into_iter().flatten() {
         tls::client(ca)?;
     }
 
-    let server_key = hex::encode(storage::open(config).await?.identity().as_bytes());
+    let storage = storage::open(config).await?;
+    durability::check(config, &storage).await?;
+    storage.update_backup_folder().await?;
+    public_keys(config, &storage)
+}
+
+pub(super) fn public_keys(config: &Config, storage: &Storage) -> Result<Report> {
+    let server_key = hex::encode(storage.identity().as_bytes());
     let webhook_key = config.keys.webhook_key()?.public();
     Ok(Report {
         text: format!("server key: {server_key}\nwebhook key: {webhook_key}"),
@@ -33,22 +40,42 @@ pub(super) async fn check(config: &Config) -> Result<Report> {
     })
 }
 
+pub(super) async fn restore(config: &Config) -> Result<Report> {
+    // The restore moves every share to the highest master key.
+    durability::check_key_copy(config)?;
+    let (storage, ThawReport { frozen, .. }) = storage::restore(config).await?;
+    let WalletCount { wallets, retired, .. } = storage.count_wallets().await?;
+
+    let mut text = format!(
+        "Restored. Wallets: {wallets}; retired: {retired}. Every pending recovery is cancelled."
+    );
+    text += &frozen_list(&frozen);
+    Ok(Report { text, json: json!({"wallets": wallets, "retired": retired, "frozen": frozen}) })
+}
+
 pub(super) async fn thaw(config: &Config) -> Result<Report> {
     let report = storage::open(config).await?.thaw_all().await?;
 
-    let mut text = format!("Wallets thawed: {}.", report.thawed.len());
-    if !report.frozen.is_empty() {
-        text += " These stay frozen; before `accept-rollback`, reach each owner and repeat any \
-            retirement or erasure since the backup:\n";
-        text += &report.frozen.join("\n");
-    }
+    let text = format!("Wallets thawed: {}.{}", report.thawed.len(), frozen_list(&report.frozen));
     Ok(Report { text, json: json!({"thawed": report.thawed, "frozen": report.frozen}) })
+}
+
+fn frozen_list(frozen: &[String]) -> String {
+    if frozen.is_empty() {
+        return String::new();
+    }
+    format!(
+        " These stay frozen; before `accept-rollback`, reach each owner and repeat any retirement \
+        or erasure since the backup:\n{}",
+        frozen.join("\n")
+    )
 }
 
 pub(super) async fn replace_vault(config: &Config) -> Result<Report> {
     let server_key = hex::encode(storage::replace_vault(config).await?.identity().as_bytes());
-    let text = "The new vault is bound. If the database is a backup, run `freeze` for each wallet \
-        that was refreshed, recovered, revoked, retired or erased since, before any replica starts.";
+    let text = "The new vault is bound. If the database is a backup, run `restore` before any \
+        replica starts. Without a backup folder, run `freeze` for each wallet that was refreshed, \
+        recovered, revoked, retired or erased since.";
     Ok(Report { text: text.to_owned(), json: json!({"server_key": server_key}) })
 }
 
@@ -110,13 +137,14 @@ pub(super) fn add_key(Config { keys, .. }: &Config, seals: &[String]) -> Result<
     keys.create(&name, seals)?;
 
     let text = format!(
-        "Wrote {}. Back it up, restart every replica with it, and then run `rotate activate {number}`.",
+        "Wrote {}. Run `copy-keys FOLDER`, restart every replica with it, and then run `rotate activate {number}`.",
         keys.file(&name).display()
     );
     Ok(Report { text, json: json!({"number": number}) })
 }
 
 pub(super) async fn activate_key(config: &Config, number: u32) -> Result<Report> {
+    durability::check_key_copy(config)?;
     let storage = storage::open(config).await?;
     storage.activate_master_key(number).await?;
     let rewrapped = storage.rewrap_shares().await?;

@@ -19,7 +19,7 @@ use crate::failure::{Failure, Result};
 use crate::monitoring::Monitoring;
 use crate::output::Report;
 use crate::routes::Routes;
-use crate::{storage, tls};
+use crate::{durability, storage, tls};
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 const PRUNE_INTERVAL: Duration = Duration::from_mins(1);
@@ -72,11 +72,13 @@ pub(super) async fn run(config: &Config, as_json: bool) -> Result<()> {
 }
 
 async fn open_routes(config: &Config) -> Result<Routes> {
-    let backend = ConfiguredBackend::new(config)?;
     let mut replica = config.replica.clone();
     replica.replica_tls = config.replica_ca.as_deref().map(tls::client).transpose()?;
 
     let storage = storage::open(config).await?;
+    durability::check(config, &storage).await?;
+    let reviewer = config.reviewer.clone().keep_replaced_limits(&storage).await?;
+    let backend = ConfiguredBackend::new(config, reviewer)?;
     let server = WalletServer::new(storage.clone(), backend.clone(), replica).await?;
     Ok(Routes { server, backend, storage, origins: config.origins.as_slice().into() })
 }
