@@ -1,7 +1,10 @@
 //! The database, the vault and the keys that all replicas share.
 
+mod backup;
 mod connection_store;
 mod legacy;
+#[cfg(feature = "review")]
+mod limit_history;
 mod limits;
 mod maintenance;
 mod master_key;
@@ -26,7 +29,10 @@ use quorate_core::party::shared::FencedStore;
 use quorate_core::party::{Party, PartyError, RecordStore};
 use zeroize::Zeroizing;
 
+use self::backup::BackupFolder;
 pub(crate) use self::connection_store::ConnectionStore;
+#[cfg(feature = "review")]
+pub(crate) use self::limit_history::StoredLimit;
 pub use self::maintenance::WalletCount;
 pub use self::master_key::MasterKey;
 pub use self::rollback::ThawReport;
@@ -54,6 +60,7 @@ pub struct Storage(Arc<StorageState>);
 struct StorageState {
     database: Pool,
     vault: Vault,
+    backups: Option<Arc<BackupFolder>>,
     secret: ServerSecret,
     identity: IdentityKey,
     /// The master keys that the operator has passed, by id.
