@@ -1,8 +1,10 @@
 //! A store with one file per record.
 
-use std::fs::{self, File};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::ops::Bound;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
@@ -23,11 +25,12 @@ const TEMPORARY: &str = ".tmp";
 /// Files are not encrypted, and erasing unlinks a file without clearing its blocks. Wrap the store
 /// in an [`EncryptedStore`](crate::party::EncryptedStore), or encrypt its volume. Keep it on a local
 /// disk, and exclude it from snapshots and backups: they would keep old shares.
-#[derive(Debug)]
 pub struct FileStore {
     path: PathBuf,
     directory: File,
     _lock: File,
+    /// The keys of all records, so that listing a few reads no directory. The lock keeps it current.
+    keys: BTreeSet<String>,
     /// Set if syncing the directory failed: it may show changes that are not durable.
     unsynced: bool,
 }
@@ -35,15 +38,21 @@ pub struct FileStore {
 impl FileStore {
     /// Opens the directory at `path`, and creates it if its parent exists.
     ///
+    /// If this user owns the store and all its files, the directory's mode is reset to 0700.
+    /// Kubernetes widens it whenever it mounts a volume with `fsGroup`. A directory that everybody
+    /// can write is refused.
+    ///
     /// # Errors
-    /// `ResourceBusy` if the store is open elsewhere, `PermissionDenied` if other users can access
-    /// the directory, or the error of the file system.
+    /// `ResourceBusy` if the store is open elsewhere, `PermissionDenied` if other users can still
+    /// access the directory, or the error of the file system.
     pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
+        reset_mode(path.as_ref()).map_err(at(path.as_ref()))?;
         private_directory(path.as_ref())?;
         let path = fs::canonicalize(&path).map_err(at(path.as_ref()))?;
         let mut store = Self {
             _lock: lock(&path.join(LOCK))?,
             directory: File::open(&path).map_err(at(&path))?,
+            keys: read_keys(&path).map_err(at(&path))?,
             path,
             unsynced: false,
         };
@@ -80,15 +89,72 @@ impl FileStore {
         result.map_err(at(&self.path))
     }
 
-    fn write_file(&mut self, file: &Path, value: &[u8]) -> io::Result<()> {
+    fn write_file(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
+        let file = self.file(key)?;
         let temporary = self.path.join(TEMPORARY);
-        let written = write_new(&temporary, value).and_then(|()| fs::rename(&temporary, file));
+        let written = write_new(&temporary, value).and_then(|()| fs::rename(&temporary, &file));
         if let Err(error) = written {
             remove_if_present(&temporary)?;
-            return Err(at(file)(error));
+            return Err(at(&file)(error));
         }
+
+        self.keys.insert(key.to_owned());
         self.sync()
     }
+}
+
+impl core::fmt::Debug for FileStore {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("FileStore").field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
+/// Closes a store of this user to all others. Any other directory stays as it is: a mistyped path
+/// must not lock users out of a shared one, and another user may have planted files.
+fn reset_mode(path: &Path) -> io::Result<()> {
+    let Ok(directory) = fs::metadata(path) else { return Ok(()) };
+    let is_private = directory.mode() & 0o077 == 0;
+    let is_world_writable = directory.mode() & 0o002 != 0;
+    if is_private || is_world_writable || !directory.is_dir() || !is_ours(&directory) {
+        return Ok(());
+    }
+
+    if is_own_store(path)? {
+        fs::set_permissions(path, Permissions::from_mode(0o700))?;
+        // Until then, the group could still add a file.
+        if !is_own_store(path)? {
+            fs::set_permissions(path, directory.permissions())?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a directory is empty, or has a store's lock and only this user's plain files.
+fn is_own_store(path: &Path) -> io::Result<bool> {
+    let has_lock = fs::exists(path.join(LOCK))?;
+    for entry in fs::read_dir(path)? {
+        let file = entry?.metadata()?;
+        if !has_lock || !file.is_file() || !is_ours(&file) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn is_ours(file: &Metadata) -> bool {
+    file.uid() == rustix::process::geteuid().as_raw()
+}
+
+fn read_keys(path: &Path) -> io::Result<BTreeSet<String>> {
+    let mut keys = BTreeSet::new();
+    for entry in fs::read_dir(path)? {
+        if let Ok(name) = entry?.file_name().into_string()
+            && is_valid_key(&name)
+        {
+            keys.insert(name);
+        }
+    }
+    Ok(keys)
 }
 
 fn write_new(path: &Path, value: &[u8]) -> io::Result<()> {
@@ -118,13 +184,8 @@ impl RecordStore for FileStore {
 
     async fn list(&mut self, prefix: &str) -> io::Result<Vec<String>> {
         self.check_synced()?;
-        let mut keys = Vec::new();
-        for entry in fs::read_dir(&self.path).map_err(at(&self.path))? {
-            let name = entry.map_err(at(&self.path))?.file_name().into_string();
-            let is_listed = |key: &String| key.starts_with(prefix) && is_valid_key(key);
-            keys.extend(name.ok().filter(is_listed));
-        }
-        Ok(keys)
+        let later = self.keys.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        Ok(later.take_while(|key| key.starts_with(prefix)).cloned().collect())
     }
 
     async fn create(&mut self, key: &str, value: &[u8]) -> io::Result<bool> {
@@ -133,15 +194,16 @@ impl RecordStore for FileStore {
         if fs::exists(&file).map_err(at(&file))? {
             return Ok(false);
         }
-        self.write_file(&file, value).map(|()| true)
+        self.write_file(key, value).map(|()| true)
     }
 
     async fn put(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
-        self.write_file(&self.file(key)?, value)
+        self.write_file(key, value)
     }
 
     async fn erase(&mut self, key: &str) -> io::Result<()> {
         remove_if_present(&self.file(key)?)?;
+        self.keys.remove(key);
         self.sync()
     }
 }

@@ -1,6 +1,7 @@
 //! Encryption at rest for any [`RecordStore`].
 //!
 //! ```text
+//! header  the data key 32, then during a rotation the previous data key 32; as a value under the store key
 //! value   u8 1 | nonce 24 | XChaCha20-Poly1305 ciphertext and tag, with the record's key as associated data
 //! ```
 
@@ -9,6 +10,7 @@ use std::io;
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use rand_core::Rng as _;
+use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use super::{RecordStore, rng};
@@ -18,6 +20,7 @@ use crate::secret::SecretBytes;
 const HEADER: &str = "encryption";
 const VERSION: u8 = 1;
 const NONCE_BYTES: usize = 24;
+const ZERO_KEY: [u8; 32] = [0; 32];
 
 /// A store that encrypts and authenticates every value before it reaches another store.
 ///
@@ -33,26 +36,98 @@ pub struct EncryptedStore<S> {
     data_key: SecretBytes<32>,
 }
 
+/// The result of a store key's rotation. In both cases, only the new key opens the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use = "swapped keys change nothing, so check the result before you delete the old key"]
+pub enum Rotation {
+    /// This call has completed the rotation.
+    Done,
+    /// Nothing has changed. Unless an earlier call did the work, the two keys were swapped.
+    AlreadyUnderNewKey,
+}
+
 impl<S: RecordStore> EncryptedStore<S> {
     /// Opens `store`, and initialises it if it is empty. `store_key` must be random, not a password.
     ///
     /// # Errors
-    /// `InvalidData` for a wrong key or a store with unencrypted records, or the store's error.
+    /// `InvalidInput` for a key of zeros, which is what a wiped buffer holds. `InvalidData` for a
+    /// wrong key or a store with unencrypted records. Otherwise the store's error.
     pub async fn open(mut store: S, store_key: &[u8; 32]) -> io::Result<Self> {
+        refuse_zeros(store_key)?;
         if store.get(HEADER).await?.is_none() && store.list("").await?.is_empty() {
             let data_key = SecretBytes::<32>::random(&mut rng());
             store.create(HEADER, &encrypt(store_key, HEADER, data_key.expose_secret())?).await?;
         }
+        Self::open_existing(store, store_key).await
+    }
 
-        let Some(header) = store.get(HEADER).await? else {
-            let message = "the store has records but no encryption header; use an empty store";
-            return Err(invalid_data(message));
-        };
+    /// Takes `store` from `old_key`, and encrypts every record again under `new_key` and a new data
+    /// key. `old_key` may be all zeros, to repair a store that was created under a wiped buffer.
+    ///
+    /// Repeat the call after an error or a crash. At every point one of the two keys opens the
+    /// whole store, and opening it finishes the rotation.
+    ///
+    /// # Security
+    /// The old key still decrypts earlier copies of the records, such as a disk's free blocks. If it
+    /// has leaked, the shares and the identity have too: reshare to a node with an empty store.
+    ///
+    /// # Errors
+    /// As [`Self::open`], and `InvalidData` for an empty store.
+    pub async fn rotate_key(
+        mut store: S,
+        old_key: &[u8; 32],
+        new_key: &[u8; 32],
+    ) -> io::Result<Rotation> {
+        refuse_zeros(new_key)?;
+        let header = read_header(&mut store).await?;
+        if decrypt(old_key, HEADER, &header).is_none() {
+            let mut store = Self::open_existing(store, new_key).await?;
+            let was_unfinished = read_header(&mut store.inner).await? != header;
+            return Ok(if was_unfinished { Rotation::Done } else { Rotation::AlreadyUnderNewKey });
+        }
+
+        let Self { mut inner, data_key: previous } = Self::open_existing(store, old_key).await?;
+        let data_key = SecretBytes::<32>::random(&mut rng());
+        let both = [data_key.expose_secret().as_slice(), previous.expose_secret()];
+        inner.put(HEADER, &encrypt(new_key, HEADER, &Zeroizing::new(both.concat()))?).await?;
+        Self::open_existing(inner, new_key).await.map(|_| Rotation::Done)
+    }
+
+    async fn open_existing(mut store: S, store_key: &[u8; 32]) -> io::Result<Self> {
+        let header = read_header(&mut store).await?;
         let mut plaintext = decrypt(store_key, HEADER, &header).unwrap_or_default();
-        let data_key = plaintext.as_mut_slice().try_into().map_err(|_| {
-            invalid_data("wrong store key or damaged header; use the key that created the store")
-        })?;
-        Ok(Self { inner: store, data_key: SecretBytes::take(data_key) })
+        match plaintext.as_chunks_mut() {
+            ([data_key], []) => Ok(Self { inner: store, data_key: SecretBytes::take(data_key) }),
+            ([data_key, previous], []) => {
+                let mut store = Self { inner: store, data_key: SecretBytes::take(data_key) };
+                store.finish_rotation(store_key, previous).await?;
+                Ok(store)
+            }
+            _ if decrypt(&ZERO_KEY, HEADER, &header).is_some() => Err(invalid_data(
+                "the store is encrypted under a key of zeros, so every copy of it is readable; \
+                 rotate its key with 32 zero bytes as the old key",
+            )),
+            _ => Err(invalid_data(
+                "wrong store key or damaged header; use the key that the store was last given",
+            )),
+        }
+    }
+
+    /// Moves the records that are still under the previous data key, and then forgets that key.
+    async fn finish_rotation(
+        &mut self,
+        store_key: &[u8; 32],
+        previous: &[u8; 32],
+    ) -> io::Result<()> {
+        for key in self.list("").await? {
+            // A damaged record stays as it is, so that it does not keep the others from opening.
+            if let Some(stored) = self.inner.get(&key).await?
+                && let Some(value) = decrypt(previous, &key, &stored)
+            {
+                self.put(&key, &value).await?;
+            }
+        }
+        self.inner.put(HEADER, &encrypt(store_key, HEADER, self.data_key.expose_secret())?).await
     }
 
     fn encrypt_record(&self, key: &str, value: &[u8]) -> io::Result<Vec<u8>> {
@@ -109,6 +184,21 @@ impl<S: RecordStore> RecordStore for EncryptedStore<S> {
         let ciphertext = self.encrypt_record(key, value)?;
         self.inner.replace(key, stored, &ciphertext).await
     }
+}
+
+async fn read_header(store: &mut impl RecordStore) -> io::Result<Zeroizing<Vec<u8>>> {
+    store.get(HEADER).await?.ok_or_else(|| {
+        invalid_data("the store has no encryption header; check its path, or use an empty store")
+    })
+}
+
+fn refuse_zeros(store_key: &[u8; 32]) -> io::Result<()> {
+    if store_key.ct_eq(&ZERO_KEY).into() {
+        let message =
+            "the store key is all zeros, as after its buffer was wiped; pass the real key";
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+    }
+    Ok(())
 }
 
 fn encrypt(secret: &[u8; 32], key: &str, value: &[u8]) -> io::Result<Vec<u8>> {

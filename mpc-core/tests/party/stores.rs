@@ -159,6 +159,55 @@ fn the_file_store_is_private_and_stays_in_its_directory() {
     fs::write(path.join(".tmp"), b"half a secret").unwrap();
     assert_eq!(reopen(), Ok(()));
     assert!(!path.join(".tmp").exists());
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o750)).unwrap();
-    assert_eq!(reopen(), Err(ErrorKind::PermissionDenied));
+}
+
+#[test]
+fn only_the_mode_of_this_users_own_store_is_reset() {
+    let disk = tempfile::tempdir().unwrap();
+    let path = disk.path().join("store");
+    let open_after_a_mount = || {
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o2770)).unwrap();
+        let result = FileStore::open(&path).map(drop).map_err(|error| error.kind());
+        (result, fs::metadata(&path).unwrap().permissions().mode() & 0o7777)
+    };
+    let reset = (Ok(()), 0o700);
+    let refused = (Err(ErrorKind::PermissionDenied), 0o2770);
+
+    fs::create_dir(&path).unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o1777)).unwrap();
+    FileStore::open(&path).expect_err("a directory for everybody");
+    fs::write(path.join("notes"), "").unwrap();
+    assert_eq!(open_after_a_mount(), refused, "a directory that is no store");
+    fs::remove_file(path.join("notes")).unwrap();
+    assert_eq!(open_after_a_mount(), reset, "an empty directory");
+    now(FileStore::open(&path).unwrap().put("share", b"secret")).unwrap();
+    assert_eq!(open_after_a_mount(), reset);
+
+    std::os::unix::fs::symlink("share", path.join("link")).unwrap();
+    assert_eq!(open_after_a_mount(), refused, "a planted link");
+    fs::remove_file(path.join("link")).unwrap();
+
+    // Only root can give a file away.
+    let owner = std::os::unix::fs::MetadataExt::uid(&fs::metadata(&path).unwrap());
+    for foreign in [path.join("share"), path.clone()] {
+        if std::os::unix::fs::chown(&foreign, Some(owner + 1), None).is_ok() {
+            assert_eq!(open_after_a_mount(), refused, "{}", foreign.display());
+            std::os::unix::fs::chown(&foreign, Some(owner), None).unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_file_store_lists_without_reading_its_directory() {
+    let disk = tempfile::tempdir().unwrap();
+    let path = disk.path().join("store");
+    now(FileStore::open(&path).unwrap().put("share.a.0", b"")).unwrap();
+    let mut store = FileStore::open(&path).unwrap();
+    for key in ["share.a.1", "share.a.2", "share.ab.0"] {
+        now(store.put(key, b"")).unwrap();
+    }
+    now(store.erase("share.a.1")).unwrap();
+
+    fs::rename(&path, disk.path().join("moved")).unwrap();
+    assert_eq!(now(store.list("share.a.")).unwrap(), ["share.a.0", "share.a.2"]);
 }
