@@ -50,9 +50,10 @@
 mod open;
 
 mod generate;
+mod sign_item;
+
 mod sign_ecdsa;
 mod sign_frost;
-mod sign_item;
 
 mod key_state;
 mod resharing;
@@ -79,26 +80,31 @@ mod reshare_spec;
 pub mod shared;
 mod spend;
 mod store;
+mod stored_key;
 pub mod wallet;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use rand_core::{CryptoRng, Rng as _};
 
 use self::active::ActiveKey;
 pub use self::conformance::{ConformanceError, check_store};
 use self::counter::SessionCounter;
-pub use self::encrypted_store::EncryptedStore;
+pub use self::encrypted_store::{EncryptedStore, Rotation};
 pub use self::error::{PartyError, SignError};
 pub use self::frame::MAX_FRAME;
 pub use self::identity::NodeKeys;
 use self::link::Link;
 use self::poison::PoisonList;
+#[doc(hidden)]
+pub use self::poison::PoisonTable;
 use self::records::{KeyRecord, Records};
 pub use self::reshare_spec::ReshareSpec;
 use self::spend::SpendLog;
 pub use self::store::{MAX_RECORD_KEY, RecordStore};
+#[doc(hidden)]
+pub use self::stored_key::{KeyOutline, StoredKey};
 use self::wallet::CopySettings;
 use crate::id::NodeId;
 use crate::identity::IdentityKey;
@@ -137,7 +143,7 @@ pub struct Party<S, T> {
     timeout_ms: u64,
     declines_mismatches: bool,
     /// The raised limits on the gap between this node's next reshare attempt and a peer's, by key.
-    attempt_margins: BTreeMap<String, u32>,
+    attempt_margins: Arc<Mutex<BTreeMap<String, u32>>>,
     /// The key of the last operation, if that may have left writes undone.
     interrupted: Option<String>,
 }

@@ -67,7 +67,7 @@ pub(crate) fn read(known: &Roster, context: &[u8]) -> Result<Plan, DecodeError> 
     let public_key = reader.var("public_key", MAX_POINT)?;
     let chain_code = reader.array("chain_code")?;
     let count = reader.u16("holders")?;
-    if !(2..=MAX_PARTIES).contains(&count) {
+    if !(1..=MAX_PARTIES).contains(&count) {
         return Err(DecodeError::new("holders", Problem::Length));
     }
 

@@ -4,9 +4,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::records::{KeyRecord, Records, Secrets, key_record, read_version, share_key};
+use zeroize::Zeroizing;
+
+use super::records::{KeyRecord, Records, Secrets, corrupt, key_record, read_version, share_key};
 use super::{PartyError, RecordStore};
 use crate::codec::{DecodeError, Reader};
+use crate::dkg::Pending;
 use crate::id::NodeId;
 use crate::keys::PublicKeyPackage;
 use crate::lineage::Sharing;
@@ -46,16 +49,35 @@ impl ActiveKey {
         Sharing::of(&self.public)
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         read_version(&mut reader)?;
         let first_roster = Roster::read(&mut reader)?;
         let first_certificate = reader.var("certificate", MAX_CERTIFICATE)?.to_vec();
-        let LineageTip { active, certificate, held } = LineageTip::decode(reader.rest())?;
+        let tip = LineageTip::read(reader.rest())?;
+        let (active, certificate) = tip.decode()?;
         let roster =
             certificate.as_ref().map_or(first_roster, |last| last.request().roster().clone());
         let secrets = OnceLock::new();
-        Ok(Self { public: active, roster, held, first_certificate, certificate, secrets })
+        Ok(Self { public: active, roster, held: tip.held, first_certificate, certificate, secrets })
+    }
+
+    /// Decodes the share record of the active sharing, and checks it against the certificate.
+    pub(super) fn decode_secrets(&self, name: &str, bytes: &[u8]) -> Result<Secrets, PartyError> {
+        let active = self.sharing();
+        let record = share_key(name, active.epoch, active.id);
+        let secrets = match &self.certificate {
+            None => {
+                let pending = Pending::dangerous_from_bytes(bytes).map_err(corrupt(&record))?;
+                Secrets::certified(pending, &self.first_certificate)
+            }
+            Some(certificate) => {
+                let prepared = Prepared::dangerous_from_bytes(bytes).map_err(corrupt(&record))?;
+                let output = prepared.activate(certificate)?;
+                output.share.map(|share| Secrets::new(share, output.pairs))
+            }
+        };
+        secrets.ok_or(PartyError::NoShare(active))
     }
 }
 
@@ -116,21 +138,20 @@ impl<S: RecordStore> Records<S> {
         name: &str,
         key: &ActiveKey,
     ) -> Result<Secrets, PartyError> {
-        let active = key.sharing();
-        let secrets = match &key.certificate {
-            _ if !key.held.contains(&active) => None,
-            None => {
-                let pending = self.pending(name, active.id).await?;
-                pending.and_then(|pending| Secrets::certified(pending, &key.first_certificate))
-            }
-            Some(certificate) => {
-                let record = share_key(name, active.epoch, active.id);
-                let prepared = self.read(&record, Prepared::dangerous_from_bytes).await?;
-                let output = prepared.map(|prepared| prepared.activate(certificate));
-                let output = output.transpose()?;
-                output.and_then(|output| Some(Secrets::new(output.share?, output.pairs)))
-            }
-        };
-        secrets.ok_or(PartyError::NoShare(active))
+        key.decode_secrets(name, &self.share_record(name, key.sharing(), &key.held).await?)
+    }
+
+    /// Reads the share record of the `active` sharing, unless the key no longer holds it.
+    pub(super) async fn share_record(
+        &mut self,
+        name: &str,
+        active: Sharing,
+        held: &[Sharing],
+    ) -> Result<Zeroizing<Vec<u8>>, PartyError> {
+        if !held.contains(&active) {
+            return Err(PartyError::NoShare(active));
+        }
+        let record = self.store.get(&share_key(name, active.epoch, active.id)).await?;
+        record.ok_or(PartyError::NoShare(active))
     }
 }

@@ -77,7 +77,7 @@ pub use self::ledger::{Charge, Outcome};
 #[doc(hidden)]
 pub use self::pair::{
     FailedCheck, Frames, PairClient, PairError, PairHandshake, PairRound, PairServer, PairSigner,
-    RoundStep,
+    RoundStep, StoredSigner,
 };
 pub use self::proposal::Proposal;
 pub use self::server::ServerChannel;

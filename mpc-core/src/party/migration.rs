@@ -2,7 +2,7 @@
 //!
 //! The private key is never in one place. Each holder announces the point of its weighted share.
 //! If the points sum to the public key, each deals that term to the new committee, with a proof of
-//! knowledge.
+//! knowledge. With [one holder](MigrationSpec::whole_key), this imports a whole private key.
 //!
 //! # Security
 //! Old shares stay valid until they are erased, and earlier leaks persist. Erase them only after
@@ -173,14 +173,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let points = self.exchange_points(spec, own, agreement).await?;
         spec.check_sum(&points)?;
 
-        // A second committee would keep the key through every refresh of the first.
-        let (record, value) = (record_key(&spec.public_key), record_value(name, &spec.target()));
-        let store = &mut self.records.store;
-        if !store.create(&record, &value).await?
-            && store.get(&record).await?.as_deref() != Some(&value)
-        {
-            return Err(MigrationError::AlreadyMigrated(record).into());
-        }
+        self.bind_key(name, spec).await?;
 
         let key = NewKey {
             roster: spec.roster.clone(),
@@ -202,6 +195,24 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             batched: false,
         };
         Ok((import::migration::plan(key, &spec.public_key, spec.chain_code, terms)?, inputs))
+    }
+
+    /// Refuses a second committee, which would keep the key through every refresh of the first.
+    async fn bind_key(&mut self, name: &str, spec: &MigrationSpec) -> Result<(), PartyError> {
+        let record = record_key(&spec.public_key);
+        let value = record_value(name, &spec.target());
+        let store = &mut self.records.store;
+        match store.get(&record).await? {
+            Some(stored) if *stored == value => Ok(()),
+            // A whole key outlives every refresh anyway, so a failed import binds only its name.
+            Some(stored)
+                if spec.holders.len() == 1 && stored.starts_with(&record_value(name, &[])) =>
+            {
+                Ok(store.put(&record, &value).await?)
+            }
+            None if store.create(&record, &value).await? => Ok(()),
+            _ => Err(MigrationError::AlreadyMigrated(record).into()),
+        }
     }
 
     /// Returns one unchecked point for each holder. The ceremony's session id covers them all, so

@@ -1,6 +1,5 @@
 //! Opening, configuring and closing a party.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::link::Link;
@@ -49,12 +48,41 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             copies: CopySettings::default(),
             timeout_ms: DEFAULT_TIMEOUT_MS,
             declines_mismatches: false,
-            attempt_margins: BTreeMap::new(),
+            attempt_margins: Arc::default(),
             interrupted: None,
         };
         party.recheck_messages().await?;
         party.records.erase_surplus_shares("share.").await?;
         Ok(party)
+    }
+
+    /// Returns a party for operations on the key `name`, which run concurrently with those on other
+    /// keys. It first finishes what an earlier operation on that key left undone.
+    ///
+    /// # Security
+    /// Until it is dropped, it must change only this key, and no other party may. A second party
+    /// would take the new share of a running refresh for a surplus one, and erase it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fork(&self, name: &str, transport: T) -> Self
+    where
+        S: Clone,
+    {
+        Self {
+            me: self.me,
+            identity: Arc::clone(&self.identity),
+            poison: self.poison.fork(),
+            records: Records::new(self.records.store.clone()),
+            link: Link::new(transport),
+            spend_log: SpendLog::default(),
+            counter: self.counter.clone(),
+            entropy: self.entropy,
+            copies: CopySettings::default(),
+            timeout_ms: self.timeout_ms,
+            declines_mismatches: self.declines_mismatches,
+            attempt_margins: Arc::clone(&self.attempt_margins),
+            interrupted: Some(name.to_owned()),
+        }
     }
 
     /// Sets how long to wait for the peers to join an operation, and for each round. Default: 30 s.

@@ -53,7 +53,7 @@ impl Poison {
 /// All poisoned pair setups. A party shares them with its pair signers, so that a failed check
 /// blocks the peer everywhere at once.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PoisonTable(Arc<Mutex<BTreeMap<PairId, Poison>>>);
+pub struct PoisonTable(Arc<Mutex<BTreeMap<PairId, Poison>>>);
 
 impl PoisonTable {
     fn entries(&self) -> MutexGuard<'_, BTreeMap<PairId, Poison>> {
@@ -65,7 +65,9 @@ impl PoisonTable {
         self.entries().insert(poison.pair, poison).is_none()
     }
 
-    pub(super) fn blocks(&self, peer: &NodeId) -> bool {
+    /// Returns whether ECDSA with `peer` is blocked.
+    #[must_use]
+    pub fn blocks(&self, peer: &NodeId) -> bool {
         self.entries().values().any(|poison| poison.blocks_peer && poison.peer == *peer)
     }
 
@@ -92,6 +94,11 @@ impl PoisonList {
             }
         }
         Ok(list)
+    }
+
+    /// Returns a list with the same table, for another party on the same store.
+    pub(super) fn fork(&self) -> Self {
+        Self { table: self.table.clone(), unsaved: Vec::new(), deferred: self.deferred.clone() }
     }
 
     pub(super) fn add(&mut self, pair: &PairRecord) {
@@ -187,6 +194,13 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     #[must_use]
     pub fn blocked_peers(&self) -> BTreeSet<NodeId> {
         self.poison.table.blocking().iter().map(|poison| poison.peer).collect()
+    }
+
+    /// A view of the blocked peers that stays current, and needs no access to this party.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn poison_table(&self) -> PoisonTable {
+        self.poison.table.clone()
     }
 
     /// Allows ECDSA operations with a blocked peer again. The poisoned pair setup stays unusable:

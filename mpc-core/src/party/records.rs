@@ -219,9 +219,10 @@ impl<S: RecordStore> Records<S> {
         }
         for (name, stored) in by_name {
             // Only a surplus share is worth decoding the history for.
-            if let Ok(Some(key)) = self.active_key(&name).await {
+            if let Ok(Some(key)) = self.stored_key(&name).await {
+                let held = &key.outline().held;
                 let is_held = |record: &String| {
-                    key.held.iter().any(|held| share_key(&name, held.epoch, held.id) == *record)
+                    held.iter().any(|held| share_key(&name, held.epoch, held.id) == *record)
                 };
                 if stored.iter().all(is_held) {
                     continue;

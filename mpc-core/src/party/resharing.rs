@@ -1,7 +1,7 @@
 //! Refresh and reshare.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use super::handshake::Operation;
 use super::link::Agreement;
@@ -140,15 +140,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             return Ok(());
         };
 
-        // The margin resets on success. If it only grew, a peer could reach the last attempt in
-        // few retries.
-        let margin = self.attempt_margins.remove(name).unwrap_or(ATTEMPT_MARGIN);
-        let limit = attempt.0.saturating_add(margin);
-        let mut hellos = agreement.hellos.iter();
-        if let Some((peer, _)) = hellos.find(|(_, hello)| hello.attempt.0 > limit) {
-            self.attempt_margins.insert(name.to_owned(), margin.saturating_add(ATTEMPT_MARGIN));
-            return Err(PartyError::AttemptTooHigh(*peer));
-        }
+        self.check_attempts(name, attempt, &agreement)?;
 
         let key = known(name, key.as_mut())?;
         if key.lineage.sharing().epoch.0.checked_add(1) != Some(spec.epoch.0) {
@@ -157,6 +149,26 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let request = spec.request(key, agreement.attempt, *agreement.session.as_bytes())?;
         key.lineage.admit(&request, &self.me)?;
         self.run_reshare(name, key, &request, &agreement).await
+    }
+
+    /// Refuses a peer whose attempt is far ahead of this node's, and allows more the next time.
+    fn check_attempts(
+        &self,
+        name: &str,
+        attempt: Attempt,
+        agreement: &Agreement,
+    ) -> Result<(), PartyError> {
+        // The margin resets on success. If it only grew, a peer could reach the last attempt in
+        // few retries.
+        let mut margins = self.attempt_margins.lock().unwrap_or_else(PoisonError::into_inner);
+        let margin = margins.remove(name).unwrap_or(ATTEMPT_MARGIN);
+        let limit = attempt.0.saturating_add(margin);
+        let mut hellos = agreement.hellos.iter();
+        if let Some((peer, _)) = hellos.find(|(_, hello)| hello.attempt.0 > limit) {
+            margins.insert(name.to_owned(), margin.saturating_add(ATTEMPT_MARGIN));
+            return Err(PartyError::AttemptTooHigh(*peer));
+        }
+        Ok(())
     }
 
     async fn run_reshare(

@@ -26,10 +26,9 @@ fn signing_decodes_no_old_certificate_and_reads_the_key_record_once() {
     let signers = cluster.ids(BOTH);
     cluster.run(BOTH, async |node| {
         let mut party = cluster.open(node);
+        sign(&mut party, KEY, &key, &signers).await.unwrap();
         fs::remove_file(cluster.path(node).join("key.wallet")).unwrap();
-        for _ in 0..2 {
-            sign(&mut party, KEY, &key, &signers).await.unwrap();
-        }
+        sign(&mut party, KEY, &key, &signers).await.unwrap();
     });
 }
 

@@ -8,6 +8,8 @@ mod server;
 
 use std::sync::Arc;
 
+use zeroize::Zeroizing;
+
 pub use self::client::{PairClient, PairHandshake, PairRound, RoundStep};
 pub use self::server::PairServer;
 use super::batch::Batch;
@@ -19,7 +21,7 @@ use crate::identity::IdentityKey;
 use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::party::counter::SessionCounter;
 use crate::party::poison::{Poison, PoisonTable};
-use crate::party::{Entropy, Party, PartyError, RecordStore, known};
+use crate::party::{Entropy, Party, PartyError, RecordStore, StoredKey, known};
 use crate::roster::Roster;
 use crate::{Abort, Error, Misuse, Transport};
 
@@ -98,6 +100,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`PartyError::Store`] or [`PartyError::CorruptRecord`].
+    #[doc(hidden)]
     pub async fn start_counter(&mut self) -> Result<(), PartyError> {
         self.counter().await.map(drop)
     }
@@ -106,30 +109,85 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// Those of [`Self::share`]; a conflict; [`Misuse`] for another threshold or raw digests.
+    #[doc(hidden)]
     pub async fn pair_signer(&mut self, name: &str) -> Result<PairSigner, PartyError> {
+        let key = Arc::new(self.stored_key(name).await?);
+        self.stored_signer(key).await?.load()
+    }
+
+    /// Reads a key without decoding its points.
+    ///
+    /// # Errors
+    /// As [`Self::lineage`].
+    #[doc(hidden)]
+    pub async fn stored_key(&mut self, name: &str) -> Result<StoredKey, PartyError> {
         self.recover().await?;
         self.records.refuse_wallet(name).await?;
-        self.refuse_copied_identity().await?;
-        let key = known(name, self.records.active_key(name).await?)?;
-        self.records.check_conflict(name, &self.me).await?;
+        known(name, self.records.stored_key(name).await?)
+    }
 
+    /// Makes the reads of [`Self::pair_signer`], and leaves its arithmetic for later.
+    ///
+    /// # Errors
+    /// Those of [`Self::share`], or a conflict.
+    #[doc(hidden)]
+    pub async fn stored_signer(&mut self, key: Arc<StoredKey>) -> Result<StoredSigner, PartyError> {
+        self.refuse_copied_identity().await?;
+        self.records.check_conflict(&key.name, &self.me).await?;
+
+        let outline = key.outline();
+        let share = self.records.share_record(&key.name, outline.sharing, &outline.held).await?;
+        Ok(StoredSigner {
+            key,
+            share,
+            identity: Arc::clone(&self.identity),
+            me: self.me,
+            counter: self.counter().await?,
+            entropy: self.entropy,
+            poisoned: self.poison.table.clone(),
+        })
+    }
+}
+
+/// The records of a [`PairSigner`], from [`Party::stored_signer`]. Secret; wiped when dropped.
+pub struct StoredSigner {
+    key: Arc<StoredKey>,
+    share: Zeroizing<Vec<u8>>,
+    identity: Arc<IdentityKey>,
+    me: NodeId,
+    counter: Arc<SessionCounter>,
+    entropy: Entropy,
+    poisoned: PoisonTable,
+}
+
+impl StoredSigner {
+    /// Decodes and checks the share.
+    ///
+    /// # Errors
+    /// As [`Party::pair_signer`].
+    pub fn load(&self) -> Result<PairSigner, PartyError> {
+        let key = self.key.active()?;
         check_purpose(&key.public)?;
         if key.public.params().threshold() != 2 {
             return Err(Misuse::InvalidSigners("a pair signs only with threshold 2").into());
         }
 
-        let share = self.records.secrets(name, &key).await?.share;
-        let counter = self.counter().await?;
         Ok(PairSigner(Arc::new(PairKey {
-            name: name.to_owned(),
+            name: self.key.name.clone(),
             identity: Arc::clone(&self.identity),
             me: self.me,
             roster: key.roster.clone(),
-            share: Arc::new(share),
-            counter,
+            share: Arc::new(key.decode_secrets(&self.key.name, &self.share)?.share),
+            counter: Arc::clone(&self.counter),
             entropy: self.entropy,
-            poisoned: self.poison.table.clone(),
+            poisoned: self.poisoned.clone(),
         })))
+    }
+}
+
+impl core::fmt::Debug for StoredSigner {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("StoredSigner").finish_non_exhaustive()
     }
 }
 

@@ -35,7 +35,18 @@ pub enum ChildKeys {
 }
 
 impl ChildKeys {
-    fn checked_chain_code<G: Derive>(self, public_key: &[u8]) -> Result<[u8; 32], MigrationError> {
+    fn checked_chain_code(
+        self,
+        purpose: Purpose,
+        public_key: &[u8],
+    ) -> Result<[u8; 32], MigrationError> {
+        match purpose.suite() {
+            Suite::Ed25519 => self.check_on::<Ed25519>(public_key),
+            Suite::Secp256k1 => self.check_on::<Secp256k1>(public_key),
+        }
+    }
+
+    fn check_on<G: Derive>(self, public_key: &[u8]) -> Result<[u8; 32], MigrationError> {
         let key = Point::<G>::decode("public_key", public_key);
         let key = key.map_err(|_| MigrationError::InvalidPublicKey)?;
         let Self::Bip32 { chain_code, path, child_public_key } = self else {
@@ -87,10 +98,7 @@ impl MigrationSpec {
             return Err(Misuse::InvalidSigners("there must be 2 to 32 distinct holders").into());
         }
 
-        let chain_code = match purpose.suite() {
-            Suite::Ed25519 => children.checked_chain_code::<Ed25519>(public_key),
-            Suite::Secp256k1 => children.checked_chain_code::<Secp256k1>(public_key),
-        }?;
+        let chain_code = children.checked_chain_code(purpose, public_key)?;
         Ok(Self {
             purpose,
             public_key: public_key.to_vec(),
@@ -99,6 +107,30 @@ impl MigrationSpec {
             roster,
             threshold,
         })
+    }
+
+    /// Describes the import of a whole private key. Its one `holder` passes the key as an
+    /// [additive share](OldShare::additive). `chain_code` is all zeros for a key without children.
+    ///
+    /// # Security
+    /// The holder, and whoever has a copy of the key, can always sign alone.
+    ///
+    /// # Errors
+    /// [`MigrationError::InvalidPublicKey`]; [`Misuse`] for a threshold that does not fit.
+    pub fn whole_key(
+        purpose: Purpose,
+        public_key: &[u8],
+        chain_code: [u8; 32],
+        holder: IdentityPublic,
+        roster: Roster,
+        threshold: u16,
+    ) -> Result<Self, PartyError> {
+        Params::new(threshold, u16::try_from(roster.len()).unwrap_or(u16::MAX))?;
+        ChildKeys::None.checked_chain_code(purpose, public_key)?;
+
+        let public_key = public_key.to_vec();
+        let holders = BTreeMap::from([(holder.node_id(), holder)]);
+        Ok(Self { purpose, public_key, chain_code, holders, roster, threshold })
     }
 
     /// Identifies the result, whichever holders deal it.
