@@ -102,14 +102,16 @@ pay 2 1
 
 echo "== A new host replaces it, and pays from the same address"
 create 3
-for host in 1 2; do stop "$host"; done
-for host in 1 2 3; do start "$host"; done
-for host in 1 2; do expect_address "$host"; done
-ask 1 replace epoch
+start 3
+for host in 1 2; do
+  cp 3/members.txt "$host"
+  ask "$host" reload unreplaced
+done
+ask 1 replace replaced
 expect_address 3
 pay 3 2
 
 echo "== Two backups and the recovery key rebuild the private key"
 recipient=$("$examples/recover_key" new recovery.key)
-for host in 2 3; do ask "$host" "backup $recipient" epoch; done
-"$examples/recover_key" rebuild recovery.key {2,3}/eth-1.backup
+for host in 2 3; do ask "$host" "backup ../backups $recipient" backups; done
+"$examples/recover_key" rebuild recovery.key backups/eth.epoch-1.*.backup

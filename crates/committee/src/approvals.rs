@@ -10,8 +10,10 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::sleep;
+use tracing::{Instrument as _, Span};
 
 use crate::message::{AttemptId, Body, ItemPosition, Proposal, Step};
+use crate::node::log_refusal;
 use crate::pair_link::PairLink;
 use crate::{Error, Item, Request, lock};
 
@@ -19,8 +21,18 @@ struct Approval {
     key: String,
     /// Empty until the callback approves. A used item is `None`.
     items: Vec<Option<Item>>,
+    span: Span,
     /// Dropping this ends the approval's task, and with it the callback.
     _task: oneshot::Sender<()>,
+}
+
+impl Drop for Approval {
+    fn drop(&mut self) {
+        let unused = self.items.iter().flatten().count();
+        if unused > 0 {
+            tracing::info!(parent: &self.span, unused, "approval ended with unsigned items");
+        }
+    }
 }
 
 /// This host's own copies of the items of one round.
@@ -29,6 +41,8 @@ pub(crate) struct ApprovedItems {
     /// A name never refers to another key: the store neither removes nor overwrites one.
     pub(crate) key: String,
     pub(crate) items: Arc<[Item]>,
+    /// The span of each item's request.
+    pub(crate) spans: Vec<Span>,
 }
 
 /// By the nonce of the proposal.
@@ -53,12 +67,14 @@ impl Approvals {
         let key = approvals.get(&positions.first()?.approval)?.key.clone();
 
         let mut items = Vec::new();
+        let mut spans = Vec::new();
         for position in positions {
             let approval =
                 approvals.get_mut(&position.approval).filter(|other| other.key == key)?;
             items.push(approval.items.get_mut(usize::from(position.index))?.take()?);
+            spans.push(approval.span.clone());
         }
-        Some(ApprovedItems { key, items: items.into() })
+        Some(ApprovedItems { key, items: items.into(), spans })
     }
 
     fn grant(&self, id: AttemptId, request: &Request) {
@@ -82,15 +98,17 @@ pub(crate) fn start(
         return Err(io::Error::other("the peer proposed a ceremony outside a turn"));
     }
     let (task, removed) = oneshot::channel();
+    let span = proposal.request.span();
     match lock(&link.approvals.0).entry(id.nonce) {
         Entry::Occupied(_) => return Err(io::Error::other("the peer repeated a proposal's id")),
         Entry::Vacant(entry) => {
-            entry.insert(Approval { key: String::new(), items: Vec::new(), _task: task });
+            let span = span.clone();
+            entry.insert(Approval { key: String::new(), items: Vec::new(), span, _task: task });
         }
     }
 
     let link = Arc::clone(link);
-    tokio::spawn(async move {
+    let approval = async move {
         let _charge = charge;
         let result = tokio::select! {
             biased;
@@ -100,10 +118,11 @@ pub(crate) fn start(
         };
         link.approvals.remove(id);
         if let Err(error) = result {
-            tracing::debug!(proposer = link.peer, %error, "request of another member failed");
+            log_refusal(&error);
             link.send(id, Body::cancel(Some(&error)));
         }
-    });
+    };
+    tokio::spawn(approval.instrument(span));
     Ok(())
 }
 
@@ -115,7 +134,7 @@ async fn approve_until_expiry(
     let node = &link.node;
     let request = &proposal.request;
     node.check(proposal)?;
-    node.signers.check_unblocked(request.key(), link.peer_id)?;
+    node.check_unblocked(request.key(), link.peer_id)?;
     let permit = node.callback_permits(link.peer)?.acquire().await;
     node.approve(request).await?;
     drop(permit);

@@ -16,8 +16,10 @@ use quorate_core::secret::SecretBytes;
 use quorate_core::{Zeroizing, export, os_rng};
 use sha2::{Digest as _, Sha256};
 
+#[cfg(doc)]
+use crate::ErrorKind;
 use crate::message::unknown;
-use crate::{Error, ErrorKind, Item, PublicKeyPackage, Scheme, text_file};
+use crate::{Error, Item, PublicKeyPackage, Scheme, text_file};
 
 const MAGIC: [u8; 16] = *b"quorate-backup-1";
 const PUBLIC_KEY_PREFIX: &str = "recovery-";
@@ -83,11 +85,11 @@ impl RecoveryKey {
     /// [`ErrorKind::InvalidInput`] unless the backups are intact, for this recovery key, of one key
     /// and epoch, and from at least two members.
     pub fn recover(&self, backups: &[ShareBackup]) -> Result<RecoveredKey, Error> {
-        let too_few = || invalid("too few backups; pass those of two different members");
+        let too_few = || Error::invalid("too few backups; pass those of two different members");
         let public = &backups.first().ok_or_else(too_few)?.public;
         if backups.iter().any(|backup| backup.public != *public) {
             let epochs: Vec<u32> = backups.iter().map(|backup| backup.public.epoch().0).collect();
-            return Err(invalid(format!(
+            return Err(Error::invalid(format!(
                 "the backups differ in key or epoch (epochs {epochs:?}); pass two that agree"
             )));
         }
@@ -97,9 +99,10 @@ impl RecoveryKey {
         let mut exports = Vec::new();
         for ShareBackup { index, backup, .. } in backups {
             let share = backup.restore(public, *index, &self.0);
-            let share = share.map_err(|error| invalid(format!("member {index}: {error}")))?;
+            let share =
+                share.map_err(|error| Error::invalid(format!("member {index}: {error}")))?;
             let export = export::seal(&share, &self.0.public(), &reason, &mut os_rng());
-            exports.push(export.map_err(invalid)?);
+            exports.push(export.map_err(Error::invalid)?);
         }
         let opened = export::open(exports, &self.0, &reason, public).map_err(|_| too_few())?;
         Ok(RecoveredKey { public: public.clone(), secret: opened.secret })
@@ -128,7 +131,9 @@ impl FromStr for RecoveryPublicKey {
         {
             return Ok(Self(*key));
         }
-        Err(invalid("invalid public recovery key; copy all of it, starting with `recovery-`"))
+        Err(Error::invalid(
+            "invalid public recovery key; copy all of it, starting with `recovery-`",
+        ))
     }
 }
 
@@ -154,7 +159,7 @@ pub struct ShareBackup {
 
 impl ShareBackup {
     pub(crate) fn create(share: &KeyShare, recipient: &RecoveryPublicKey) -> Result<Self, Error> {
-        let backup = backup::create(share, &recipient.0, &mut os_rng()).map_err(invalid)?;
+        let backup = backup::create(share, &recipient.0, &mut os_rng()).map_err(Error::invalid)?;
         Ok(Self { public: share.public().clone(), index: share.index(), backup })
     }
 
@@ -181,9 +186,9 @@ impl ShareBackup {
         recipient: &RecoveryPublicKey,
     ) -> Result<(), Error> {
         if self.public != *key {
-            return Err(invalid("the backup is of another key or epoch; write a new one"));
+            return Err(Error::invalid("the backup is of another key or epoch; write a new one"));
         }
-        self.backup.verify(key, self.index, &recipient.0).map_err(invalid)
+        self.backup.verify(key, self.index, &recipient.0).map_err(Error::invalid)
     }
 
     /// Returns the bytes of a backup file.
@@ -200,8 +205,9 @@ impl ShareBackup {
     /// # Errors
     /// [`ErrorKind::InvalidInput`].
     pub fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        Self::read(Reader::new(bytes))
-            .map_err(|error| invalid(format!("malformed backup ({error}); use another copy")))
+        Self::read(Reader::new(bytes)).map_err(|error| {
+            Error::invalid(format!("malformed backup ({error}); use another copy"))
+        })
     }
 
     fn read(mut reader: Reader<'_>) -> Result<Self, DecodeError> {
@@ -251,14 +257,20 @@ impl RecoveredKey {
     /// [`ErrorKind::InvalidInput`] unless both the key and the item are Ed25519.
     pub fn sign(&self, item: &Item) -> Result<[u8; 64], Error> {
         if self.public.purpose().suite() != Suite::Ed25519 {
-            return Err(invalid("only Ed25519 keys sign here; import `expose_xprv` into a wallet"));
+            return Err(Error::invalid(
+                "only Ed25519 keys sign here; import `expose_xprv` into a wallet",
+            ));
         }
         if item.scheme != Scheme::Ed25519 {
-            return Err(invalid("the item's scheme does not fit the key; use `Scheme::Ed25519`"));
+            return Err(Error::invalid(
+                "the item's scheme does not fit the key; use `Scheme::Ed25519`",
+            ));
         }
 
         let root = self.expose_secret();
-        self.public.sign_ed25519_with_secret(root, &item.path, &item.preimage).map_err(invalid)
+        self.public
+            .sign_ed25519_with_secret(root, &item.path, &item.preimage)
+            .map_err(Error::invalid)
     }
 }
 
@@ -268,11 +280,7 @@ pub(crate) fn xprv(chain_code: &[u8; 32], secret: &[u8; 32]) -> Zeroizing<String
 }
 
 /// Appends the checksum of Base58Check.
-fn with_checksum(payload: &[u8]) -> Zeroizing<Vec<u8>> {
+pub(crate) fn with_checksum(payload: &[u8]) -> Zeroizing<Vec<u8>> {
     let checksum = Sha256::digest(Sha256::digest(payload));
     Zeroizing::new(payload.iter().chain(checksum.iter().take(4)).copied().collect())
-}
-
-fn invalid(problem: impl fmt::Display) -> Error {
-    ErrorKind::InvalidInput.with(format!("{problem}"))
 }

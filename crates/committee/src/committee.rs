@@ -1,20 +1,23 @@
-//! The handle of a running host: admits requests, and repeats ceremonies that lack a member.
+//! The handle of a running host.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use quorate_core::keys::KeyShare;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tokio::time::{Instant, sleep};
+use tracing::{Instrument as _, Span};
 
-use crate::attempt::{Progress, propose};
+use crate::ceremonies::{self, Failure};
 use crate::error::ItemDelivery;
-use crate::limits::{MAX_REQUESTS, RETRY_INTERVAL, deadline_after};
+use crate::key_state::KeyState;
+use crate::limits::MAX_REQUESTS;
 use crate::node::{Node, shut_down};
 use crate::preference::PeerPreference;
-use crate::worker::KeyState;
 use crate::{
-    Action, Batch, Error, ErrorKind, Item, PublicKeyPackage, Purpose, RecoveryPublicKey, Request,
-    ShareBackup, Signed, blocking, lock, signing,
+    Action, Batch, Error, ErrorKind, ExistingKey, Item, Members, PublicKeyPackage, Purpose,
+    RecoveryPublicKey, Request, ShareBackup, Signed, backup_folder, blocking, lock, signing,
 };
 
 /// A running member, from [`Host::start`](crate::Host::start). Clone it for each task; dropping the
@@ -23,7 +26,7 @@ use crate::{
 /// Call a method at one member. The others take part through their callbacks.
 ///
 /// # Concurrency
-/// Signing calls run concurrently, and concurrent calls for one key share their round trips. A slow
+/// Signing calls run concurrently, and share their round trips, whichever keys they use. A slow
 /// callback delays only its own request. A call asks the member that has recently answered faster,
 /// and also asks the other after an error or one second without a reply. An occasional call
 /// asks both. So both callbacks may see a request, even several times: count payments by their
@@ -35,15 +38,28 @@ use crate::{
 ///
 /// | dropped call | meaning | next step |
 /// |---|---|---|
-/// | `sign`, `sign_batch` | A signature may exist, as with [`Error::may_be_signed`]. No further attempt starts. | Count the items as signed. Repeat them only unchanged. |
-/// | `generate`, `replace`, `replace_all` | It may have completed at some or all members. | Repeat the call. |
-/// | `refresh` | The same. The key still signs. | Repeat the call, then write new backups. |
+/// | any signing call | A signature may exist, as with [`Error::may_be_signed`]. No further attempt starts. | Count the items as signed. Repeat them only unchanged. |
+/// | `generate`, `import`, `replace`, and their `_all` forms | It may have completed at some or all members. | Repeat the call. |
+/// | `refresh`, `refresh_all` | The same. The key still signs. | Repeat the call, then write new backups. |
 /// | `unblock` | The block may be lifted. | Repeat the call. |
 /// | `shutdown` | The host still stops. | Await [`stopped`](Self::stopped). |
+/// | `backup_all` | Some files may be missing. | Repeat the call. |
 /// | `backup`, `stopped` | Nothing has changed. | |
 ///
-/// Allow a signing call five seconds, plus one for each 16 items, plus your callbacks' time. Without
-/// a timeout of your own, a call that lacks a member waits a minute for it.
+/// Allow a signing call five seconds, plus one for each 16 items, plus your callbacks' time. Multiply
+/// that by the [time scale](crate::Host::with_time_scale): a shorter timeout drops calls before the
+/// third member is asked. Without a timeout of your own, a call that lacks a member waits a minute.
+///
+/// # Log
+/// Each request has the `tracing` span `request` at every host, with its `proposer`, `key` and
+/// `action`, and a digest of its `items`. Its outcome is an event in that span:
+///
+/// | at | events |
+/// |---|---|
+/// | every callback's host | `request approved`, `request refused` |
+/// | the proposer | `request signed`, `request failed`, `request dropped` |
+/// | an approver | `signature share sent` for each item, `signing round failed`, `approval ended with unsigned items` |
+/// | every member of a ceremony | `ceremony completed`, `operation failed` |
 ///
 /// # Limits
 /// | limit | value |
@@ -53,17 +69,35 @@ use crate::{
 /// | [`Batch`] | 256 items; 1,000,000 bytes with its context |
 /// | unfinished calls of one host | 256; then [`ErrorKind::Busy`] |
 /// | callbacks at once for one peer's signing requests | 64; others wait |
-/// | open channels to one peer, one or two for each key in use | 16; a new one costs a round trip, and for ECDSA about 90 ms |
-/// | failed ceremonies | 10 an hour for each proposer |
+/// | open channels to one peer, one or two for each key in use | 4,096; a new one costs a round trip, and for ECDSA the time of six signatures |
+/// | keys in one batch of ceremonies | 128, or fewer if they take over 2 s |
+/// | failed ceremonies or batches of them | 10 an hour for each proposer |
 /// | refreshes of a key by the same three members | 8 [by default](crate::Host::with_refresh_limit), plus one for each week since the first |
 /// | wait for missing members | 60 s, without delaying other requests |
-/// | callback; reply in a signing round; silent connection | 10 s; 5 s; 3 s |
+/// | callback; reply in a signing round; silent connection; one message | 10 s; 5 s; 3 s; 60 s |
 /// | a ceremony's *turn*, its exclusive use of the store of member 1, 2 or 3 | 50 s, 16 s, 5 s |
 #[derive(Clone)]
 pub struct Committee(Arc<Shared>);
 
+/// The state of another member, from [`Committee::peers`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerStatus {
+    /// Its index in the members file.
+    pub index: u16,
+    /// Whether it is connected now.
+    pub is_connected: bool,
+    /// Whether this host's last attempt to sign with it failed or was late, or it usually takes over
+    /// half a second to approve and reply. Only this host's own calls measure that.
+    pub is_slow: bool,
+    /// Whether it has failed an ECDSA check. Replace it, or see [`Committee::unblock`].
+    pub is_blocked: bool,
+}
+
 struct Shared {
     node: Arc<Node>,
+    #[cfg(feature = "solana")]
+    runtime: tokio::runtime::Handle,
     requests: Semaphore,
     preference: Arc<Mutex<PeerPreference>>,
     /// Closes when the host has released its port and its store.
@@ -85,11 +119,53 @@ impl Committee {
     /// complete. Compare the public key on all hosts before you fund it.
     ///
     /// # Errors
-    /// A member is missing or declines, or the key has another purpose. Repeat the call, and keep
+    /// A member is missing or declines, or the key has another purpose or was
+    /// [imported](Self::import). Repeat the call, and keep
     /// the host running meanwhile: it may have a share that the others need. If a hostile member
     /// has given the hosts different keys, every repeat fails; choose another name.
     pub async fn generate(&self, name: &str, purpose: Purpose) -> Result<PublicKeyPackage, Error> {
         self.ceremony(name, Action::Generate(purpose)).await
+    }
+
+    /// As [`Self::generate`] for each name, in batches that share their round trips. One key with a
+    /// [path](PublicKeyPackage::derive) for each customer needs no ceremony and no new backup.
+    ///
+    /// # Errors
+    /// As [`Self::replace_all`].
+    pub async fn generate_all(&self, names: &[String], purpose: Purpose) -> Result<(), Error> {
+        let distinct: BTreeSet<&String> = names.iter().collect();
+        self.ceremony_for_each(distinct, &Action::Generate(purpose), "generate").await
+    }
+
+    /// Shares an existing private key among the members, with the same public key and children.
+    ///
+    /// Start every host with [`Host::with_import`](crate::Host::with_import), and call this at one.
+    /// The others then find the key with [`Self::key`]. Read the [risk](ExistingKey#security) first.
+    ///
+    /// ```no_run
+    /// use quorate_committee::{ExistingKey, ExistingPublicKey, Purpose};
+    /// # use quorate_committee::{Committee, Error, Host};
+    ///
+    /// // At every host. Its callback must also approve `Action::Import`.
+    /// fn expect(host: Host, xpub: &str) -> Result<Host, Error> {
+    ///     Ok(host.with_import("old", ExistingPublicKey::from_xpub(Purpose::Ecdsa, xpub)?))
+    /// }
+    ///
+    /// // At one host.
+    /// async fn import(committee: &Committee, xprv: &str) -> Result<(), Error> {
+    ///     committee.import("old", &ExistingKey::from_xprv(Purpose::Ecdsa, xprv)?).await?;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// A member is missing, declines or expects another key, or the name belongs to another key.
+    /// Repeating the call is safe. A key can be imported under only one name.
+    pub async fn import(&self, name: &str, key: &ExistingKey) -> Result<PublicKeyPackage, Error> {
+        if let Some(expected) = self.0.node.imports.get(name) {
+            expected.offer(key);
+        }
+        self.ceremony(name, Action::Import(key.public().clone())).await
     }
 
     /// Returns a confirmed key without contacting any member.
@@ -98,7 +174,7 @@ impl Committee {
     /// [`ErrorKind::UnknownKey`].
     pub fn key(&self, name: &str) -> Result<PublicKeyPackage, Error> {
         let key = self.0.node.key(name).filter(|key| key.is_confirmed);
-        key.map(|key| key.public.clone()).ok_or_else(|| Error::unknown_key(name))
+        key.ok_or_else(|| Error::unknown_key(name))?.public().cloned()
     }
 
     /// The names of this host's confirmed keys, in ascending order.
@@ -115,7 +191,8 @@ impl Committee {
     /// stays valid.
     #[must_use]
     pub fn keys_to_replace(&self) -> Vec<String> {
-        self.key_names(|key| key.roster != self.0.node.members.roster)
+        let members = self.0.node.members();
+        self.key_names(|key| !key.has_members(&members))
     }
 
     /// Signs `item` with one other member, and returns the verified signature. If that member
@@ -143,11 +220,7 @@ impl Committee {
     /// The item is invalid, this host declines, or no other member signs.
     /// [`Error::may_be_signed`] says whether a signature may exist all the same.
     pub async fn sign(&self, name: &str, item: Item) -> Result<Signed, Error> {
-        let signatures = self.sign_request(name, Action::Sign(item)).await?;
-        signatures.first().copied().ok_or_else(|| {
-            let error = ErrorKind::Failed.with("the attempt gave no signature; repeat the call");
-            error.with_delivery(ItemDelivery::Sent)
-        })
+        self.sign_one(name, Action::Sign(item)).await
     }
 
     /// Signs all items of `batch` after one approval at each signer, and returns their verified
@@ -156,7 +229,8 @@ impl Committee {
     /// Start every host with [`Host::with_batches`](crate::Host::with_batches). The callbacks then
     /// see [`Action::SignBatch`]; [`Batch`] says what they must check.
     ///
-    /// For a Bitcoin transaction, pass one item for each input, and the PSBT as the context:
+    /// For Bitcoin, the feature `bitcoin` adds `sign_psbt`. It passes one item for each input, and
+    /// the PSBT as the context:
     ///
     /// | input | [`Purpose`] | [`Scheme`](crate::Scheme) | preimage | witness |
     /// |---|---|---|---|---|
@@ -204,12 +278,38 @@ impl Committee {
         self.ceremony(name, Action::Refresh).await
     }
 
+    /// As [`Self::refresh`] for every key of this host, in batches. Each key has its own callbacks,
+    /// certificate and limit. A repeat refreshes all keys again, and starts with the lowest epochs.
+    ///
+    /// # Errors
+    /// As [`Self::replace_all`].
+    pub async fn refresh_all(&self) -> Result<(), Error> {
+        let mut names = self.keys();
+        names.sort_by_cached_key(|name| Some(self.0.node.key(name)?.outline().sharing.epoch));
+        self.ceremony_for_each(&names, &Action::Refresh, "refresh").await
+    }
+
+    /// Takes a new members file without a restart. Members whose card or address has changed are
+    /// disconnected at once; signing with the other goes on. No peer can cause this call.
+    ///
+    /// Change the file that the program reads at its start too. After a new card, call
+    /// [`Self::replace_all`].
+    ///
+    /// # Errors
+    /// [`ErrorKind::InvalidInput`] unless this host keeps its card and index. Nothing changes then.
+    pub fn set_members(&self, members: Members) -> Result<(), Error> {
+        self.0.node.set_members(members)?;
+        tracing::info!("members changed");
+        self.warn_of_old_members();
+        Ok(())
+    }
+
     /// Gives a share to the one new member in the members file, and renews the other two, which
     /// makes the old member's share useless with them. The public key stays the same.
     ///
     /// This moves one key. Use [`Self::replace_all`], which cannot forget any.
     /// If the key already has the file's members, the call only confirms it, and the epoch stays
-    /// the same. A host reads the file only when it starts.
+    /// the same. A host takes a new file at its start, or from [`Self::set_members`].
     ///
     /// # Errors
     /// A member is missing or declines, or the files differ. Repeating the call is safe.
@@ -217,8 +317,8 @@ impl Committee {
         self.ceremony(name, Action::Replace).await
     }
 
-    /// Calls [`Self::replace`] for every key of this host. Returns the names of those that still
-    /// had the old member here: none if the members file is unchanged or the work was done.
+    /// As [`Self::replace`] for every key of this host, in batches. Returns the names of those that
+    /// still had the old member here: none if the members file is unchanged or the work was done.
     ///
     /// Call it at a remaining member, as in [the steps](crate#replace-a-member), and repeat it after
     /// an error or a crash. Keys that have already moved are only confirmed, so every callback must
@@ -226,31 +326,21 @@ impl Committee {
     /// remaining member, which may have a key whose generation this host did not finish.
     ///
     /// # Errors
-    /// The first failure, with the name of its key. A key that is declined does not hold up the
-    /// others. [`ErrorKind::UnknownKey`] at a host without keys, such as the new member.
+    /// The first failure, with the name of its key and the number of others. A key that is declined
+    /// does not hold up the rest. [`ErrorKind::UnknownKey`] at a host without keys, such as the new member.
     pub async fn replace_all(&self) -> Result<Vec<String>, Error> {
         let pending = self.keys_to_replace();
         // After a crash, another member may have missed the end of a replacement that is done here.
         let mut moved = self.keys();
-        moved.retain(|name| !pending.contains(name));
+        moved.retain(|name| pending.binary_search(name).is_err());
         if pending.is_empty() && moved.is_empty() {
             return Err(ErrorKind::UnknownKey
                 .with("this host has no keys; call replace_all at a remaining member"));
         }
 
-        let mut first_failure = None;
-        for name in pending.iter().chain(&moved) {
-            let Err(error) = self.replace(name).await else { continue };
-            tracing::warn!(name, %error, "replacement failed");
-            first_failure.get_or_insert_with(|| {
-                error.kind().with(format!("cannot replace the member in key {name}: {error}"))
-            });
-            // Each further key would wait as long, and use up the limit on failed ceremonies.
-            if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::TimedOut) {
-                break;
-            }
-        }
-        first_failure.map_or(Ok(pending), Err)
+        let names = pending.iter().chain(&moved);
+        self.ceremony_for_each(names, &Action::Replace, "replace the member in").await?;
+        Ok(pending)
     }
 
     /// Encrypts this host's share to an offline [`RecoveryKey`](crate::RecoveryKey). The call is
@@ -259,15 +349,37 @@ impl Committee {
     /// # Errors
     /// [`ErrorKind::UnknownKey`], or a failure of the store.
     pub async fn backup(&self, name: &str, to: &RecoveryPublicKey) -> Result<ShareBackup, Error> {
-        self.key(name)?;
-        let name = name.to_owned();
+        let share = self.share(name).await?;
         let recipient = *to;
-        let mut turn = self.0.node.turn(self.index()).await?;
-        blocking(async move {
-            let share = turn.worker.party.share(&name).await.map_err(Error::from_party);
-            ShareBackup::create(&turn.finish(share)?, &recipient)
-        })
-        .await
+        blocking(async move { ShareBackup::create(&share, &recipient) }).await
+    }
+
+    /// Writes a [backup](Self::backup) of every key into `folder`, and returns the files. The folder
+    /// is created if its parent exists. Each file has about 19 kB, and is synced.
+    ///
+    /// A name such as `eth.epoch-1.5be107c2.member-2.backup` is unique, so all hosts can share a
+    /// folder. Files whose names differ only in the member combine. A valid file is kept, and none
+    /// is deleted.
+    ///
+    /// # Errors
+    /// The first failure, with the name of its key. The other keys are still written.
+    pub async fn backup_all(
+        &self,
+        folder: impl AsRef<Path>,
+        to: &RecoveryPublicKey,
+    ) -> Result<Vec<PathBuf>, Error> {
+        let mut files = Vec::new();
+        let mut failures = Vec::new();
+        for name in self.keys() {
+            match self.write_backup(folder.as_ref().to_owned(), name.clone(), *to).await {
+                Ok(file) => files.push(file),
+                Err(error) => failures.push((name, error)),
+            }
+        }
+        match failures.first() {
+            Some((name, error)) => Err(first_of(failures.len(), "back up", name, error)),
+            None => Ok(files),
+        }
     }
 
     /// Allows ECDSA with a member again after [`ErrorKind::Blocked`]. Then [refresh](Self::refresh)
@@ -280,7 +392,8 @@ impl Committee {
     /// # Errors
     /// An unknown index, or a failure of the store.
     pub async fn unblock(&self, member: u16) -> Result<(), Error> {
-        let Some(member) = self.0.node.members.get(member) else {
+        let members = self.0.node.members();
+        let Some(member) = members.get(member) else {
             return Err(ErrorKind::InvalidInput.with("unknown member; pass the index 1, 2 or 3"));
         };
         let peer = member.identity.node_id();
@@ -306,6 +419,23 @@ impl Committee {
         peers
     }
 
+    /// The state of both other members. Alert if one stays disconnected or slow, or is blocked:
+    /// signing then depends on the other.
+    #[must_use]
+    pub fn peers(&self) -> Vec<PeerStatus> {
+        let node = &self.0.node;
+        let connected = self.connected();
+        let members = node.members();
+        let peers = members.roster.by_index().filter(|(index, _)| index.get() != node.index);
+        let status = peers.map(|(index, id)| PeerStatus {
+            index: index.get(),
+            is_connected: connected.contains(&index.get()),
+            is_slow: lock(&self.0.preference).is_slow(index.get()),
+            is_blocked: node.blocked.blocks(&id),
+        });
+        status.collect()
+    }
+
     /// Waits until the store fails or the host is [shut down](Self::shutdown), and returns the
     /// cause. Await it at the end of `main` to keep serving the other members.
     pub async fn stopped(&self) -> Error {
@@ -329,15 +459,14 @@ impl Committee {
         let preference = PeerPreference::new(&node.peers(), node.timeouts.overdue());
         let committee = Self(Arc::new(Shared {
             node: Arc::clone(&node),
+            #[cfg(feature = "solana")]
+            runtime: tokio::runtime::Handle::current(),
             requests: Semaphore::new(MAX_REQUESTS),
             preference: Arc::new(Mutex::new(preference)),
             running,
         }));
 
-        let keys = committee.keys_to_replace();
-        if !keys.is_empty() {
-            tracing::warn!(?keys, "keys still have an old member; call replace_all");
-        }
+        committee.warn_of_old_members();
 
         tokio::spawn(async move {
             tokio::select! {
@@ -350,68 +479,143 @@ impl Committee {
         committee
     }
 
+    /// The runtime that runs the host.
+    #[cfg(feature = "solana")]
+    pub(crate) fn runtime(&self) -> tokio::runtime::Handle {
+        self.0.runtime.clone()
+    }
+
     fn key_names(&self, matches: impl Fn(&KeyState) -> bool) -> Vec<String> {
         let keys = lock(&self.0.node.keys);
         let matching = keys.iter().filter(|(_, key)| key.is_confirmed && matches(key));
         matching.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Takes a place in the queue, and gets this host's approval.
-    async fn admit(&self, request: &Request) -> Result<SemaphorePermit<'_>, Error> {
-        let place = self.0.requests.try_acquire().map_err(|_| {
+    fn warn_of_old_members(&self) {
+        let keys = self.keys_to_replace();
+        if let Some(first) = keys.first() {
+            let count = keys.len();
+            tracing::warn!(count, first, "keys still have an old member; call replace_all");
+        }
+    }
+
+    async fn share(&self, name: &str) -> Result<KeyShare, Error> {
+        self.key(name)?;
+        let name = name.to_owned();
+        let mut turn = self.0.node.turn(self.index()).await?;
+        blocking(async move {
+            let share = turn.worker.party.share(&name).await.map_err(Error::from_party);
+            turn.finish(share)
+        })
+        .await
+    }
+
+    async fn write_backup(
+        &self,
+        folder: PathBuf,
+        name: String,
+        recipient: RecoveryPublicKey,
+    ) -> Result<PathBuf, Error> {
+        let share = self.share(&name).await?;
+        blocking(async move { backup_folder::write(&folder, &name, &share, &recipient) }).await
+    }
+
+    fn take_place(&self) -> Result<SemaphorePermit<'_>, Error> {
+        self.0.requests.try_acquire().map_err(|_| {
             ErrorKind::Busy.with("too many unfinished requests; wait until some have finished")
-        })?;
-        self.0.node.approve(request).await?;
-        Ok(place)
+        })
+    }
+
+    /// Signs a request with one item.
+    pub(crate) async fn sign_one(&self, name: &str, action: Action) -> Result<Signed, Error> {
+        let signatures = self.sign_request(name, action).await?;
+        signatures.first().copied().ok_or_else(|| {
+            let error = ErrorKind::Failed.with("the attempt gave no signature; repeat the call");
+            error.with_delivery(ItemDelivery::Sent)
+        })
     }
 
     async fn sign_request(&self, name: &str, action: Action) -> Result<Vec<Signed>, Error> {
         let node = &self.0.node;
-        let admission = async {
-            let request = Request::new(node.index, name, action)?;
-            node.check(&node.proposal(request.clone()))?;
-            self.key(name)?;
-            let place = self.admit(&request).await?;
-            Ok::<_, Error>((request, place))
+        let request = Request::new(node.index, name, action).map_err(Error::not_sent)?;
+        let span = request.span();
+        let unfinished = UnfinishedCall(Some(span.clone()));
+        let signing = async {
+            let _place = self.admit(&request).await.map_err(Error::not_sent)?;
+            signing::sign(node, &self.0.preference, request).await
         };
-        let (request, _place) =
-            admission.await.map_err(|error| error.with_delivery(ItemDelivery::NotSent))?;
-        signing::sign(node, &self.0.preference, request).await
+
+        let result = signing.instrument(span.clone()).await;
+        unfinished.finish();
+        result.inspect_err(|error| tracing::warn!(parent: &span, %error, "request failed"))
+    }
+
+    /// Takes a place in the queue for a signing request, and gets this host's approval.
+    async fn admit(&self, request: &Request) -> Result<SemaphorePermit<'_>, Error> {
+        let node = &self.0.node;
+        node.check(&node.proposal(request.clone()))?;
+        self.key(request.key())?;
+        let place = self.take_place()?;
+        node.approve(request).await?;
+        Ok(place)
     }
 
     async fn ceremony(&self, name: &str, action: Action) -> Result<PublicKeyPackage, Error> {
-        let node = &self.0.node;
-        let request = Request::new(node.index, name, action)?;
-        let generated = || {
-            self.key(name).ok().filter(|key| *request.action() == Action::Generate(key.purpose()))
-        };
-        if let Some(key) = generated() {
-            return Ok(key);
+        match self.run_ceremonies(vec![Request::new(self.index(), name, action)?]).await?.pop() {
+            Some(failure) => Err(failure.error),
+            None => self.key(name),
         }
-        let _place = self.admit(&request).await?;
+    }
 
-        let deadline = deadline_after(node.timeouts.missing_members());
-        loop {
-            let proposer = node.proposer.lock().await;
-            if let Some(key) = generated() {
-                return Ok(key);
+    /// Runs a ceremony for each of several different keys. `verb` names it in an error.
+    async fn ceremony_for_each(
+        &self,
+        names: impl IntoIterator<Item = &String>,
+        action: &Action,
+        verb: &str,
+    ) -> Result<(), Error> {
+        let request = |name: &String| Request::new(self.index(), name, action.clone());
+        let requests = names.into_iter().map(request).collect::<Result<_, _>>()?;
+        let failures = self.run_ceremonies(requests).await?;
+        match failures.first() {
+            Some(Failure { request, error }) => {
+                Err(first_of(failures.len(), verb, request.key(), error))
             }
-            let mut progress = Progress::NotSent;
-            let Err(error) = propose(node, &request, node.peers(), &mut progress).await else {
-                return self.key(name);
-            };
-            drop(proposer);
+            None => Ok(()),
+        }
+    }
 
-            let is_waiting = match error.kind() {
-                ErrorKind::Unavailable => true,
-                ErrorKind::ReplacementPending => matches!(request.action(), Action::Generate(_)),
-                _ => false,
-            };
-            // An attempt that took a turn is not repeated: it is counted, and can leave a share.
-            if !is_waiting || progress == Progress::Reserving || Instant::now() >= deadline {
-                return generated().ok_or(error);
-            }
-            sleep(RETRY_INTERVAL).await;
+    async fn run_ceremonies(&self, mut requests: Vec<Request>) -> Result<Vec<Failure>, Error> {
+        requests.retain(|request| !ceremonies::is_done(&self.0.node, request));
+        if requests.is_empty() {
+            return Ok(Vec::new());
+        }
+        let _place = self.take_place()?;
+        Ok(ceremonies::run(&self.0.node, requests).await)
+    }
+}
+
+/// The error of a call for many keys, of which `count` have failed.
+fn first_of(count: usize, verb: &str, name: &str, error: &Error) -> Error {
+    error.kind().with(match count.saturating_sub(1) {
+        0 => format!("cannot {verb} key {name}: {error}"),
+        others => format!("cannot {verb} key {name} and {others} more: {error}"),
+    })
+}
+
+/// Logs a signing call that its caller drops, which has no other outcome.
+struct UnfinishedCall(Option<Span>);
+
+impl UnfinishedCall {
+    fn finish(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for UnfinishedCall {
+    fn drop(&mut self) {
+        if let Some(span) = &self.0 {
+            tracing::warn!(parent: span, "request dropped; a signature may exist");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{fmt, io};
 
+use quorate_core::id::NodeId;
 use quorate_core::party::PartyError;
 
 /// The cause of an [`Error`]. It never tells whether a signature exists: use
@@ -85,6 +86,10 @@ impl Error {
         self
     }
 
+    pub(crate) const fn not_sent(self) -> Self {
+        self.with_delivery(ItemDelivery::NotSent)
+    }
+
     pub(crate) fn unavailable(member: u16) -> Self {
         ErrorKind::Unavailable.with(format!(
             "member {member} is not connected; check that it runs version 0.1.7 or later, and \
@@ -97,6 +102,14 @@ impl Error {
             "timed out waiting for members {members:?}; check those hosts, use optimised builds, \
              or raise the time scale"
         ))
+    }
+
+    pub(crate) fn blocked(peer: NodeId) -> Self {
+        Self::from_party(PartyError::PeerBlocked(peer))
+    }
+
+    pub(crate) fn invalid(problem: impl fmt::Display) -> Self {
+        ErrorKind::InvalidInput.with(problem.to_string())
     }
 
     pub(crate) fn unknown_key(name: &str) -> Self {
@@ -116,7 +129,11 @@ impl Error {
             }
             PartyError::Store(_) | PartyError::CorruptRecord { .. } => ErrorKind::Store,
             PartyError::PeerBlocked(_) => ErrorKind::Blocked,
-            PartyError::Transport(_) => ErrorKind::Unavailable,
+            PartyError::Transport(cause) => match cause.downcast_ref().map(io::Error::kind) {
+                Some(io::ErrorKind::TimedOut) => ErrorKind::TimedOut,
+                Some(io::ErrorKind::ConnectionAborted) => ErrorKind::Unavailable,
+                _ => ErrorKind::Failed,
+            },
             PartyError::Protocol(quorate_core::Error::TimedOut { .. }) => ErrorKind::TimedOut,
             _ => ErrorKind::Failed,
         };

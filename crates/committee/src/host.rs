@@ -1,5 +1,7 @@
 //! Opens and starts a host.
 
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -8,14 +10,18 @@ use quorate_core::party::{NodeKeys, RecordStore as _};
 use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{Mutex as AsyncMutex, Semaphore, watch};
 
+use crate::import::ExpectedImport;
 use crate::limits::{INITIAL_REFRESHES, MAX_CALLBACKS, MEMBERS, Timeouts};
 use crate::node::{Callback, Node};
 use crate::router::Router;
 use crate::signers::Signers;
 use crate::store::HostStore;
-use crate::tls::TlsConfig;
+use crate::tls::TlsIdentity;
 use crate::worker::Worker;
-use crate::{Card, Committee, Error, ErrorKind, Members, Request, StoreKey, blocking, network};
+use crate::{
+    Card, Committee, Error, ErrorKind, ExistingPublicKey, Members, Request, Rotation, StoreKey,
+    blocking, network,
+};
 
 /// One member's identity and encrypted store, before it joins the others.
 ///
@@ -41,21 +47,29 @@ pub struct Host {
     timeouts: Timeouts,
     accepts_batches: bool,
     initial_refreshes: u32,
+    imports: BTreeMap<String, ExpectedImport>,
 }
 
 impl Host {
     /// Opens the store in `directory`. The first call creates the directory, whose parent must
-    /// exist, and the host's identity.
+    /// exist, and the host's identity. Pass `&key` to keep the key for a retry.
+    ///
+    /// The store needs a persistent volume with file locks. If this user owns the directory and its
+    /// files, its mode is reset to 0700. So in Kubernetes, name a directory inside the volume.
     ///
     /// # Security
     /// Never restore the directory from a copy or a snapshot. That goes undetected, and undoes
     /// records that protect the share. Use [`Committee::replace`] and [`Committee::backup`].
     ///
     /// # Errors
-    /// [`ErrorKind::Store`] if the key is wrong, or the store is damaged, open elsewhere or
-    /// accessible to other users.
-    pub async fn open(directory: impl AsRef<Path>, key: StoreKey) -> Result<Self, Error> {
+    /// [`ErrorKind::Store`] if the key is wrong or all zeros, or the store is damaged, open
+    /// elsewhere or accessible to other users.
+    pub async fn open(
+        directory: impl AsRef<Path>,
+        key: impl Borrow<StoreKey>,
+    ) -> Result<Self, Error> {
         let directory = directory.as_ref().to_owned();
+        let key = key.borrow().duplicate();
         blocking(async move {
             let mut store = HostStore::open(&directory, &key).await.map_err(Error::from_party)?;
             let records = store.list("").await.map_err(Error::from_party)?;
@@ -69,7 +83,33 @@ impl Host {
                 timeouts: Timeouts { scale: 1 },
                 accepts_batches: false,
                 initial_refreshes: INITIAL_REFRESHES,
+                imports: BTreeMap::new(),
             })
+        })
+        .await
+    }
+
+    /// Encrypts the store of a stopped host under `new` and a new data key. Its card stays the same.
+    ///
+    /// Keep both keys until the call has succeeded, and repeat it after an error or a crash. To
+    /// repair a store that was created under a wiped buffer, pass 32 zero bytes as `old`.
+    ///
+    /// # Security
+    /// `old` still decrypts earlier copies of the disk, which have the host's identity and shares.
+    /// If it was zeros or has leaked, [replace](Committee::replace_all) the member too.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Store`] if neither key opens the store, or as [`Self::open`].
+    pub async fn rotate_store_key(
+        directory: impl AsRef<Path>,
+        old: &StoreKey,
+        new: &StoreKey,
+    ) -> Result<Rotation, Error> {
+        let directory = directory.as_ref().to_owned();
+        let old = old.duplicate();
+        let new = new.duplicate();
+        blocking(async move {
+            HostStore::rotate_key(&directory, &old, &new).await.map_err(Error::from_party)
         })
         .await
     }
@@ -84,6 +124,9 @@ impl Host {
     /// Multiplies all [time limits](Committee#limits) by `factor`, for slow hosts, links or
     /// callbacks. Use the same factor on every host. The default and minimum is 1. Double it
     /// while the log reports slow turns between healthy hosts.
+    ///
+    /// A hung member then delays a call by `factor` seconds, so multiply your own
+    /// [timeouts](Committee#cancellation) too.
     #[must_use]
     pub fn with_time_scale(mut self, factor: u8) -> Self {
         self.timeouts.scale = factor.max(1);
@@ -115,6 +158,14 @@ impl Host {
         self
     }
 
+    /// Allows the [import](Committee::import) of exactly `key` under `name`, if the callback approves
+    /// too. A host declines every other import. Keep this call until the import has succeeded.
+    #[must_use]
+    pub fn with_import(mut self, name: &str, key: ExistingPublicKey) -> Self {
+        self.imports.insert(name.to_owned(), ExpectedImport::new(key));
+        self
+    }
+
     /// Listens on `listen`, and serves the other members in tasks of the current Tokio runtime.
     /// Returns without waiting for them.
     ///
@@ -126,7 +177,7 @@ impl Host {
     /// * can run concurrently, see the same request again, and be cancelled at any `await`. It must
     ///   not block its thread. A hostile member can call it at any rate, for up to 64 signing
     ///   requests at once.
-    /// * does not learn the result. Count an approved item as signed.
+    /// * does not learn the result, which the [log](Committee#log) has. Count an approved item as signed.
     ///
     /// # Errors
     /// [`ErrorKind::InvalidInput`] if `members` lacks this host's card or the address cannot be
@@ -151,7 +202,7 @@ impl Host {
                 self.card()
             ))
         })?;
-        let tls = TlsConfig::new(&self.keys.identity, index, &members)
+        let tls = TlsIdentity::new(&self.keys.identity)
             .map_err(|error| ErrorKind::Failed.with(format!("TLS setup failed: {error}")))?;
         let listener = TcpListener::bind(listen).await.map_err(|error| {
             ErrorKind::InvalidInput
@@ -169,28 +220,25 @@ impl Host {
         callback: Callback,
     ) -> Result<Arc<Node>, Error> {
         let damaged = |error| ErrorKind::Store.with(format!("cannot load the keys: {error}"));
-        let Self { keys, store, timeouts, accepts_batches, initial_refreshes } = self;
+        let Self { keys, store, timeouts, accepts_batches, initial_refreshes, imports } = self;
         let signers = Signers::new(store.clone());
         let mut worker = Worker::open(keys.identity, store, timeouts).await.map_err(damaged)?;
-        let keys = worker.keys().await.map_err(damaged)?;
-        for name in keys.keys() {
-            if let Some(signer) = worker.signer(name).await.map_err(damaged)? {
-                signers.publish(name, signer);
-            }
-        }
+        let keys = worker.load_keys(&signers).await.map_err(damaged)?;
 
         Ok(Arc::new(Node {
             index,
-            members,
+            members: Mutex::new(Arc::new(members)),
             timeouts,
             callback,
             accepts_batches,
             initial_refreshes,
+            imports,
             router: Mutex::new(Router::new()),
             proposer: AsyncMutex::default(),
             callback_permits: (1..=MEMBERS)
                 .map(|member| (member, Semaphore::new(MAX_CALLBACKS)))
                 .collect(),
+            blocked: worker.party.poison_table(),
             worker: Arc::new(AsyncMutex::new(Some(worker))),
             keys: Mutex::new(keys),
             signers,

@@ -5,41 +5,37 @@
 //! A withdrawal is paid at most once if all its signatures are for transactions that exclude each
 //! other. The committee can sign a request several times, so the service must ensure this:
 //!
-//! 1. Before you sign, store the withdrawal with its whole unsigned transaction. That fixes its
-//!    nonce on Ethereum, or its coins on Bitcoin.
+//! 1. Before you sign, store the withdrawal with its sender and its whole unsigned transaction. That
+//!    fixes its nonce on Ethereum, its coins on Bitcoin, or its blockhash on Solana.
 //! 2. In each host's callback, look the withdrawal up in a source that the proposer cannot change,
-//!    and compare chain, recipient, amount, fee, and nonce or coins. Approve the same request again.
-//!    To pass the withdrawal's id to the callbacks, make it the context of a [`Batch`] of one item.
-//! 3. Call [`Committee::sign`] or [`Committee::sign_batch`] in the request's own task, under a
-//!    [timeout](Committee#cancellation). No queue of your own is needed.
+//!    and pass it to the decoded payment's `require`. Approve the same request again. For any other
+//!    chain, compare the key's name and the whole [`Item`], **with its path**: a preimage need not
+//!    name its sender, so the same bytes can pay once from every address.
+//! 3. Sign in the request's own task, under a [timeout](Committee#cancellation). No queue of your
+//!    own is needed.
 //! 4. After an error, a timeout or a crash, sign the stored transaction again, at any host. Give
-//!    the withdrawal another nonce or other coins only once a conflicting transaction is final.
-//!    This also holds after a decline, because a dishonest peer can propose the same bytes later.
-//! 5. Alert on [`Committee::connected`], [`Committee::keys_to_replace`] and [`Committee::stopped`].
-//!
-//! # A complete program: payments on Ethereum
-//!
-//! It also depends on `alloy-consensus = "2"`, `alloy-primitives = "1"` and `alloy-rlp = "0.3"`.
-//! Set it up as above, with the recipient's address in the environment variable `COLD`, and fund
-//! the address that it prints. Type `pay NONCE WEI` at any host, and send the result with
-//! `eth_sendRawTransaction`. The item's preimage is the unsigned transaction, `0x02 || rlp(fields)`,
-//! and the recovery id is its `yParity`.
-//!
-//! ```no_run
-#![doc = include_str!("../examples/ethereum_host.rs")]
-//! ```
+//!    the withdrawal another sender, nonce or coins only once a conflicting transaction is final,
+//!    and another blockhash only once the old one has expired unused. This also holds after a
+//!    decline, because a dishonest peer can propose the same bytes later.
+//! 5. Alert on [`Committee::peers`], [`Committee::keys_to_replace`] and [`Committee::stopped`].
 #![cfg(all(unix, not(quorate_node_only)))]
 
 mod approvals;
 mod attempt;
 mod backup;
+mod backup_folder;
 mod batch;
+mod ceremonies;
+#[cfg(any(feature = "alloy", feature = "bitcoin", feature = "solana"))]
+mod chains;
 mod committee;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
 mod host;
+mod import;
+mod key_state;
 mod limits;
 mod members;
 mod message;
@@ -60,6 +56,8 @@ mod store;
 mod tests;
 mod text_file;
 mod tls;
+mod transport;
+mod turn;
 mod worker;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -68,13 +66,21 @@ pub use quorate_core::ecdsa::EcdsaSignature;
 pub use quorate_core::hd::{ChildKey, DerivationPath};
 pub use quorate_core::id::{Epoch, Purpose};
 pub use quorate_core::keys::PublicKeyPackage;
+pub use quorate_core::party::Rotation;
 pub use quorate_core::party::channel::{Item, Scheme, Signed};
 
 pub use self::backup::{RecoveredKey, RecoveryKey, RecoveryPublicKey, ShareBackup};
 pub use self::batch::Batch;
-pub use self::committee::Committee;
+#[cfg(feature = "bitcoin")]
+pub use self::chains::bitcoin::BitcoinPayment;
+#[cfg(feature = "alloy")]
+pub use self::chains::ethereum::{EthereumPayment, EthereumSigner};
+#[cfg(feature = "solana")]
+pub use self::chains::solana::{SolanaPayment, SolanaSigner};
+pub use self::committee::{Committee, PeerStatus};
 pub use self::error::{Error, ErrorKind};
 pub use self::host::Host;
+pub use self::import::{ExistingKey, ExistingPublicKey};
 pub use self::members::{Card, Members};
 pub use self::request::{Action, Request};
 pub use self::store::StoreKey;

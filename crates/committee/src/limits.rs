@@ -10,25 +10,36 @@ pub(crate) const MAX_REQUESTS: usize = 256;
 pub(crate) const MAX_PREIMAGE: usize = 256 << 10;
 /// Bytes buffered for one attempt in a turn.
 pub(crate) const ATTEMPT_BUFFER: usize = 8 << 20;
+/// The further bytes for each key of an attempt with several.
+pub(crate) const ATTEMPT_BUFFER_PER_KEY: usize = 256 << 10;
+/// Keys whose ceremonies share one turn.
+pub(crate) const MAX_CEREMONIES: usize = 128;
 /// Bytes buffered for each direction of a connection. An honest peer needs [`PROPOSAL_BUFFER`], and
-/// 1.5 MiB for each of its rounds and of this host's.
+/// 4.5 MiB each for its rounds and for this host's.
 pub(crate) const CONNECTION_BUFFER: usize = 16 << 20;
 /// Bytes in the unfinished signing requests that a host has sent to one peer.
 pub(crate) const PROPOSAL_BUFFER: usize = 4 << 20;
 /// The least charge for a message or a proposed item, which bounds the number of short ones.
 pub(crate) const MIN_CHARGE: usize = 4096;
-/// Callbacks that run at once for one peer's signing requests.
+/// Callbacks that run at once for one peer's signing requests, and for the ceremonies of a turn.
 pub(crate) const MAX_CALLBACKS: usize = 64;
 /// Channels that a host keeps open to one peer, for all keys together.
-pub(crate) const CHANNEL_SLOTS: u8 = 16;
-/// Rounds that a host runs with one peer. With several, one end computes while the other does.
+pub(crate) const CHANNEL_SLOTS: u16 = 4096;
+/// The same for a peer of version 0.1.7.
+pub(crate) const PREVIOUS_CHANNEL_SLOTS: u16 = 16;
+/// Rounds of one key that a host runs with one peer. With two, one end computes while the other does.
 pub(crate) const MAX_ROUNDS: usize = 2;
+/// The load at which a host starts no further round with a peer. It is that of two full ECDSA
+/// rounds, so many keys delay a reply no more than one key does.
+pub(crate) const MAX_LOAD: usize = 64;
+/// Items of one peer's unfinished ECDSA rounds, for which this host holds nonces.
+pub(crate) const MAX_OPEN_ITEMS: usize = 256;
 /// Proposals of one signing attempt. A refresh can close a channel, and then require a catch-up.
 pub(crate) const MAX_PROPOSALS: usize = 4;
 /// Addresses of a member's name that are dialled.
 pub(crate) const MAX_ADDRESSES: usize = 16;
-/// Frames that a host sends in one turn. A hostile member can provoke frames to the third member,
-/// which must not fill that connection. A ceremony needs about 50.
+/// Frames that a host sends for one key in one turn. A hostile member can provoke frames to the
+/// third member. A ceremony needs about 50.
 pub(crate) const MAX_FRAMES_SENT: usize = 256;
 pub(crate) const MAX_HANDSHAKES: usize = 32;
 /// A failed ceremony can leave permanent records.
@@ -61,6 +72,11 @@ impl Timeouts {
         self.seconds(3)
     }
 
+    /// The time for one whole message whose bytes keep arriving. The longest then needs 0.2 Mbit/s.
+    pub(crate) fn message(self) -> Duration {
+        self.seconds(60)
+    }
+
     pub(crate) fn missing_members(self) -> Duration {
         self.seconds(60)
     }
@@ -77,6 +93,11 @@ impl Timeouts {
             2 => self.seconds(16),
             _ => self.work(),
         }
+    }
+
+    /// The time that a batch of ceremonies should take, well within the shortest turn.
+    pub(crate) fn batch(self) -> Duration {
+        self.seconds(2)
     }
 
     /// The wait for a turn: each other proposer can be ahead once.
@@ -107,4 +128,8 @@ impl Timeouts {
 pub(crate) fn deadline_after(duration: Duration) -> Instant {
     let now = Instant::now();
     now.checked_add(duration).unwrap_or(now)
+}
+
+pub(crate) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -65,6 +65,11 @@ impl Members {
         self.roster.members().find(|member| member.index.get() == index)
     }
 
+    /// The member at `index` with its address, unless it is cut off.
+    pub(crate) fn reachable(&self, index: u16) -> Option<(Member, &str)> {
+        Some((*self.get(index)?, self.addresses.get(&index)?))
+    }
+
     pub(crate) fn index_of(&self, card: &Card) -> Option<u16> {
         let member = self.roster.members().find(|member| {
             *member.identity.as_bytes() == card.identity && member.exchange == card.exchange

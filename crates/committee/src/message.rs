@@ -1,13 +1,17 @@
 //! The messages between hosts: `u16 proposer | nonce 16 | u8 type | body`.
+//!
+//! Version 0.1.7 knows the types up to 11, and no import.
+
+use std::collections::BTreeSet;
 
 use quorate_core::codec::{DecodeError, Problem, Reader, Writer};
 use quorate_core::id::{Epoch, KeyId};
 use quorate_core::party::MAX_FRAME;
 use quorate_core::party::channel::{self, Frames, MAX_BATCH};
 
-use crate::limits::{CHANNEL_SLOTS, MAX_PREIMAGE};
+use crate::limits::{CHANNEL_SLOTS, MAX_CEREMONIES, MAX_PREIMAGE, PREVIOUS_CHANNEL_SLOTS};
 use crate::request::MAX_KEY_NAME;
-use crate::{Action, Batch, Error, ErrorKind, Item, Purpose, Request};
+use crate::{Action, Batch, Error, ErrorKind, ExistingPublicKey, Item, Purpose, Request};
 
 /// The longest message has the frames of a full ECDSA round.
 pub(crate) const MAX_MESSAGE: usize = channel::MAX_MESSAGE + 4096;
@@ -78,7 +82,7 @@ pub(crate) enum ChannelStep {
 /// A proposer's message on one of its channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChannelRequest {
-    pub(crate) slot: u8,
+    pub(crate) slot: u16,
     pub(crate) step: ChannelStep,
     pub(crate) frames: Frames,
 }
@@ -87,9 +91,19 @@ pub(crate) struct ChannelRequest {
 pub(crate) enum Body {
     /// Asks for an approval, and then for a turn.
     Propose(Box<Proposal>),
+    /// The same for the ceremonies of several different keys, which share the turn.
+    ProposeAll(Vec<Proposal>),
     Step(Step),
-    /// A frame of the core's `Party`.
+    /// A frame of the core's `Party`, for the first key of the attempt.
     Frame(Vec<u8>),
+    /// A frame for the key at another position.
+    KeyFrame(u8, Vec<u8>),
+    /// Ends the ceremony of one key. The others go on.
+    CancelKey {
+        position: u8,
+        code: u8,
+        reason: String,
+    },
     Cancel {
         code: u8,
         reason: String,
@@ -103,15 +117,36 @@ pub(crate) enum Body {
 
 impl Body {
     pub(crate) fn cancel(error: Option<&Error>) -> Self {
-        if let Some(error) = error
-            && let Some(&(code, _)) = REPORTED.iter().find(|(_, kind)| *kind == error.kind())
-        {
-            let mut reason = error.message.clone();
-            reason.truncate(reason.floor_char_boundary(MAX_REASON));
-            return Self::Cancel { code, reason };
-        }
-        Self::Cancel { code: 0, reason: String::new() }
+        let (code, reason) = error.and_then(report).unwrap_or_default();
+        Self::Cancel { code, reason }
     }
+
+    pub(crate) fn cancel_key(position: u8, error: &Error) -> Self {
+        let (code, reason) = report(error).unwrap_or_default();
+        Self::CancelKey { position, code, reason }
+    }
+
+    pub(crate) fn propose(proposals: &[Proposal]) -> Self {
+        match proposals {
+            [proposal] => Self::Propose(Box::new(proposal.clone())),
+            _ => Self::ProposeAll(proposals.to_vec()),
+        }
+    }
+
+    pub(crate) const fn frame(position: u8, frame: Vec<u8>) -> Self {
+        match position {
+            0 => Self::Frame(frame),
+            _ => Self::KeyFrame(position, frame),
+        }
+    }
+}
+
+/// The code and text of an error that peers may learn.
+fn report(error: &Error) -> Option<(u8, String)> {
+    let (code, _) = REPORTED.iter().find(|(_, kind)| *kind == error.kind())?;
+    let mut reason = error.message.clone();
+    reason.truncate(reason.floor_char_boundary(MAX_REASON));
+    Some((*code, reason))
 }
 
 /// Converts a peer's cancellation to an error. Its text is untrusted, so it is quoted and escaped.
@@ -142,8 +177,19 @@ impl Message {
             Body::Frame(frame) => out.u8(7).var(frame),
             Body::Cancel { code, reason } => out.u8(8).u8(*code).var(reason.as_bytes()),
             Body::Approve(proposal) => proposal.write(out.u8(9)),
-            Body::Channel(request) => request.write(out.u8(10)),
+            Body::Channel(request) if request.slot < PREVIOUS_CHANNEL_SLOTS => {
+                let [_, slot] = request.slot.to_be_bytes();
+                request.write(out.u8(10).u8(slot))
+            }
             Body::Reply(frames) => write_frames(out.u8(11), frames),
+            Body::Channel(request) => request.write(out.u8(12).u16(request.slot)),
+            Body::ProposeAll(proposals) => write_list(out.u8(13), proposals, |out, proposal| {
+                proposal.write(out);
+            }),
+            Body::KeyFrame(position, frame) => out.u8(14).u8(*position).var(frame),
+            Body::CancelKey { position, code, reason } => {
+                out.u8(15).u8(*position).u8(*code).var(reason.as_bytes())
+            }
         };
         out.finish()
     }
@@ -164,8 +210,24 @@ impl Message {
                 reason: read_text(&mut reader, "reason", MAX_REASON)?.to_owned(),
             },
             9 => Body::Approve(Box::new(Proposal::read(&mut reader, id.proposer)?)),
-            10 => Body::Channel(ChannelRequest::read(&mut reader)?),
+            10 => match reader.u8("slot")?.into() {
+                slot @ ..PREVIOUS_CHANNEL_SLOTS => ChannelRequest::read(&mut reader, slot)?,
+                _ => return Err(unknown("slot")),
+            },
             11 => Body::Reply(read_frames(&mut reader)?),
+            12 => match reader.u16("slot")? {
+                slot @ PREVIOUS_CHANNEL_SLOTS..CHANNEL_SLOTS => {
+                    ChannelRequest::read(&mut reader, slot)?
+                }
+                _ => return Err(unknown("slot")),
+            },
+            13 => Body::ProposeAll(read_ceremonies(&mut reader, id.proposer)?),
+            14 => Body::KeyFrame(reader.u8("position")?, reader.var("frame", MAX_FRAME)?.to_vec()),
+            15 => Body::CancelKey {
+                position: reader.u8("position")?,
+                code: reader.u8("code")?,
+                reason: read_text(&mut reader, "reason", MAX_REASON)?.to_owned(),
+            },
             _ => return Err(unknown("type")),
         };
         reader.finish("message")?;
@@ -182,6 +244,10 @@ impl Proposal {
             Action::Refresh => out.u8(3),
             Action::Replace => out.u8(4),
             Action::SignBatch(batch) => batch.write(out.u8(5)),
+            Action::Import(key) => {
+                out.u8(6).var(key.purpose().as_str().as_bytes());
+                out.var(key.public_key()).bytes(key.chain_code())
+            }
         };
         match self.active {
             None => out.u8(0),
@@ -193,14 +259,16 @@ impl Proposal {
         let fingerprint = reader.array("fingerprint")?;
         let key = read_text(reader, "key", MAX_KEY_NAME)?;
         let action = match reader.u8("action")? {
-            1 => {
-                let purpose = Purpose::parse(read_text(reader, "purpose", 32)?);
-                Action::Generate(purpose.ok_or_else(|| unknown("purpose"))?)
-            }
+            1 => Action::Generate(read_purpose(reader)?),
             2 => Action::Sign(Item::decode(reader.var("item", MAX_ITEM)?)?),
             3 => Action::Refresh,
             4 => Action::Replace,
             5 => Action::SignBatch(Batch::read(reader)?),
+            6 => Action::Import(ExistingPublicKey {
+                purpose: read_purpose(reader)?,
+                public_key: reader.var("public key", 33)?.to_vec(),
+                chain_code: reader.array("chain code")?,
+            }),
             _ => return Err(unknown("action")),
         };
         let active = match reader.u8("active")? {
@@ -215,7 +283,6 @@ impl Proposal {
 
 impl ChannelRequest {
     fn write<'a>(&self, out: &'a mut Writer) -> &'a mut Writer {
-        out.u8(self.slot);
         match &self.step {
             ChannelStep::Open(key) => out.u8(1).var(key.as_bytes()),
             ChannelStep::Begin(positions) => write_list(out.u8(2), positions, |out, position| {
@@ -226,12 +293,7 @@ impl ChannelRequest {
         write_frames(out, &self.frames)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let slot = reader.u8("slot")?;
-        if slot >= CHANNEL_SLOTS {
-            return Err(unknown("slot"));
-        }
-
+    fn read(reader: &mut Reader<'_>, slot: u16) -> Result<Body, DecodeError> {
         let step = match reader.u8("step")? {
             1 => ChannelStep::Open(read_text(reader, "key", MAX_KEY_NAME)?.to_owned()),
             2 => ChannelStep::Begin(read_list(reader, MAX_BATCH, |reader| {
@@ -241,8 +303,24 @@ impl ChannelRequest {
             3 => ChannelStep::Continue,
             _ => return Err(unknown("step")),
         };
-        Ok(Self { slot, step, frames: read_frames(reader)? })
+        Ok(Body::Channel(Self { slot, step, frames: read_frames(reader)? }))
     }
+}
+
+/// Two ceremonies of one key must never run at once: each would erase the other's new share.
+fn read_ceremonies(reader: &mut Reader<'_>, proposer: u16) -> Result<Vec<Proposal>, DecodeError> {
+    let proposals = read_list(reader, MAX_CEREMONIES, |reader| Proposal::read(reader, proposer))?;
+    let mut names = BTreeSet::new();
+    for Proposal { request, .. } in &proposals {
+        if !request.is_ceremony() || !names.insert(request.key()) {
+            return Err(unknown("ceremonies"));
+        }
+    }
+    Ok(proposals)
+}
+
+fn read_purpose(reader: &mut Reader<'_>) -> Result<Purpose, DecodeError> {
+    Purpose::parse(read_text(reader, "purpose", 32)?).ok_or_else(|| unknown("purpose"))
 }
 
 fn write_frames<'a>(out: &'a mut Writer, frames: &[Vec<u8>]) -> &'a mut Writer {

@@ -5,8 +5,9 @@ use std::future::pending;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use rustls::ClientConfig;
+use quorate_core::roster::Member;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -22,18 +23,19 @@ use crate::message::{MAX_MESSAGE, Message};
 use crate::node::Node;
 use crate::pair_link::PairLink;
 use crate::router::{Budget, Buffered};
-use crate::tls::{self, Stream, TlsConfig};
+use crate::tls::{self, Peer, Stream, TlsIdentity};
 
-/// Dials and accepts peers. Dropping the future closes every connection.
-pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfig) {
+/// Queued messages are written together up to this size, so that they share TLS records and packets.
+const WRITE_BYTES: usize = 64 << 10;
+
+/// Dials the higher members, and accepts the lower. Dropping the future closes every connection.
+pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, identity: TlsIdentity) {
+    let identity = Arc::new(identity);
     let mut connections = JoinSet::new();
-    for (peer, address) in &node.members.addresses {
-        if let Some(client) = config.clients.get(peer) {
-            connections.spawn(dial(Arc::clone(&node), *peer, Arc::clone(client), address.clone()));
-        }
+    for peer in node.peers().into_iter().filter(|peer| *peer > node.index) {
+        connections.spawn(dial(Arc::clone(&node), peer, Arc::clone(&identity)));
     }
 
-    let config = Arc::new(config);
     let limit = node.timeouts.silence();
     let mut handshakes = JoinSet::new();
     let mut unfinished = Vec::new();
@@ -52,9 +54,10 @@ pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfi
             accepted = listener.accept() => match accepted {
                 Ok((socket, source)) => {
                     evict_handshake(&mut unfinished);
-                    let config = Arc::clone(&config);
+                    let identity = Arc::clone(&identity);
+                    let members = lower_members(&node);
                     let handshake = async move {
-                        let accepted = timeout(limit, config.accept(socket)).await;
+                        let accepted = timeout(limit, identity.accept(socket, &members)).await;
                         (source.ip(), accepted.unwrap_or_else(|elapsed| Err(elapsed.into())))
                     };
                     unfinished.push((source.ip(), handshakes.spawn(handshake)));
@@ -66,6 +69,11 @@ pub(crate) async fn run(node: Arc<Node>, listener: TcpListener, config: TlsConfi
             },
         }
     }
+}
+
+fn lower_members(node: &Node) -> Vec<Member> {
+    let members = node.members();
+    (1..node.index).filter_map(|peer| Some(members.reachable(peer)?.0)).collect()
 }
 
 fn log_failed_handshake(source: IpAddr, error: &io::Error, next_warning: &mut Instant) {
@@ -90,22 +98,27 @@ fn evict_handshake(unfinished: &mut Vec<(IpAddr, AbortHandle)>) {
     }
 }
 
-async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: String) {
+async fn dial(node: Arc<Node>, peer: u16, identity: Arc<TlsIdentity>) {
     let mut logged = None;
     loop {
+        let members = node.members();
+        let Some((member, address)) = members.reachable(peer) else {
+            sleep(RETRY_INTERVAL).await;
+            continue;
+        };
         let connecting = async {
-            let mut stream = tls::connect(&config, &address).await?;
+            let (protocol, mut stream) = tls::connect(identity.client(&member)?, address).await?;
             // In TLS 1.3, only the first data shows that the server has accepted the client's key.
             match stream.read_u32().await? {
-                0 => Ok(stream),
+                0 => Ok((Peer { member, protocol }, stream)),
                 _ => Err(io::Error::other("the first message is not a heartbeat")),
             }
         };
         let connected = timeout(node.timeouts.silence(), connecting).await;
         match connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(stream) => {
+            Ok((authenticated, stream)) => {
                 logged = None;
-                serve(Arc::clone(&node), peer, stream).await;
+                serve(Arc::clone(&node), authenticated, stream).await;
             }
             Err(error) if logged == Some(error.kind()) => {}
             Err(error) => {
@@ -122,12 +135,22 @@ async fn dial(node: Arc<Node>, peer: u16, config: Arc<ClientConfig>, address: St
 }
 
 /// Carries messages over an authenticated stream until it fails or is replaced.
-pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(node: Arc<Node>, peer: u16, stream: S) {
+pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(
+    node: Arc<Node>,
+    authenticated: Peer,
+    stream: S,
+) {
     let serial = lock(&node.router).next_serial();
-    let Some((pair_link, signing)) = PairLink::open(&node, peer, serial) else {
-        return;
+    let (pair_link, signing) = PairLink::open(&node, &authenticated, serial);
+    let peer = pair_link.peer;
+    let link = {
+        let mut router = lock(&node.router);
+        // The members may have changed during the handshake.
+        if node.members().reachable(peer).is_none_or(|(member, _)| member != authenticated.member) {
+            return;
+        }
+        router.connect(Arc::clone(&pair_link))
     };
-    let link = lock(&node.router).connect(Arc::clone(&pair_link));
     let connection = Connection(pair_link);
     tracing::info!(peer, "member connected");
 
@@ -138,7 +161,7 @@ pub(crate) async fn serve<S: AsyncRead + AsyncWrite>(node: Arc<Node>, peer: u16,
     let (reader, writer) = tokio::io::split(stream);
     let Err::<Infallible, _>(error) = tokio::select! {
         biased;
-        _ = link.closed => Err(io::Error::other("the peer reconnected, or does not read")),
+        _ = link.closed => Err(io::Error::other("the peer reconnected, does not read, or was changed")),
         result = write_messages(writer, link.outgoing) => result,
         result = sign_on_channels => result,
         result = connection.read_messages(reader) => result,
@@ -155,7 +178,8 @@ struct Connection(Arc<PairLink>);
 impl Connection {
     async fn read_messages(&self, mut reader: impl AsyncRead + Unpin) -> io::Result<Infallible> {
         let budget = Budget::new(CONNECTION_BUFFER);
-        let silence = self.0.node.timeouts.silence();
+        let timeouts = self.0.node.timeouts;
+        let silence = timeouts.silence();
         loop {
             // Data that TLS has buffered is always ready, so a flood would not yield by itself.
             coop::consume_budget().await;
@@ -167,8 +191,8 @@ impl Connection {
             let charge = budget.charge(length);
             let charge = charge.ok_or_else(|| io::Error::other("the peer sends too much"))?;
 
-            let mut bytes = vec![0; length];
-            timeout(silence, reader.read_exact(&mut bytes)).await??;
+            let body = read_body(&mut reader, length, silence);
+            let bytes = timeout(timeouts.message(), body).await??;
             let message = Message::decode(&bytes).map_err(io::Error::other)?;
             self.0.dispatch(message, charge)?;
         }
@@ -186,6 +210,22 @@ impl Drop for Connection {
     }
 }
 
+/// Reads `length` bytes. A long message may take any time on a slow link, unless its bytes stop.
+async fn read_body(
+    mut reader: impl AsyncRead + Unpin,
+    length: usize,
+    silence: Duration,
+) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; length];
+    let mut missing = bytes.as_mut_slice();
+    while !missing.is_empty() {
+        if timeout(silence, reader.read_buf(&mut missing)).await?? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(bytes)
+}
+
 /// Writes a heartbeat first, and again whenever the queue stays empty.
 async fn write_messages(
     mut writer: impl AsyncWrite + Unpin,
@@ -193,8 +233,13 @@ async fn write_messages(
 ) -> io::Result<Infallible> {
     let mut message = Vec::new();
     loop {
-        let length = u32::try_from(message.len()).map_err(io::Error::other)?;
-        writer.write_all(&[length.to_be_bytes().as_slice(), &message].concat()).await?;
+        let mut bytes = with_length(&message)?;
+        while bytes.len() < WRITE_BYTES
+            && let Ok(queued) = outgoing.try_recv()
+        {
+            bytes.extend(with_length(&queued.value)?);
+        }
+        writer.write_all(&bytes).await?;
         writer.flush().await?;
 
         message = match timeout(HEARTBEAT_INTERVAL, outgoing.recv()).await {
@@ -202,4 +247,9 @@ async fn write_messages(
             Err(_idle) => Vec::new(),
         };
     }
+}
+
+fn with_length(message: &[u8]) -> io::Result<Vec<u8>> {
+    let length = u32::try_from(message.len()).map_err(io::Error::other)?;
+    Ok([length.to_be_bytes().as_slice(), message].concat())
 }

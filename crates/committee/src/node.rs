@@ -5,28 +5,37 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Mutex as AsyncMutex, OwnedMappedMutexGuard, OwnedMutexGuard, Semaphore, watch};
+use futures_util::{StreamExt as _, stream};
+use quorate_core::id::NodeId;
+use quorate_core::party::PoisonTable;
+use tokio::sync::{Mutex as AsyncMutex, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
+use tracing::Instrument as _;
 
-use crate::limits::{MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts, deadline_after};
+use crate::import::ExpectedImport;
+use crate::key_state::KeyState;
+use crate::limits::{MAX_CALLBACKS, MAX_FAILED_CEREMONIES_PER_HOUR, MEMBERS, THRESHOLD, Timeouts};
 use crate::message::Proposal;
 use crate::router::Router;
 use crate::signers::Signers;
-use crate::worker::{KeyState, Route, Worker};
-use crate::{Action, Error, ErrorKind, Members, Request, lock};
+use crate::worker::Worker;
+use crate::{Action, Error, ErrorKind, Members, Purpose, Request, lock};
 
 type Approval = Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
 pub(crate) type Callback = Arc<dyn Fn(Request) -> Approval + Send + Sync>;
 
 pub(crate) struct Node {
     pub(crate) index: u16,
-    pub(crate) members: Members,
+    /// Replaced only under the router's lock, so that every connection is to a current member.
+    pub(crate) members: Mutex<Arc<Members>>,
     pub(crate) timeouts: Timeouts,
     pub(crate) callback: Callback,
     /// Whether the callback knows [`Action::SignBatch`].
     pub(crate) accepts_batches: bool,
     pub(crate) initial_refreshes: u32,
+    /// The keys that this host's program expects to be imported, by name.
+    pub(crate) imports: BTreeMap<String, ExpectedImport>,
     pub(crate) router: Mutex<Router>,
     /// Held while this host proposes a turn, because a peer keeps one mailbox for each proposer.
     pub(crate) proposer: AsyncMutex<()>,
@@ -38,6 +47,8 @@ pub(crate) struct Node {
     /// The store's public state, so that reading it needs no turn.
     pub(crate) keys: Mutex<BTreeMap<String, Arc<KeyState>>>,
     pub(crate) signers: Signers,
+    /// The members that have failed an ECDSA check.
+    pub(crate) blocked: PoisonTable,
     /// The proposer and time of each recent failed ceremony.
     pub(crate) failed_ceremonies: Mutex<Vec<(u16, Instant)>>,
     pub(crate) stop_cause: watch::Sender<Option<Error>>,
@@ -46,6 +57,40 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn peers(&self) -> Vec<u16> {
         (1..=MEMBERS).filter(|index| *index != self.index).collect()
+    }
+
+    pub(crate) fn members(&self) -> Arc<Members> {
+        Arc::clone(&lock(&self.members))
+    }
+
+    /// Replaces the members, and disconnects those whose card or address has changed.
+    pub(crate) fn set_members(&self, members: Members) -> Result<(), Error> {
+        let mut router = lock(&self.router);
+        let old = self.members();
+        if members.get(self.index) != old.get(self.index) {
+            return Err(ErrorKind::InvalidInput.with(format!(
+                "the members file changes this host's card; keep it at index {}",
+                self.index
+            )));
+        }
+
+        for peer in self.peers() {
+            let is_new = members.get(peer) != old.get(peer);
+            // The old member could use up every proposer's limit, and so delay its own replacement.
+            if is_new {
+                lock(&self.failed_ceremonies).clear();
+            }
+            if is_new || members.addresses.get(&peer) != old.addresses.get(&peer) {
+                router.disconnect(peer);
+            }
+        }
+        *lock(&self.members) = Arc::new(members);
+        Ok(())
+    }
+
+    /// Returns whether a connected peer runs version 0.1.7.
+    pub(crate) fn has_outdated_peer(&self) -> bool {
+        self.peers().into_iter().any(|peer| lock(&self.router).is_outdated(peer))
     }
 
     pub(crate) fn callback_permits(&self, peer: u16) -> Result<&Semaphore, Error> {
@@ -57,8 +102,9 @@ impl Node {
     }
 
     pub(crate) fn proposal(&self, request: Request) -> Proposal {
-        let active = self.key(request.key()).map(|key| (key.public.key_id(), key.public.epoch()));
-        Proposal { request, fingerprint: self.members.fingerprint(), active }
+        let key = self.key(request.key());
+        let active = key.map(|key| (key.outline().key_id, key.outline().sharing.epoch));
+        Proposal { request, fingerprint: self.members().fingerprint(), active }
     }
 
     /// Refuses a proposal that this host cannot run, whatever its callback says.
@@ -72,41 +118,77 @@ impl Node {
         let name = request.key();
         let Some(key) = self.key(name) else {
             return match request.action() {
-                Action::Generate(_) => Ok(()),
+                Action::Generate(_) | Action::Import(_) => Ok(()),
                 Action::Replace if proposal.active.is_some() => Ok(()),
                 _ => Err(Error::unknown_key(name)),
             };
+        };
+        let public = key.public()?;
+        let members = self.members();
+        let taken = |problem| {
+            Err(ErrorKind::InvalidInput.with(format!("key {name} {problem}; choose another name")))
         };
         match request.action() {
             Action::Sign(_) | Action::SignBatch(_) => request
                 .items()
                 .iter()
-                .try_for_each(|item| item.check(&key.public))
+                .try_for_each(|item| item.check(public))
                 .map_err(|misuse| ErrorKind::InvalidInput.with(misuse.to_string())),
-            Action::Generate(purpose) if *purpose != key.public.purpose() => {
-                Err(ErrorKind::InvalidInput
-                    .with(format!("key {name} has another purpose; choose another name")))
+            Action::Generate(_) if key.is_imported => Err(imported(name)),
+            Action::Generate(purpose) if *purpose != public.purpose() => {
+                taken("has another purpose")
             }
-            _ if key.remaining(&self.members).len() < usize::from(THRESHOLD) => {
+            Action::Import(expected) if !expected.describes(public) => taken("is another key"),
+            _ if key.remaining(&members).map_err(Error::from_party)?.len() < THRESHOLD.into() => {
                 Err(ErrorKind::MembersMismatch.with(format!(
                     "the members file changes several members of key {name}; replace one at a \
                      time, and keep the indices"
                 )))
             }
-            Action::Generate(_) | Action::Refresh if key.roster != self.members.roster => {
-                Err(ErrorKind::ReplacementPending.with(format!(
-                    "the members file has a new member; call replace for key {name} at a \
-                     remaining member"
+            // That version would not remember the import, and later contradict the other dealer.
+            Action::Replace if key.is_imported && self.has_outdated_peer() => {
+                Err(ErrorKind::MembersMismatch.with(format!(
+                    "key {name} is imported, and a member runs version 0.1.7; upgrade it first"
                 )))
             }
-            _ => Ok(()),
+            Action::Replace => Ok(()),
+            _ if key.has_members(&members) => Ok(()),
+            _ => Err(ErrorKind::ReplacementPending.with(format!(
+                "the members file has a new member; call replace for key {name} at a remaining \
+                 member"
+            ))),
         }
     }
 
+    /// Refuses ECDSA with a peer that has failed a check, before a callback or the peer sees it.
+    pub(crate) fn check_unblocked(&self, name: &str, peer: NodeId) -> Result<(), Error> {
+        if self.blocked.blocks(&peer)
+            && let Some(key) = self.key(name)
+            && key.public()?.purpose() == Purpose::Ecdsa
+        {
+            return Err(Error::blocked(peer));
+        }
+        Ok(())
+    }
+
     fn check_ceremony(&self, proposal: &Proposal) -> Result<(), Error> {
-        if proposal.fingerprint != self.members.fingerprint() {
+        if proposal.fingerprint != self.members().fingerprint() {
             return Err(ErrorKind::MembersMismatch
-                .with("the members files differ; give all hosts the same cards and restart them"));
+                .with("the members files differ; load the same cards on all hosts"));
+        }
+
+        // Whoever has a copy of an imported key can sign alone, so no callback alone admits one.
+        let name = proposal.request.key();
+        let expected = self.imports.get(name).map(|import| &import.public);
+        match proposal.request.action() {
+            Action::Generate(_) if expected.is_some() => return Err(imported(name)),
+            Action::Import(key) if expected != Some(key) => {
+                return Err(ErrorKind::Declined.with(format!(
+                    "declined: this host does not expect that key as {name}; name it in \
+                     Host::with_import on every host"
+                )));
+            }
+            _ => {}
         }
 
         let proposer = proposal.request.proposer();
@@ -122,6 +204,19 @@ impl Node {
         Ok(())
     }
 
+    /// Checks the proposals of a turn and runs their callbacks. Returns the results in order.
+    pub(crate) async fn approve_all(&self, proposals: &[Proposal]) -> Vec<Result<(), Error>> {
+        let mut approvals = Vec::new();
+        for proposal in proposals {
+            let approval = async {
+                self.check(proposal).inspect_err(log_refusal)?;
+                self.approve(&proposal.request).await.inspect_err(log_refusal)
+            };
+            approvals.push(approval.instrument(proposal.request.span()));
+        }
+        stream::iter(approvals).buffered(MAX_CALLBACKS).collect().await
+    }
+
     /// Runs the callback in its own task, which contains a panic and ends with this future.
     pub(crate) async fn approve(&self, request: &Request) -> Result<(), Error> {
         // A callback that was not written for batches may end in `_ => Ok(())`.
@@ -134,32 +229,22 @@ impl Node {
 
         let callback = Arc::clone(&self.callback);
         let request = match self.key(request.key()) {
-            Some(key) => request.clone().with_public(key.public.clone()),
+            Some(key) => request.clone().with_public(key.public()?.clone()),
             None => request.clone(),
         };
         let mut task = JoinSet::new();
-        task.spawn(async move { callback(request).await });
+        task.spawn(async move { callback(request).await }.in_current_span());
 
         let reason = match timeout(self.timeouts.callback(), task.join_next()).await {
-            Ok(Some(Ok(Ok(())))) => return Ok(()),
+            Ok(Some(Ok(Ok(())))) => {
+                tracing::info!("request approved");
+                return Ok(());
+            }
             Ok(Some(Ok(Err(reason)))) => reason,
             Ok(_) => "the callback panicked".to_owned(),
             Err(_) => "the callback timed out".to_owned(),
         };
         Err(ErrorKind::Declined.with(format!("declined: {reason}")))
-    }
-
-    /// Waits for this host's turn, first come, first served.
-    pub(crate) async fn turn(self: &Arc<Self>, holder: u16) -> Result<Turn, Error> {
-        let guard = Arc::clone(&self.worker).lock_owned().await;
-        self.check_running()?;
-        Ok(Turn {
-            worker: OwnedMutexGuard::try_map(guard, Option::as_mut).map_err(|_| shut_down())?,
-            node: Arc::clone(self),
-            holder,
-            started: Instant::now(),
-            deadline: deadline_after(self.timeouts.turn(self.index)),
-        })
     }
 
     pub(crate) fn check_running(&self) -> Result<(), Error> {
@@ -191,49 +276,13 @@ pub(crate) fn shut_down() -> Error {
     ErrorKind::Stopped.with("the host was shut down; open and start it again")
 }
 
-/// Exclusive use of the host's shares. The worker's calls block.
-pub(crate) struct Turn {
-    pub(crate) worker: OwnedMappedMutexGuard<Option<Worker>, Worker>,
-    pub(crate) deadline: Instant,
-    node: Arc<Node>,
-    holder: u16,
-    started: Instant,
+/// A callback's reason may quote the proposer, so it is logged as an escaped string.
+pub(crate) fn log_refusal(error: &Error) {
+    tracing::info!(error = error.to_string(), "request refused");
 }
 
-impl Turn {
-    pub(crate) async fn run(mut self, proposal: Proposal, route: Route) -> Result<(), Error> {
-        // Another request may have changed the key since the approval.
-        self.node.check(&proposal)?;
-        let result = self.worker.run(&proposal, route).await;
-        if proposal.request.is_ceremony() && result.is_err() {
-            self.count_failed_ceremony();
-        }
-        self.finish(result)
-    }
-
-    pub(crate) fn count_failed_ceremony(&self) {
-        lock(&self.node.failed_ceremonies).push((self.holder, Instant::now()));
-    }
-
-    /// Frees the turn. A store error first stops the host: it may hide a failed check.
-    pub(crate) fn finish<T>(self, result: Result<T, Error>) -> Result<T, Error> {
-        result.inspect_err(|error| {
-            tracing::warn!(proposer = self.holder, %error, "operation failed");
-            if error.kind() == ErrorKind::Store {
-                self.node.stop(error.clone());
-            }
-        })
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            self.node.stop(ErrorKind::Stopped.with("an operation panicked; restart the host"));
-        }
-        let elapsed = self.started.elapsed();
-        if elapsed >= self.node.timeouts.silence() {
-            tracing::warn!(proposer = self.holder, ?elapsed, "slow turn; check its participants");
-        }
-    }
+fn imported(name: &str) -> Error {
+    ErrorKind::InvalidInput.with(format!(
+        "key {name} is imported, not generated; read it with Committee::key, or choose another name"
+    ))
 }

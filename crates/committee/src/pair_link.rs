@@ -17,6 +17,7 @@ use crate::message::{AttemptId, Body, Message};
 use crate::node::Node;
 use crate::responder::{self, ReceivedRequest};
 use crate::rounds::{self, QueuedRequest};
+use crate::tls::{Peer, Protocol};
 use crate::{Error, attempt, lock};
 
 /// A message of this host that the peer has not answered.
@@ -33,6 +34,7 @@ pub(crate) struct PairLink {
     pub(crate) peer: u16,
     /// The identity that TLS has authenticated.
     pub(crate) peer_id: NodeId,
+    pub(crate) protocol: Protocol,
     pub(crate) serial: u64,
     /// The peer's requests that this host has approved.
     pub(crate) approvals: Approvals,
@@ -52,15 +54,16 @@ impl PairLink {
     /// Returns the link of a member, and the future that runs its rounds in both directions.
     pub(crate) fn open(
         node: &Arc<Node>,
-        peer: u16,
+        peer: &Peer,
         serial: u64,
-    ) -> Option<(Arc<Self>, impl Future<Output = ()> + use<>)> {
+    ) -> (Arc<Self>, impl Future<Output = ()> + use<>) {
         let (approved_requests, queued) = mpsc::unbounded_channel();
         let (channel_requests, received) = mpsc::unbounded_channel();
         let link = Arc::new(Self {
             node: Arc::clone(node),
-            peer,
-            peer_id: node.members.get(peer)?.identity.node_id(),
+            peer: peer.member.index.get(),
+            peer_id: peer.member.identity.node_id(),
+            protocol: peer.protocol,
             serial,
             approvals: Approvals::default(),
             approved_requests,
@@ -73,9 +76,9 @@ impl PairLink {
 
         let proposing = rounds::run(Arc::clone(&link), queued);
         let responding = responder::run(Arc::clone(&link), received);
-        Some((link, async move {
+        (link, async move {
             tokio::join!(proposing, responding);
-        }))
+        })
     }
 
     /// Handles the peer's message without waiting. An error ends the connection.
@@ -84,6 +87,9 @@ impl PairLink {
         Message { id, body }: Message,
         charge: OwnedSemaphorePermit,
     ) -> io::Result<()> {
+        if self.is_closed() {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
         if id.proposer == self.node.index
             && let Some(message) = lock(&self.unanswered).remove(&id.nonce)
         {

@@ -93,6 +93,14 @@ impl PeerPreference {
         })
     }
 
+    /// Returns whether the peer's last attempt failed or was late, or its replies usually take more
+    /// than half of the limit.
+    pub(crate) fn is_slow(&self, peer: u16) -> bool {
+        self.histories.get(&peer).is_some_and(|history| {
+            history.is_suspect || history.latency().saturating_mul(2) >= self.reply_limit
+        })
+    }
+
     /// Counts a request, and returns whether it should go to both peers, to measure the idle one.
     pub(crate) fn take_probe(&mut self) -> bool {
         self.requests_since_probe = self.requests_since_probe.saturating_add(1);

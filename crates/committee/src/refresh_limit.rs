@@ -20,10 +20,10 @@ pub(crate) struct HistoryCheckpoint {
 }
 
 impl HistoryCheckpoint {
-    pub(crate) fn new(members: &Members, certificates: usize, time: SystemTime) -> Self {
+    pub(crate) fn new(members: &Members, certificates: u32, time: SystemTime) -> Self {
         Self {
             fingerprint: members.fingerprint(),
-            certificates: u64::try_from(certificates).unwrap_or(u64::MAX),
+            certificates: certificates.into(),
             unix_seconds: time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
         }
     }

@@ -1,7 +1,10 @@
 //! The requests that an approval callback sees.
 
+use sha2::{Digest as _, Sha256};
+use tracing::Span;
+
 use crate::limits::MAX_PREIMAGE;
-use crate::{Batch, Error, ErrorKind, Item, PublicKeyPackage, Purpose};
+use crate::{Batch, Error, ErrorKind, ExistingPublicKey, Item, PublicKeyPackage, Purpose};
 
 pub(crate) const MAX_KEY_NAME: usize = 64;
 
@@ -11,7 +14,8 @@ pub(crate) const MAX_KEY_NAME: usize = 64;
 pub enum Action {
     /// Generates the key, or confirms that all members have the same one.
     Generate(Purpose),
-    /// Signs the item. Check its scheme and path as well as its preimage.
+    /// Signs the item. Compare the key's name and the whole item: the key and the path decide whose
+    /// funds a preimage spends.
     Sign(Item),
     /// Renews all shares.
     Refresh,
@@ -20,9 +24,15 @@ pub enum Action {
     /// Signs every item of the batch. A callback sees this only after
     /// [`Host::with_batches`](crate::Host::with_batches).
     SignBatch(Batch),
+    /// Takes a share of an existing key from the proposer. A callback sees this only for the key
+    /// that [`Host::with_import`](crate::Host::with_import) names.
+    Import(ExistingPublicKey),
 }
 
 /// A proposed operation, for the callback of [`Host::start`](crate::Host::start) to approve.
+///
+/// The methods `ethereum`, `solana` and `bitcoin` decode a transaction with its sender. Each needs
+/// its [feature](crate#features).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     proposer: u16,
@@ -90,8 +100,41 @@ impl Request {
         match &self.action {
             Action::Sign(item) => std::slice::from_ref(item),
             Action::SignBatch(batch) => batch.items(),
-            Action::Generate(_) | Action::Refresh | Action::Replace => &[],
+            Action::Generate(_) | Action::Import(_) | Action::Refresh | Action::Replace => &[],
         }
+    }
+
+    /// The context of a batch. Any other request has an empty one.
+    pub(crate) fn context(&self) -> &[u8] {
+        match &self.action {
+            Action::SignBatch(batch) => batch.context(),
+            _ => &[],
+        }
+    }
+
+    /// The span of this request's events. Its fields are the same at every host.
+    pub(crate) fn span(&self) -> Span {
+        let action = match self.action {
+            Action::Generate(_) => "generate",
+            Action::Import(_) => "import",
+            Action::Refresh => "refresh",
+            Action::Replace => "replace",
+            Action::Sign(_) | Action::SignBatch(_) => "sign",
+        };
+        let Self { proposer, key, .. } = self;
+        tracing::info_span!("request", proposer, key, action, items = self.items_digest())
+    }
+
+    /// Eight bytes that tell signing requests apart, and show a repeated one.
+    fn items_digest(&self) -> Option<String> {
+        if self.is_ceremony() {
+            return None;
+        }
+        let mut hash = Sha256::new();
+        for item in self.items() {
+            hash.update(Sha256::digest(item.encode()));
+        }
+        hash.finalize().get(..8).map(hex::encode)
     }
 
     pub(crate) const fn is_ceremony(&self) -> bool {

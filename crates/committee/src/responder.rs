@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep_until};
 
 use crate::approvals::ApprovedItems;
-use crate::limits::deadline_after;
+use crate::limits::{MAX_OPEN_ITEMS, deadline_after};
 use crate::message::{AttemptId, Body, ChannelRequest, ChannelStep};
 use crate::pair_link::PairLink;
 use crate::signers::{ChannelError, ChannelSlot, ChannelState, Role};
@@ -34,7 +34,7 @@ pub(crate) async fn run(
     link: Arc<PairLink>,
     mut received: mpsc::UnboundedReceiver<ReceivedRequest>,
 ) {
-    let mut open_rounds: BTreeMap<u8, OpenRound> = BTreeMap::new();
+    let mut open_rounds: BTreeMap<u16, OpenRound> = BTreeMap::new();
     loop {
         let now = Instant::now();
         let late: Vec<_> = open_rounds.extract_if(.., |_, round| round.deadline <= now).collect();
@@ -52,7 +52,14 @@ pub(crate) async fn run(
 
         let slot = request.slot;
         let channel = ChannelSlot::new(&link, Role::Approver, slot);
-        match answer(&channel, id, request, open_rounds.remove(&slot)).await {
+        let open_round = open_rounds.remove(&slot);
+        let open_items: usize = open_rounds.values().map(|round| round.approved.items.len()).sum();
+        let answered = if open_round.is_none() && open_items >= MAX_OPEN_ITEMS {
+            Err(ChannelError::Closed)
+        } else {
+            answer(&channel, id, request, open_round).await
+        };
+        match answered {
             Ok(Some(round)) => drop(open_rounds.insert(slot, round)),
             Ok(None) => {}
             Err(error) => {
@@ -95,7 +102,16 @@ async fn answer(
         let is_in_round = server.is_in_round();
         Ok(Some((ChannelState::Serving(server), is_in_round)))
     });
-    let is_in_round = step.await?;
+    let is_in_round = step.await.inspect_err(|error| {
+        for span in &approved.spans {
+            tracing::warn!(parent: span, ?error, "signing round failed");
+        }
+    })?;
+    if !is_in_round {
+        for span in &approved.spans {
+            tracing::info!(parent: span, "signature share sent");
+        }
+    }
 
     let deadline = deadline_after(channel.link.node.timeouts.work());
     Ok(is_in_round.then_some(OpenRound { approved, deadline }))

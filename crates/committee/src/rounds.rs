@@ -1,9 +1,10 @@
 //! Signs this host's requests that one peer has approved, in rounds on channels.
 //!
 //! A round takes items of one key from the waiting requests in rotation, so a large batch does not
-//! hold up a single item. It runs to its end even if all its callers have left.
+//! hold up a single item. It runs to its end even if all its callers have left. The rounds of
+//! different keys run at once, each on its own channel, so their frames share the round trips.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_core::party::channel::{Frames, MAX_BATCH, MAX_BATCH_BYTES, PairSigner, RoundStep};
@@ -11,12 +12,19 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::limits::{CHANNEL_SLOTS, MAX_ROUNDS};
+use crate::limits::{CHANNEL_SLOTS, MAX_LOAD, MAX_ROUNDS, PREVIOUS_CHANNEL_SLOTS};
 use crate::message::{AttemptId, Body, ChannelRequest, ChannelStep, ItemPosition};
 use crate::pair_link::{PairLink, PendingAnswer};
 use crate::signers::{ChannelError, ChannelSlot, ChannelState, Role, StepResult};
 use crate::signing_attempt::AttemptEvent;
-use crate::{Item, Request, Signed};
+use crate::tls::Protocol;
+use crate::{Item, Request, Scheme, Signed};
+
+/// The load of an ECDSA item, and of the pair setup of a new ECDSA channel. A FROST item has 1.
+const ECDSA_LOAD: usize = 2;
+const PAIR_SETUP_LOAD: usize = 4;
+/// The bytes of preimages that count as a load of 1.
+const BYTES_PER_LOAD: usize = 8 << 10;
 
 /// A request that the peer has been asked to approve. Dropping it withdraws the proposal, so the
 /// approval lasts as long as a round may still refer to it.
@@ -69,43 +77,68 @@ pub(crate) async fn sign(proposal: SentProposal) -> Result<Vec<Signed>, ChannelE
     Ok(signatures)
 }
 
+/// The place of a channel, with the key that used it last.
+struct Slot {
+    number: u16,
+    key: Option<String>,
+}
+
+struct RunningRound {
+    key: String,
+    load: usize,
+}
+
 /// Starts rounds until it is dropped.
 pub(crate) async fn run(link: Arc<PairLink>, mut approved: mpsc::UnboundedReceiver<QueuedRequest>) {
-    // Each slot with the key that used it last, from the least recently used.
-    let mut idle_slots: VecDeque<_> = (0..CHANNEL_SLOTS).map(|slot| (slot, None)).collect();
+    let slots = match link.protocol {
+        Protocol::Current => CHANNEL_SLOTS,
+        Protocol::Previous => PREVIOUS_CHANNEL_SLOTS,
+    };
+    // From the least recently used.
+    let mut idle_slots: VecDeque<_> = (0..slots).map(|number| Slot { number, key: None }).collect();
     let mut waiting = VecDeque::new();
-    let mut running = JoinSet::new();
+    let mut running: BTreeMap<u16, RunningRound> = BTreeMap::new();
+    let mut tasks = JoinSet::new();
     loop {
         tokio::select! {
             biased;
-            Some(finished) = running.join_next() => idle_slots.extend(finished),
+            Some(Ok(number)) = tasks.join_next() => {
+                let key = running.remove(&number).map(|round| round.key);
+                idle_slots.push_back(Slot { number, key });
+            }
             Some(request) = approved.recv() => waiting.push_back(request),
             else => return,
         }
         waiting.extend(std::iter::from_fn(|| approved.try_recv().ok()));
 
-        while running.len() < MAX_ROUNDS
-            && let items = take_items(&mut waiting)
+        while !idle_slots.is_empty()
+            && running.values().map(|round| round.load).sum::<usize>() < MAX_LOAD
+            && let items = take_items(&mut waiting, &running)
             && let Some(key) = items.first().map(|item| item.key().to_owned())
             && let Some(slot) = take_slot(&mut idle_slots, &key)
         {
+            let load = load_of(&items, slot.key.as_ref() != Some(&key));
+            running.insert(slot.number, RunningRound { key: key.clone(), load });
             let link = Arc::clone(&link);
-            running.spawn(async move {
-                run_round(&link, slot, &key, items).await;
-                (slot, Some(key))
+            tasks.spawn(async move {
+                run_round(&link, slot.number, &key, items).await;
+                slot.number
             });
         }
     }
 }
 
 /// Takes the slot with an open channel for `key`, or else the least recently used.
-fn take_slot(idle_slots: &mut VecDeque<(u8, Option<String>)>, key: &str) -> Option<u8> {
-    let position = idle_slots.iter().rposition(|(_, last)| last.as_deref() == Some(key));
-    idle_slots.remove(position.unwrap_or(0)).map(|(slot, _)| slot)
+fn take_slot(idle_slots: &mut VecDeque<Slot>, key: &str) -> Option<Slot> {
+    let position = idle_slots.iter().rposition(|slot| slot.key.as_deref() == Some(key));
+    idle_slots.remove(position.unwrap_or(0))
 }
 
 /// Takes the items of the next round. Requests that do not fit it move to the front.
-fn take_items(waiting: &mut VecDeque<QueuedRequest>) -> Vec<QueuedItem> {
+fn take_items(
+    waiting: &mut VecDeque<QueuedRequest>,
+    running: &BTreeMap<u16, RunningRound>,
+) -> Vec<QueuedItem> {
     let mut items: Vec<QueuedItem> = Vec::new();
     let mut free_bytes = MAX_BATCH_BYTES;
     let mut passed_over = VecDeque::new();
@@ -116,7 +149,11 @@ fn take_items(waiting: &mut VecDeque<QueuedRequest>) -> Vec<QueuedItem> {
             continue;
         };
         let bytes = next.item.preimage.len();
-        if items.first().is_some_and(|first| first.key() != next.key() || bytes > free_bytes) {
+        let fits = match items.first() {
+            Some(first) => first.key() == next.key() && bytes <= free_bytes,
+            None => running.values().filter(|round| round.key == next.key()).count() < MAX_ROUNDS,
+        };
+        if !fits {
             passed_over.push_back(request);
             continue;
         }
@@ -133,7 +170,25 @@ fn take_items(waiting: &mut VecDeque<QueuedRequest>) -> Vec<QueuedItem> {
     items
 }
 
-async fn run_round(link: &Arc<PairLink>, slot: u8, key: &str, queued: Vec<QueuedItem>) {
+/// Estimates the processor time and the bytes that a round takes from the others.
+fn load_of(items: &[QueuedItem], opens_channel: bool) -> usize {
+    let is_ecdsa = items.iter().any(|queued| {
+        use Scheme::{EcdsaDoubleSha256, EcdsaKeccak256, EcdsaSha256};
+        matches!(queued.item.scheme, EcdsaSha256 | EcdsaDoubleSha256 | EcdsaKeccak256)
+    });
+    let bytes: usize = items.iter().map(|queued| queued.item.preimage.len()).sum();
+
+    let mut load = items.len();
+    if is_ecdsa {
+        load = load.saturating_mul(ECDSA_LOAD);
+    }
+    if is_ecdsa && opens_channel {
+        load = load.saturating_add(PAIR_SETUP_LOAD);
+    }
+    load.saturating_add(bytes / BYTES_PER_LOAD)
+}
+
+async fn run_round(link: &Arc<PairLink>, slot: u16, key: &str, queued: Vec<QueuedItem>) {
     let channel = ChannelSlot::new(link, Role::Proposer, slot);
     let position =
         |item: &QueuedItem| ItemPosition { approval: item.proposal.id.nonce, index: item.index };
@@ -192,7 +247,7 @@ async fn exchange_messages(
 
 struct Round {
     link: Arc<PairLink>,
-    slot: u8,
+    slot: u16,
     key: String,
     items: Vec<Item>,
     positions: Vec<ItemPosition>,

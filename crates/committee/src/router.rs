@@ -4,16 +4,17 @@
 //! Each proposer has at most one mailbox, and only the attempt's participants reach it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, mpsc as blocking_mpsc};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use quorate_core::os_rng;
 use quorate_core::rand_core::Rng as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::limits::{ATTEMPT_BUFFER, CONNECTION_BUFFER, MIN_CHARGE};
+use crate::limits::{ATTEMPT_BUFFER, ATTEMPT_BUFFER_PER_KEY, CONNECTION_BUFFER, MIN_CHARGE};
 use crate::message::{AttemptId, Body, Message, Step, reported_error};
 use crate::pair_link::PairLink;
-use crate::{Error, ErrorKind};
+use crate::tls::Protocol;
+use crate::{Error, ErrorKind, lock};
 
 /// The buffer space of an attempt, or of one direction of a connection.
 pub(crate) struct Budget(Arc<Semaphore>);
@@ -36,9 +37,19 @@ pub(crate) struct Buffered<T> {
     _charge: OwnedSemaphorePermit,
 }
 
-pub(crate) type FrameReceiver = blocking_mpsc::Receiver<Buffered<Vec<u8>>>;
-/// Ends with an error if a peer cancels or disconnects.
-pub(crate) type StepReceiver = mpsc::UnboundedReceiver<Result<Buffered<Step>, Error>>;
+pub(crate) type FrameReceiver = mpsc::UnboundedReceiver<Buffered<Vec<u8>>>;
+/// The keys of an attempt that a participant has cancelled, by position, with the first cause.
+pub(crate) type CancelledKeys = Arc<Mutex<BTreeMap<u8, Error>>>;
+
+/// The receiving side of an attempt's queues.
+pub(crate) struct MailboxReceiver {
+    pub(crate) steps: mpsc::UnboundedReceiver<Buffered<Step>>,
+    /// One queue for each key. It ends when that key is cancelled.
+    pub(crate) frames: Vec<FrameReceiver>,
+    pub(crate) cancelled: CancelledKeys,
+    /// Set before the queues end, if a peer has cancelled the attempt or is disconnected.
+    pub(crate) end: Arc<OnceLock<Error>>,
+}
 
 /// The sending side of an attempt's queues. Dropping it interrupts the attempt.
 struct Mailbox {
@@ -46,29 +57,49 @@ struct Mailbox {
     peers: Vec<u16>,
     /// Separate from the connections', so that a hostile proposer cannot use up an honest peer's.
     budget: Budget,
-    steps: mpsc::UnboundedSender<Result<Buffered<Step>, Error>>,
-    frames: blocking_mpsc::Sender<Buffered<Vec<u8>>>,
+    steps: mpsc::UnboundedSender<Buffered<Step>>,
+    /// By the position of their key.
+    frames: BTreeMap<u8, mpsc::UnboundedSender<Buffered<Vec<u8>>>>,
+    cancelled: CancelledKeys,
+    end: Arc<OnceLock<Error>>,
 }
 
 impl Mailbox {
     /// Queues a step or a frame. An error ends the attempt.
-    fn push(&self, peer: u16, body: Body) -> Result<(), Error> {
-        let charge = |bytes| {
-            self.budget.charge(bytes).ok_or_else(|| {
-                ErrorKind::Failed.with("the attempt received too much; check its participants")
-            })
-        };
+    fn push(&mut self, peer: u16, body: Body) -> Result<(), Error> {
         match body {
-            Body::Step(value) => {
-                drop(self.steps.send(Ok(Buffered { peer, value, _charge: charge(0)? })));
-            }
-            Body::Frame(value) => {
-                drop(self.frames.send(Buffered { peer, _charge: charge(value.len())?, value }));
-            }
+            Body::Step(value) => drop(self.steps.send(self.buffer(peer, value, 0)?)),
+            Body::Frame(frame) => self.push_frame(peer, 0, frame)?,
+            Body::KeyFrame(position, frame) => self.push_frame(peer, position, frame)?,
             Body::Cancel { code, reason } => return Err(reported_error(peer, code, &reason)),
-            Body::Propose(_) | Body::Approve(_) | Body::Channel(_) | Body::Reply(_) => {}
+            Body::CancelKey { position, code, reason } => {
+                if self.frames.remove(&position).is_some() {
+                    let cause = reported_error(peer, code, &reason);
+                    lock(&self.cancelled).entry(position).or_insert(cause);
+                }
+            }
+            Body::Propose(_)
+            | Body::ProposeAll(_)
+            | Body::Approve(_)
+            | Body::Channel(_)
+            | Body::Reply(_) => {}
         }
         Ok(())
+    }
+
+    fn push_frame(&self, peer: u16, position: u8, frame: Vec<u8>) -> Result<(), Error> {
+        if let Some(queue) = self.frames.get(&position) {
+            let bytes = frame.len();
+            drop(queue.send(self.buffer(peer, frame, bytes)?));
+        }
+        Ok(())
+    }
+
+    fn buffer<T>(&self, peer: u16, value: T, bytes: usize) -> Result<Buffered<T>, Error> {
+        let charge = self.budget.charge(bytes).ok_or_else(|| {
+            ErrorKind::Failed.with("the attempt received too much; check its participants")
+        })?;
+        Ok(Buffered { peer, value, _charge: charge })
     }
 }
 
@@ -124,10 +155,12 @@ impl Router {
     }
 
     pub(crate) fn disconnect(&mut self, peer: u16) {
-        self.links.remove(&peer);
+        if let Some(link) = self.links.remove(&peer) {
+            link.pair_link.close();
+        }
         let ended = self.mailboxes.extract_if(.., |_, mailbox| mailbox.peers.contains(&peer));
         for (_, mailbox) in ended {
-            let _ended = mailbox.steps.send(Err(Error::unavailable(peer)));
+            mailbox.end.get_or_init(|| Error::unavailable(peer));
         }
     }
 
@@ -139,6 +172,17 @@ impl Router {
     /// The signing state of the peer's connection, if it has one.
     pub(crate) fn pair_link(&self, peer: u16) -> Option<Arc<PairLink>> {
         self.links.get(&peer).map(|link| Arc::clone(&link.pair_link))
+    }
+
+    /// Returns whether the peer is connected, and runs version 0.1.7.
+    pub(crate) fn is_outdated(&self, peer: u16) -> bool {
+        self.links.get(&peer).is_some_and(|link| link.pair_link.protocol == Protocol::Previous)
+    }
+
+    /// Returns whether half of the buffer for the peer is in use.
+    pub(crate) fn is_congested(&self, peer: u16) -> bool {
+        let link = self.links.get(&peer);
+        link.is_some_and(|link| link.budget.0.available_permits() < CONNECTION_BUFFER / 2)
     }
 
     /// Queues a message. A peer that does not read its messages is disconnected.
@@ -153,21 +197,40 @@ impl Router {
         }
     }
 
-    /// Opens an attempt's mailbox, and closes the previous one of its proposer.
+    /// Opens the mailbox of an attempt with `keys` keys, and closes the previous one of its proposer.
     pub(crate) fn open(
         &mut self,
         id: AttemptId,
         peers: &[u16],
-    ) -> Result<(StepReceiver, FrameReceiver), Error> {
+        keys: usize,
+    ) -> Result<MailboxReceiver, Error> {
         if let Some(missing) = peers.iter().find(|peer| !self.links.contains_key(peer)) {
             return Err(Error::unavailable(*missing));
         }
+
         let (steps, step_receiver) = mpsc::unbounded_channel();
-        let (frames, frame_receiver) = blocking_mpsc::channel();
-        let budget = Budget::new(ATTEMPT_BUFFER);
-        let mailbox = Mailbox { id, peers: peers.to_vec(), budget, steps, frames };
+        let mut frames = BTreeMap::new();
+        let mut frame_receivers = Vec::new();
+        for position in (0..=u8::MAX).take(keys) {
+            let (sender, receiver) = mpsc::unbounded_channel();
+            frames.insert(position, sender);
+            frame_receivers.push(receiver);
+        }
+
+        let further = keys.saturating_sub(1).saturating_mul(ATTEMPT_BUFFER_PER_KEY);
+        let cancelled = CancelledKeys::default();
+        let end = Arc::default();
+        let mailbox = Mailbox {
+            id,
+            peers: peers.to_vec(),
+            budget: Budget::new(ATTEMPT_BUFFER.saturating_add(further)),
+            steps,
+            frames,
+            cancelled: Arc::clone(&cancelled),
+            end: Arc::clone(&end),
+        };
         self.mailboxes.insert(id.proposer, mailbox);
-        Ok((step_receiver, frame_receiver))
+        Ok(MailboxReceiver { steps: step_receiver, frames: frame_receivers, cancelled, end })
     }
 
     pub(crate) fn close(&mut self, id: AttemptId) {
@@ -176,12 +239,12 @@ impl Router {
 
     /// Delivers a message if its attempt is open and `sender` takes part.
     pub(crate) fn deliver(&mut self, sender: u16, Message { id, body }: Message) {
-        if let Some(mailbox) = self.mailboxes.get(&id.proposer)
+        if let Some(mailbox) = self.mailboxes.get_mut(&id.proposer)
             && mailbox.id == id
             && mailbox.peers.contains(&sender)
             && let Err(error) = mailbox.push(sender, body)
         {
-            let _ended = mailbox.steps.send(Err(error));
+            mailbox.end.get_or_init(|| error);
             self.close(id);
         }
     }

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use quorate_core::id::NodeId;
-use quorate_core::party::PartyError;
+use quorate_core::lineage::Sharing;
 use quorate_core::party::channel::{
     FailedCheck, PairClient, PairError, PairHandshake, PairRound, PairServer, PairSigner,
+    StoredSigner,
 };
 use tokio::sync::Mutex as AsyncMutex;
 
@@ -34,7 +34,7 @@ pub(crate) struct ChannelId {
     /// The serial number of the connection.
     pub(crate) connection: u64,
     role: Role,
-    slot: u8,
+    slot: u16,
 }
 
 pub(crate) enum ChannelState {
@@ -89,9 +89,32 @@ impl From<Error> for ChannelError {
 
 type Channels = BTreeMap<ChannelId, Channel>;
 
+/// A key's share, which its first signature decodes.
+struct LazySigner {
+    sharing: Sharing,
+    state: Mutex<SignerState>,
+}
+
+enum SignerState {
+    Stored(StoredSigner),
+    Loaded(PairSigner),
+}
+
+impl LazySigner {
+    fn get(&self) -> Result<PairSigner, Error> {
+        let mut state = lock(&self.state);
+        let signer = match &*state {
+            SignerState::Loaded(signer) => return Ok(signer.clone()),
+            SignerState::Stored(stored) => stored.load().map_err(Error::from_party)?,
+        };
+        *state = SignerState::Loaded(signer.clone());
+        Ok(signer)
+    }
+}
+
 pub(crate) struct Signers {
     /// By key name.
-    signers: Mutex<BTreeMap<String, PairSigner>>,
+    signers: Mutex<BTreeMap<String, Arc<LazySigner>>>,
     /// By member. Each lock is fair, so a peer's messages cannot delay a revocation for long.
     channels: BTreeMap<u16, Arc<AsyncMutex<Channels>>>,
     /// Takes the records of failed checks, until the host stops.
@@ -108,21 +131,14 @@ impl Signers {
     }
 
     /// Publishes the signer of a key that has none.
-    pub(crate) fn publish(&self, name: &str, signer: PairSigner) {
-        lock(&self.signers).insert(name.to_owned(), signer);
+    pub(crate) fn publish(&self, name: &str, sharing: Sharing, signer: StoredSigner) {
+        let signer = LazySigner { sharing, state: Mutex::new(SignerState::Stored(signer)) };
+        lock(&self.signers).insert(name.to_owned(), Arc::new(signer));
     }
 
-    /// Returns whether the published signer has the same sharing as `signer`.
-    pub(crate) fn is_current(&self, name: &str, signer: &PairSigner) -> bool {
-        lock(&self.signers).get(name).is_some_and(|current| current.public() == signer.public())
-    }
-
-    /// Refuses a peer that has failed a check, before a callback or the peer sees a request.
-    pub(crate) fn check_unblocked(&self, name: &str, peer: NodeId) -> Result<(), Error> {
-        if lock(&self.signers).get(name).is_some_and(|signer| signer.is_blocked(&peer)) {
-            return Err(blocked(peer));
-        }
-        Ok(())
+    /// Returns whether the key has a signer for `sharing`.
+    pub(crate) fn has(&self, name: &str, sharing: Sharing) -> bool {
+        lock(&self.signers).get(name).is_some_and(|signer| signer.sharing == sharing)
     }
 
     /// Wipes a key's signer and channels. Waits for the steps that are running.
@@ -162,7 +178,7 @@ pub(crate) struct ChannelSlot {
 }
 
 impl ChannelSlot {
-    pub(crate) fn new(link: &Arc<PairLink>, role: Role, slot: u8) -> Self {
+    pub(crate) fn new(link: &Arc<PairLink>, role: Role, slot: u16) -> Self {
         Self { link: Arc::clone(link), id: ChannelId { connection: link.serial, role, slot } }
     }
 
@@ -202,7 +218,7 @@ impl ChannelSlot {
             return Err(Error::unavailable(*peer).into());
         }
         let signer = lock(&node.signers.signers).get(&key).cloned();
-        let signer = signer.ok_or(ChannelError::StaleSharing)?;
+        let signer = signer.ok_or(ChannelError::StaleSharing)?.get()?;
 
         match work(&signer, channel.map(|channel| channel.state)) {
             Ok(Some((state, output))) => {
@@ -211,7 +227,7 @@ impl ChannelSlot {
             }
             Ok(None) => Err(ChannelError::Closed),
             Err(PairError::StaleSharing) => Err(ChannelError::StaleSharing),
-            Err(PairError::Blocked) => Err(blocked(*peer_id).into()),
+            Err(PairError::Blocked) => Err(Error::blocked(*peer_id).into()),
             Err(PairError::CheckFailed(check)) => {
                 tracing::error!(
                     peer,
@@ -220,7 +236,7 @@ impl ChannelSlot {
                 );
                 channels.clear();
                 save_failed_check(node, &check).await?;
-                Err(blocked(*peer_id).into())
+                Err(Error::blocked(*peer_id).into())
             }
             Err(error) => Err(ErrorKind::Failed
                 .with(format!("signing with member {peer} failed: {error}"))
@@ -241,8 +257,4 @@ async fn save_failed_check(node: &Node, check: &FailedCheck) -> Result<(), Error
         ))
     });
     saved.inspect_err(|error| node.stop(error.clone()))
-}
-
-fn blocked(peer: NodeId) -> Error {
-    Error::from_party(PartyError::PeerBlocked(peer))
 }

@@ -24,7 +24,7 @@ pub(crate) async fn sign(
     request: Request,
 ) -> Result<Vec<Signed>, Error> {
     let mut peers = node.peers();
-    peers.retain(|peer| node.members.addresses.contains_key(peer));
+    peers.retain(|peer| node.members().addresses.contains_key(peer));
     let (sender, events) = unbounded_channel();
     let mut call = SigningCall {
         node,
@@ -148,7 +148,10 @@ impl SigningCall<'_> {
             AttemptEvent::Sent => self.is_sent = true,
             AttemptEvent::Overdue => attempts.is_overdue = true,
             AttemptEvent::Approved | AttemptEvent::Answered(_) => {}
-            AttemptEvent::Done(Ok(signatures)) => return Some(signatures),
+            AttemptEvent::Done(Ok(signatures)) => {
+                tracing::info!(peer, "request signed");
+                return Some(signatures);
+            }
             AttemptEvent::Done(Err(error)) => {
                 tracing::warn!(peer, %error, "signing attempt failed");
                 attempts.is_running = false;

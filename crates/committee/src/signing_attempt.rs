@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::pair_link::PairLink;
 use crate::rounds::{self, SentProposal};
 use crate::signers::ChannelError;
-use crate::{Action, Error, ErrorKind, Request, Signed, lock};
+use crate::{Error, ErrorKind, Request, Signed, lock};
 
 #[derive(Debug)]
 pub(crate) enum AttemptEvent {
@@ -88,7 +88,7 @@ impl SigningAttempt {
     }
 
     async fn sign_in_rounds(&self, link: &Arc<PairLink>) -> Result<Vec<Signed>, ChannelError> {
-        self.node.signers.check_unblocked(self.request.key(), link.peer_id)?;
+        self.node.check_unblocked(self.request.key(), link.peer_id)?;
         let space = Arc::clone(&link.proposal_space).acquire_many_owned(self.proposal_charge());
         let space = self.report_if_overdue(link.overdue(|_| true), space).await;
         let space = space.map_err(|_| ChannelError::Closed)?;
@@ -122,10 +122,7 @@ impl SigningAttempt {
     /// The request's part of the proposal buffer. The charge for each item keeps the queue of
     /// rounds much shorter than the lifetime of an approval.
     fn proposal_charge(&self) -> u32 {
-        let context = match self.request.action() {
-            Action::SignBatch(batch) => batch.context().len(),
-            _ => 0,
-        };
+        let context = self.request.context().len();
         let items = self.request.items().iter().map(|item| item.preimage.len().max(MIN_CHARGE));
         u32::try_from(items.fold(context, usize::saturating_add)).unwrap_or(u32::MAX)
     }
@@ -144,8 +141,9 @@ impl SigningAttempt {
             () = link.closed() => return Err(Error::unavailable(self.peer)),
             proposer = self.node.proposer.lock() => proposer,
         };
-        propose(&self.node, &self.request, vec![self.peer], &mut Progress::NotSent).await?;
-        Ok(true)
+        let requests = std::slice::from_ref(&*self.request);
+        let results = propose(&self.node, requests, vec![self.peer], &mut Progress::NotSent).await;
+        results.into_iter().collect::<Result<(), _>>().map(|()| true)
     }
 
     async fn unless_abandoned<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {

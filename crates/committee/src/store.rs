@@ -7,7 +7,7 @@ use std::{fmt, io};
 use quorate_core::Zeroizing;
 #[cfg(not(test))]
 use quorate_core::io::FileStore;
-use quorate_core::party::{EncryptedStore, RecordStore};
+use quorate_core::party::{EncryptedStore, RecordStore, Rotation};
 use quorate_core::secret::SecretBytes;
 use tokio::sync::Mutex;
 
@@ -31,10 +31,16 @@ impl StoreKey {
         Ok(Self::take(&mut bytes))
     }
 
-    /// Takes a key from memory, and wipes the source. A password is not a key.
+    /// Takes a key from memory, and wipes the source. So call it once, outside any retry loop: a
+    /// second call gives zeros, which no store accepts. A password is not a key.
     #[must_use]
     pub fn take(bytes: &mut [u8; 32]) -> Self {
         Self(SecretBytes::take(bytes))
+    }
+
+    /// A copy for a thread that may outlive its caller.
+    pub(crate) fn duplicate(&self) -> Self {
+        Self::take(&mut Zeroizing::new(*self.0.expose_secret()))
     }
 }
 
@@ -52,6 +58,15 @@ impl HostStore {
     pub(crate) async fn open(path: &Path, key: &StoreKey) -> io::Result<Self> {
         let store = EncryptedStore::open(FileStore::open(path)?, key.0.expose_secret()).await?;
         Ok(Self(Arc::new(Mutex::new(store))))
+    }
+
+    pub(crate) async fn rotate_key(
+        path: &Path,
+        old: &StoreKey,
+        new: &StoreKey,
+    ) -> io::Result<Rotation> {
+        let store = FileStore::open(path)?;
+        EncryptedStore::rotate_key(store, old.0.expose_secret(), new.0.expose_secret()).await
     }
 }
 

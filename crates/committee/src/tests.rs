@@ -10,7 +10,11 @@ mod cluster;
 mod connections;
 mod crashes;
 mod files;
+mod imports;
 mod liveness;
+mod log;
+mod many_keys;
+mod payments;
 mod replacement;
 mod turns;
 

@@ -10,9 +10,12 @@ use std::sync::Arc;
 
 use quorate_core::Zeroizing;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_core::roster::Member;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
-use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{
+    CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signature_with_raw_key,
+};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
@@ -26,86 +29,104 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-use crate::Members;
 use crate::limits::MAX_ADDRESSES;
 
-/// The ALPN name, which has the version of the messages.
-const PROTOCOL: &[u8] = b"quorate-committee/2";
+/// The ALPN names, which have the version of the messages.
+const CURRENT_PROTOCOL: &[u8] = b"quorate-committee/3";
+const PREVIOUS_PROTOCOL: &[u8] = b"quorate-committee/2";
 // The DER before the 32 bytes of an Ed25519 key (RFC 8410).
 const SPKI_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 const PKCS8_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
 pub(crate) type Stream = TlsStream<TcpStream>;
 
-/// A host's TLS settings. It accepts the lower members, and dials the higher ones.
-pub(crate) struct TlsConfig {
-    server: Arc<ServerConfig>,
-    accepted: Arc<PinnedKeys>,
-    pub(crate) clients: BTreeMap<u16, Arc<ClientConfig>>,
+/// The version of the messages on a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    /// That of 0.1.7, which has 16 channels, one key in a turn and no import.
+    Previous,
+    Current,
 }
 
-impl TlsConfig {
-    pub(crate) fn new(
-        identity: &IdentityKey,
-        index: u16,
-        members: &Members,
-    ) -> Result<Self, rustls::Error> {
+/// The member that a handshake has authenticated.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Peer {
+    pub(crate) member: Member,
+    pub(crate) protocol: Protocol,
+}
+
+/// A host's identity as a TLS key. The members are an argument, because they can change.
+pub(crate) struct TlsIdentity {
+    key: Arc<CertifiedKey>,
+    provider: Arc<CryptoProvider>,
+}
+
+impl TlsIdentity {
+    pub(crate) fn new(identity: &IdentityKey) -> Result<Self, rustls::Error> {
         let pkcs8 =
             Zeroizing::new([PKCS8_PREFIX, identity.dangerous_to_seed().as_slice()].concat());
         let signer = aws_lc_rs::sign::any_eddsa_type(&pkcs8.as_slice().into())?;
-        let key = Arc::new(CertifiedKey::new(vec![spki(&identity.public()).into()], signer));
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let pin = |peers: Vec<u16>| {
-            let peers = peers.into_iter().filter_map(|peer| members.get(peer));
-            let keys = peers.map(|peer| (spki(&peer.identity), peer.index.get())).collect();
-            Arc::new(PinnedKeys { keys, algorithms: provider.signature_verification_algorithms })
-        };
-
-        let accepted = pin(members.addresses.range(..index).map(|(peer, _)| *peer).collect());
-        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&[&TLS13])?
-            .with_client_cert_verifier(accepted.clone())
-            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&key))));
-        server.alpn_protocols = vec![PROTOCOL.to_vec()];
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
-
-        let mut clients = BTreeMap::new();
-        for peer in members.addresses.keys().filter(|peer| **peer > index) {
-            let resolver = AlwaysResolvesClientRawPublicKeys::new(Arc::clone(&key));
-            let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
-                .with_protocol_versions(&[&TLS13])?
-                .dangerous()
-                .with_custom_certificate_verifier(pin(vec![*peer]))
-                .with_client_cert_resolver(Arc::new(resolver));
-            client.alpn_protocols = vec![PROTOCOL.to_vec()];
-            client.resumption = Resumption::disabled();
-            clients.insert(*peer, Arc::new(client));
-        }
-        Ok(Self { server: Arc::new(server), accepted, clients })
+        Ok(Self {
+            key: Arc::new(CertifiedKey::new(vec![spki(&identity.public()).into()], signer)),
+            provider: Arc::new(aws_lc_rs::default_provider()),
+        })
     }
 
-    /// Returns the authenticated member with its stream. Another protocol is
-    /// [`io::ErrorKind::Unsupported`].
-    pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(u16, Stream)> {
+    /// Accepts one of `members`. Another protocol is [`io::ErrorKind::Unsupported`].
+    pub(crate) async fn accept(
+        &self,
+        socket: TcpStream,
+        members: &[Member],
+    ) -> io::Result<(Peer, Stream)> {
+        let accepted = self.pin(members);
+        let resolver = AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&self.key));
+        let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
+            .with_protocol_versions(&[&TLS13])
+            .map_err(io::Error::other)?
+            .with_client_cert_verifier(accepted.clone())
+            .with_cert_resolver(Arc::new(resolver));
+        config.alpn_protocols = vec![CURRENT_PROTOCOL.to_vec(), PREVIOUS_PROTOCOL.to_vec()];
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+
         socket.set_nodelay(true)?;
-        let acceptor = TlsAcceptor::from(Arc::clone(&self.server));
+        let acceptor = TlsAcceptor::from(Arc::new(config));
         let stream = acceptor.accept(socket).await.map_err(explain_handshake_error)?;
         let Some([key]) = stream.get_ref().1.peer_certificates() else {
             return Err(io::Error::other("the peer presented no single key"));
         };
-        let peer = self.accepted.member(key).map_err(io::Error::other)?;
-        Ok((peer, require_protocol(stream.into())?))
+        let member = accepted.member(key).map_err(io::Error::other)?;
+        let stream = stream.into();
+        Ok((Peer { member, protocol: protocol_of(&stream)? }, stream))
+    }
+
+    /// The settings that reach only `member`.
+    pub(crate) fn client(&self, member: &Member) -> io::Result<ClientConfig> {
+        let resolver = AlwaysResolvesClientRawPublicKeys::new(Arc::clone(&self.key));
+        let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
+            .with_protocol_versions(&[&TLS13])
+            .map_err(io::Error::other)?
+            .dangerous()
+            .with_custom_certificate_verifier(self.pin(&[*member]))
+            .with_client_cert_resolver(Arc::new(resolver));
+        config.alpn_protocols = vec![CURRENT_PROTOCOL.to_vec(), PREVIOUS_PROTOCOL.to_vec()];
+        config.resumption = Resumption::disabled();
+        Ok(config)
+    }
+
+    fn pin(&self, members: &[Member]) -> Arc<PinnedKeys> {
+        let keys = members.iter().map(|member| (spki(&member.identity), *member)).collect();
+        Arc::new(PinnedKeys { keys, algorithms: self.provider.signature_verification_algorithms })
     }
 }
 
-pub(crate) async fn connect(config: &Arc<ClientConfig>, address: &str) -> io::Result<Stream> {
+pub(crate) async fn connect(config: ClientConfig, address: &str) -> io::Result<(Protocol, Stream)> {
     let socket = connect_any(lookup_host(address).await?).await?;
     socket.set_nodelay(true)?;
     let name = ServerName::from(socket.peer_addr()?.ip());
-    let connector = TlsConnector::from(Arc::clone(config));
-    let stream = connector.connect(name, socket).await.map_err(explain_handshake_error)?;
-    require_protocol(stream.into())
+    let connector = TlsConnector::from(Arc::new(config));
+    let stream = connector.connect(name, socket).await.map_err(explain_handshake_error)?.into();
+    Ok((protocol_of(&stream)?, stream))
 }
 
 /// Tries the addresses at the same time, so that one that drops packets does not hide the others.
@@ -124,11 +145,12 @@ pub(crate) async fn connect_any(
 }
 
 /// rustls refuses another protocol, but accepts a peer that names none.
-fn require_protocol(stream: Stream) -> io::Result<Stream> {
-    if stream.get_ref().1.alpn_protocol() != Some(PROTOCOL) {
-        return Err(unsupported_protocol());
+fn protocol_of(stream: &Stream) -> io::Result<Protocol> {
+    match stream.get_ref().1.alpn_protocol() {
+        Some(CURRENT_PROTOCOL) => Ok(Protocol::Current),
+        Some(PREVIOUS_PROTOCOL) => Ok(Protocol::Previous),
+        _ => Err(unsupported_protocol()),
     }
-    Ok(stream)
 }
 
 fn explain_handshake_error(error: io::Error) -> io::Error {
@@ -155,12 +177,12 @@ fn spki(identity: &IdentityPublic) -> Vec<u8> {
 /// Accepts exactly the listed members' keys.
 #[derive(Debug)]
 struct PinnedKeys {
-    keys: BTreeMap<Vec<u8>, u16>,
+    keys: BTreeMap<Vec<u8>, Member>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl PinnedKeys {
-    fn member(&self, key: &[u8]) -> Result<u16, rustls::Error> {
+    fn member(&self, key: &[u8]) -> Result<Member, rustls::Error> {
         Ok(*self.keys.get(key).ok_or(CertificateError::ApplicationVerificationFailure)?)
     }
 }

@@ -1,48 +1,32 @@
 //! Runs approved requests on the core's `Party`. Every call here blocks its thread.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::RecvTimeoutError;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use quorate_core::Transport;
+use quorate_core::Transport as _;
 use quorate_core::id::{Epoch, NodeId};
-use quorate_core::identity::{IdentityKey, IdentityPublic};
-use quorate_core::party::channel::PairSigner;
-use quorate_core::party::{Party, PartyError, RecordStore as _, ReshareSpec};
-use quorate_core::roster::Roster;
-use quorate_core::session::{Inbound, Outbound, Recipient};
-use tokio::time::Instant;
+use quorate_core::identity::IdentityKey;
+use quorate_core::party::channel::StoredSigner;
+use quorate_core::party::{Party, PartyError, ReshareSpec, StoredKey};
+use quorate_core::session::{Outbound, Recipient};
 
-use crate::limits::{MAX_FRAMES_SENT, MAX_HELD_SHARES, THRESHOLD, Timeouts};
-use crate::message::{AttemptId, Body, Message, Proposal};
+use crate::import::{self, GENERATED_FRAME, IMPORTED_FRAME, OriginCheck};
+use crate::key_state::{self, KeyState};
+use crate::limits::{MAX_HELD_SHARES, THRESHOLD, Timeouts, millis};
+use crate::message::Proposal;
 use crate::node::Node;
 use crate::refresh_limit::HistoryCheckpoint;
-use crate::router::FrameReceiver;
+use crate::signers::Signers;
 use crate::store::HostStore;
-use crate::{Action, Error, ErrorKind, Members, PublicKeyPackage, Request, lock};
+use crate::transport::{Route, TurnTransport};
+use crate::{Action, Error, ErrorKind, ExistingPublicKey, Members, lock};
 
-/// The public state of a stored key.
-pub(crate) struct KeyState {
-    pub(crate) public: PublicKeyPackage,
-    pub(crate) roster: Roster,
-    /// Whether all members or both dealers agreed on this key. A member can split a generation.
-    pub(crate) is_confirmed: bool,
-    holds_active: bool,
-}
-
-impl KeyState {
-    /// The key's members that `members` lists unchanged.
-    pub(crate) fn remaining(&self, members: &Members) -> Vec<IdentityPublic> {
-        let holders = self.roster.members();
-        let remaining = holders.filter(|holder| members.get(holder.index.get()) == Some(holder));
-        remaining.map(|member| member.identity).collect()
-    }
-}
+type HostParty = Party<HostStore, TurnTransport>;
 
 pub(crate) struct Worker {
-    pub(crate) party: Party<HostStore, TurnTransport>,
+    /// Changes no key. Each operation runs on a fork of it.
+    pub(crate) party: HostParty,
     store: HostStore,
 }
 
@@ -52,66 +36,47 @@ impl Worker {
         store: HostStore,
         timeouts: Timeouts,
     ) -> Result<Self, PartyError> {
-        let transport = TurnTransport { route: None, opened: Instant::now() };
-        let mut party = Party::open(identity, store.clone(), transport).await?;
+        let mut party = Party::open(identity, store.clone(), TurnTransport::new(None)).await?;
         party.start_counter().await?;
         Ok(Self { party: party.with_timeout_ms(millis(timeouts.work())), store })
     }
 
-    /// Loads all keys. Their shares are read too, so that damage shows before they are needed.
-    pub(crate) async fn keys(&mut self) -> Result<BTreeMap<String, Arc<KeyState>>, PartyError> {
+    /// Reads all keys and their shares, so that damage shows at once and signing needs no disk.
+    pub(crate) async fn load_keys(
+        &mut self,
+        signers: &Signers,
+    ) -> Result<BTreeMap<String, Arc<KeyState>>, PartyError> {
         let mut keys = BTreeMap::new();
         for name in self.party.key_names().await? {
-            let key = self.key(&name).await?;
-            if key.holds_active {
-                self.party.share(&name).await?;
+            let stored = Arc::new(self.party.stored_key(&name).await?);
+            if let Some(signer) = read_signer(&mut self.party, &stored).await? {
+                signers.publish(&name, stored.outline().sharing, signer);
             }
-            keys.insert(name, key);
+            let key = KeyState::load(&mut self.store, &name, stored).await?;
+            keys.insert(name, Arc::new(key));
         }
         Ok(keys)
     }
 
-    async fn key(&mut self, name: &str) -> Result<Arc<KeyState>, PartyError> {
-        let lineage = self.party.lineage(name).await?;
-        let confirmed = self.store.get(&confirmation_record(name)).await?;
-        // Every member signed a reshare's certificate, so a new member needs no further answer.
-        let is_reshared = lineage.holds_active() && !lineage.chain().is_empty();
-        // Both dealers agreed on the key. If one withholds the certificate, a signature brings it.
-        let is_joining = !lineage.holds_active() && !lineage.held().is_empty();
-        Ok(Arc::new(KeyState {
-            public: lineage.active().clone(),
-            roster: self.party.roster(name).await?,
-            is_confirmed: is_reshared
-                || is_joining
-                || confirmed.is_some_and(|id| *id == lineage.key_id().as_bytes()),
-            holds_active: lineage.holds_active(),
-        }))
-    }
-
-    /// Returns the key's signer, unless this host lacks the active share or knows of a conflict.
-    pub(crate) async fn signer(&mut self, name: &str) -> Result<Option<PairSigner>, PartyError> {
-        match self.party.pair_signer(name).await {
-            Ok(signer) => Ok(Some(signer)),
-            Err(error @ (PartyError::Store(_) | PartyError::CorruptRecord { .. })) => Err(error),
-            Err(error) => {
-                tracing::debug!(name, %error, "the key has no signer");
-                Ok(None)
-            }
-        }
-    }
-
-    /// Runs a proposal, and publishes the key's state even if it fails.
-    pub(crate) async fn run(&mut self, proposal: &Proposal, route: Route) -> Result<(), Error> {
-        let node = Arc::clone(&route.node);
-        let peers: Vec<NodeId> = route.peer_ids().map(|(_, id)| id).collect();
+    /// Runs a proposal, and publishes the key's state even if it fails. No other call for the same
+    /// key may run meanwhile.
+    pub(crate) async fn run(&self, route: Route) -> Result<(), Error> {
         let blocked_before = self.party.blocked_peers();
+        let proposal = route.proposal.clone();
+        let name = proposal.request.key();
+        let mut operation = KeyOperation {
+            node: Arc::clone(&route.node),
+            members: Arc::clone(&route.members),
+            peers: route.peer_ids().map(|(_, id)| id).collect(),
+            proposal: &proposal,
+            name,
+            store: self.store.clone(),
+            party: self.party.fork(name, TurnTransport::new(Some(route))),
+        };
 
-        self.party.transport_mut().route = Some(route);
-        let result = self.operate(&node, proposal, &peers).await;
-        self.party.transport_mut().route = None;
-        let published = self.publish(&node, &proposal.request).await;
-
-        match result {
+        let result = operation.run().await;
+        let published = operation.publish().await;
+        let result = match result {
             // A shortage of descriptors may have prevented the record of a failed check.
             Err(error)
                 if error.kind() == ErrorKind::Busy
@@ -121,93 +86,171 @@ impl Worker {
             }
             Err(error) if error.kind() == ErrorKind::Store => Err(error),
             result => published.map_err(Error::from_party).and(result),
+        };
+
+        if let (Err(error), Some(route)) = (&result, &operation.party.transport_mut().route) {
+            route.cancel(error);
         }
+        result
+    }
+}
+
+/// Returns the key's signer, unless this host lacks the active share or knows of a conflict.
+async fn read_signer(
+    party: &mut HostParty,
+    key: &Arc<StoredKey>,
+) -> Result<Option<StoredSigner>, PartyError> {
+    let outline = key.outline();
+    if !outline.held.contains(&outline.sharing) {
+        return Ok(None);
     }
 
-    /// Publishes a key after a turn. A signer stays only if the store shows that it is current.
-    async fn publish(&mut self, node: &Node, request: &Request) -> Result<(), PartyError> {
-        let name = request.key();
-        let signer = self.signer(name).await;
-        let is_current =
-            matches!(&signer, Ok(Some(signer)) if node.signers.is_current(name, signer));
-        if !is_current {
-            node.signers.revoke(name).await;
-        } else if !request.is_ceremony() {
-            return Ok(());
+    match party.stored_signer(Arc::clone(key)).await {
+        Ok(signer) => Ok(Some(signer)),
+        Err(
+            error @ (PartyError::Store(_)
+            | PartyError::CorruptRecord { .. }
+            | PartyError::NoShare(_)),
+        ) => Err(error),
+        Err(error) => {
+            tracing::debug!(%error, "the key has no signer");
+            Ok(None)
         }
-
-        match self.key(name).await {
-            Ok(key) => drop(lock(&node.keys).insert(name.to_owned(), key)),
-            Err(PartyError::UnknownKey(_)) => {}
-            Err(error) => return Err(error),
-        }
-        if let Some(signer) = signer?.filter(|_| !is_current) {
-            node.signers.publish(name, signer);
-        }
-        Ok(())
     }
+}
 
-    async fn operate(
-        &mut self,
-        node: &Node,
-        proposal: &Proposal,
-        peers: &[NodeId],
-    ) -> Result<(), Error> {
-        let name = proposal.request.key();
-        match proposal.request.action() {
+/// One key's part of a turn.
+struct KeyOperation<'a> {
+    node: Arc<Node>,
+    members: Arc<Members>,
+    peers: Vec<NodeId>,
+    proposal: &'a Proposal,
+    name: &'a str,
+    store: HostStore,
+    party: HostParty,
+}
+
+impl KeyOperation<'_> {
+    async fn run(&mut self) -> Result<(), Error> {
+        // Another request may have changed the key since the approval.
+        self.node.check(self.proposal)?;
+
+        let name = self.name;
+        match self.proposal.request.action() {
             Action::Sign(_) | Action::SignBatch(_) => {
-                for peer in peers {
+                for peer in &self.peers {
                     self.party.sync_with(name, *peer).await.map_err(Error::from_party)?;
                 }
                 return Ok(());
             }
-            Action::Generate(_) if node.key(name).is_some() => {}
+            Action::Generate(_) | Action::Import(_) if self.node.key(name).is_some() => {}
             Action::Generate(purpose) => {
                 let generation =
-                    self.party.generate(name, *purpose, &node.members.roster, THRESHOLD);
+                    self.party.generate(name, *purpose, &self.members.roster, THRESHOLD);
                 generation.await.map_err(Error::from_party)?;
             }
-            Action::Refresh => self.refresh(node, name).await?,
-            Action::Replace => self.replace(node, proposal).await.map_err(Error::from_party)?,
+            Action::Import(key) => self.import(key).await?,
+            Action::Refresh => self.refresh().await?,
+            Action::Replace => self.replace().await.map_err(Error::from_party)?,
         }
 
         // This also gives the certificate to a member that missed the end of an earlier attempt.
         let key_id = self.party.sync(name).await.map_err(Error::from_party)?.key_id();
-        let record = confirmation_record(name);
-        self.store.put(&record, key_id.as_bytes()).await.map_err(Error::from_party)
+        key_state::confirm(&mut self.store, name, key_id).await.map_err(Error::from_party)
     }
 
-    async fn refresh(&mut self, node: &Node, name: &str) -> Result<(), Error> {
+    /// Publishes the key. Its signer stays only if the store shows that it is current.
+    async fn publish(&mut self) -> Result<(), PartyError> {
+        let name = self.name;
+        let signers = &self.node.signers;
+        let stored = async {
+            let key = Arc::new(self.party.stored_key(name).await?);
+            let signer = read_signer(&mut self.party, &key).await?;
+            Ok::<_, PartyError>((key, signer))
+        };
+        let stored = stored.await;
+        let is_current =
+            matches!(&stored, Ok((key, Some(_))) if signers.has(name, key.outline().sharing));
+        if !is_current {
+            signers.revoke(name).await;
+        } else if !self.proposal.request.is_ceremony() {
+            return Ok(());
+        }
+
+        let (key, signer) = match stored {
+            Err(PartyError::UnknownKey(_)) => return Ok(()),
+            stored => stored?,
+        };
+        let sharing = key.outline().sharing;
+        let key = KeyState::load(&mut self.store, name, key).await?;
+        lock(&self.node.keys).insert(name.to_owned(), Arc::new(key));
+        if !is_current && let Some(signer) = signer {
+            signers.publish(name, sharing, signer);
+        }
+        Ok(())
+    }
+
+    /// The proposer deals the key. [`Node::check`] has compared `key` with the expected one.
+    async fn import(&mut self, key: &ExistingPublicKey) -> Result<(), Error> {
+        let holder = self.proposal.request.proposer();
+        let spec = key.migration(&self.members, holder)?;
+        let mut secret = None;
+        if holder == self.node.index {
+            secret = self.node.imports.get(self.name).and_then(|import| import.secret());
+        }
+
+        import::mark(&mut self.store, self.name, key).await.map_err(Error::from_party)?;
+        let migration = self.party.migrate(self.name, &spec, secret.as_deref());
+        migration.await.map(drop).map_err(Error::from_party)
+    }
+
+    async fn refresh(&mut self) -> Result<(), Error> {
+        // Members at the limit all stop here, so that none counts a failed ceremony.
+        self.admit_refresh().await?;
         // The members agree on the epoch first, so that the proposer need not name one.
-        let active = self.party.sync(name).await.map_err(Error::from_party)?;
-        let lineage = self.party.lineage(name).await.map_err(Error::from_party)?;
-        if lineage.held().len() >= MAX_HELD_SHARES {
+        let active = self.party.sync(self.name).await.map_err(Error::from_party)?;
+        self.admit_refresh().await?;
+
+        let refresh = self.party.refresh(self.name, next(active.epoch()));
+        refresh.await.map(drop).map_err(Error::from_party)
+    }
+
+    async fn admit_refresh(&mut self) -> Result<(), Error> {
+        let name = self.name;
+        let key = self.party.stored_key(name).await.map_err(Error::from_party)?;
+        let outline = key.outline();
+        if outline.held.len() >= MAX_HELD_SHARES {
             return Err(ErrorKind::LimitReached.with(format!(
                 "too many refreshes of key {name} were aborted; replace the member that aborts them"
             )));
         }
 
-        let checkpoint =
-            HistoryCheckpoint::new(&node.members, lineage.chain().len(), SystemTime::now());
-        checkpoint.admit_refresh(&mut self.store, name, node.initial_refreshes).await?;
-        self.party.refresh(name, next(active.epoch())).await.map(drop).map_err(Error::from_party)
+        let now = HistoryCheckpoint::new(&self.members, outline.chain_length, SystemTime::now());
+        now.admit_refresh(&mut self.store, name, self.node.initial_refreshes).await
     }
 
     /// Reshares to this host's own members file. No message can name a roster or a threshold.
-    async fn replace(&mut self, node: &Node, proposal: &Proposal) -> Result<(), PartyError> {
-        let name = proposal.request.key();
-        let roster = &node.members.roster;
-        let (key_id, epoch, dealers) = match (node.key(name), proposal.active) {
-            (Some(key), _) if key.roster == *roster => {
-                tracing::warn!(name, "no member to replace; restart after editing the file");
-                return Ok(());
-            }
+    async fn replace(&mut self) -> Result<(), PartyError> {
+        let name = self.name;
+        let roster = &self.members.roster;
+        let transport = self.party.transport_mut();
+        let key = self.node.key(name);
+        if let Some(key) = &key {
+            let origin = if key.is_imported { IMPORTED_FRAME } else { GENERATED_FRAME };
+            let claim = Outbound { to: Recipient::Everyone, bytes: origin.into() };
+            transport.send(claim).await.map_err(|error| PartyError::Transport(error.into()))?;
+        }
+
+        let (key_id, epoch, dealers) = match (key, self.proposal.active) {
+            (Some(key), _) if key.has_members(&self.members) => return Ok(()),
             (Some(key), _) => {
-                (key.public.key_id(), key.public.epoch(), key.remaining(&node.members))
+                let outline = key.outline();
+                (outline.key_id, outline.sharing.epoch, key.remaining(&self.members)?)
             }
             // A new member stores the key only after both dealers have agreed with this claim.
             (None, Some((key_id, epoch))) => {
-                let others = roster.members().filter(|member| member.index.get() != node.index);
+                transport.origin = Some(OriginCheck::new(&self.node, &self.store, name, key_id));
+                let others = roster.members().filter(|it| it.index.get() != self.node.index);
                 (key_id, epoch, others.map(|member| member.identity).collect())
             }
             (None, None) => return Err(PartyError::UnknownKey(name.to_owned())),
@@ -226,82 +269,6 @@ impl Worker {
     }
 }
 
-fn confirmation_record(name: &str) -> String {
-    format!("confirmed.{name}")
-}
-
 const fn next(epoch: Epoch) -> Epoch {
     Epoch(epoch.0.saturating_add(1))
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// The path of one attempt's frames.
-pub(crate) struct Route {
-    pub(crate) node: Arc<Node>,
-    pub(crate) id: AttemptId,
-    pub(crate) peers: Vec<u16>,
-    pub(crate) frames: FrameReceiver,
-    pub(crate) deadline: Instant,
-    /// The number of frames sent so far.
-    pub(crate) sent: usize,
-}
-
-impl Route {
-    fn peer_ids(&self) -> impl Iterator<Item = (u16, NodeId)> {
-        let members = self.node.members.roster.by_index().map(|(index, id)| (index.get(), id));
-        members.filter(|(index, _)| self.peers.contains(index))
-    }
-}
-
-/// A transport that reaches only the participants of the current turn.
-pub(crate) struct TurnTransport {
-    route: Option<Route>,
-    opened: Instant,
-}
-
-impl TurnTransport {
-    fn route(&mut self) -> io::Result<&mut Route> {
-        let route = self.route.as_mut().filter(|route| Instant::now() < route.deadline);
-        route.ok_or_else(|| io::Error::other("the turn has expired"))
-    }
-}
-
-impl Transport for TurnTransport {
-    type Error = io::Error;
-
-    fn now_ms(&self) -> u64 {
-        millis(self.opened.elapsed())
-    }
-
-    async fn send(&mut self, outbound: Outbound) -> io::Result<()> {
-        let route = self.route()?;
-        route.sent = route.sent.saturating_add(1);
-        if route.sent > MAX_FRAMES_SENT {
-            return Err(io::Error::other("the turn has sent too many frames"));
-        }
-
-        let message = Message { id: route.id, body: Body::Frame(outbound.bytes) };
-        for (peer, id) in route.peer_ids() {
-            if [Recipient::Everyone, Recipient::One(id)].contains(&outbound.to) {
-                lock(&route.node.router).send(peer, &message);
-            }
-        }
-        Ok(())
-    }
-
-    async fn receive(&mut self, deadline_ms: u64) -> io::Result<Option<Inbound>> {
-        let remaining = Duration::from_millis(deadline_ms.saturating_sub(self.now_ms()));
-        let route = self.route()?;
-        match route.frames.recv_timeout(remaining) {
-            Ok(frame) => {
-                let sender = route.peer_ids().find(|(peer, _)| *peer == frame.peer);
-                Ok(sender.map(|(_, from)| Inbound { from, bytes: frame.value }))
-            }
-            Err(RecvTimeoutError::Timeout) => Ok(None),
-            Err(RecvTimeoutError::Disconnected) => Err(io::Error::other("the attempt has ended")),
-        }
-    }
 }

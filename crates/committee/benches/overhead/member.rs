@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use quorate_committee::{
     Batch, Committee, Host, Item, Members, PublicKeyPackage, RecoveryKey, Signed, StoreKey,
 };
+use tokio::sync::Mutex;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{sleep, timeout};
 
@@ -37,6 +38,7 @@ impl Member {
             }
             ["refresh", name] => describe(&committee.refresh(name).await?)?,
             ["replace", name] => describe(&committee.replace(name).await?)?,
+            ["replace-all"] => committee.replace_all().await?.len().to_string(),
             ["backup", name, recovery_file] => {
                 let recipient = RecoveryKey::read(recovery_file)?.public();
                 hex::encode(committee.backup(name, &recipient).await?.encode())
@@ -53,10 +55,11 @@ impl Member {
                 let signatures = signatures.iter().map(|signed| hex::encode(signed.to_bytes()));
                 signatures.collect::<Vec<_>>().join(" ")
             }
-            ["load", name, callers, duration_ms, limit_ms] => {
+            ["load", names, callers, duration_ms, limit_ms] => {
+                let names = names.split(',').map(str::to_owned).collect();
                 let duration = Duration::from_millis(duration_ms.parse()?);
                 let limit = Duration::from_millis(limit_ms.parse()?);
-                load(committee, name, callers.parse()?, duration, limit).await?
+                load(committee, names, callers.parse()?, duration, limit).await?
             }
             _ => return Err("unknown command; see overhead/member.rs".into()),
         })
@@ -78,26 +81,29 @@ async fn sign_all(committee: &Committee, name: &str, items: Vec<Item>) -> Result
     Ok(committee.sign_batch(name, batch).await?)
 }
 
-/// Each caller signs in a loop, and drops a call after `limit`. Returns when each call ended within
-/// `duration`, in ms from the start; a call without a signature has the prefix `!`.
+/// Each caller signs in a loop, and drops a call after `limit`. The calls take the keys in rotation.
+/// Returns when each call ended within `duration`, in ms from the start; a call without a signature
+/// has the prefix `!`.
 async fn load(
     committee: &Committee,
-    name: &str,
+    names: Vec<String>,
     callers: u64,
     duration: Duration,
     limit: Duration,
 ) -> Result<String> {
-    let purpose = committee.key(name)?.purpose();
+    let purpose = committee.key(names.first().ok_or("no key")?)?.purpose();
+    let names = Arc::new(Mutex::new(names.into_iter().cycle()));
     let start = Instant::now();
     let mut tasks = JoinSet::new();
     for caller in 0..callers {
         let committee = committee.clone();
-        let name = name.to_owned();
+        let names = Arc::clone(&names);
         let item = item(purpose, caller)?;
         tasks.spawn(async move {
             let mut ends = String::new();
             let calls = async {
                 loop {
+                    let name = names.lock().await.next().unwrap_or_default();
                     let result = timeout(limit, committee.sign(&name, item.clone())).await;
                     let prefix = if matches!(result, Ok(Ok(_))) { "" } else { "!" };
                     ends.push_str(&format!("{prefix}{} ", start.elapsed().as_millis()));

@@ -114,8 +114,8 @@ async fn a_member_cannot_reshare_to_its_own_members_file() {
         true
     });
     let replace = tokio::spawn(async move { hostile.replace(ED25519).await });
-    // Two frames open the handshake, and two answer the peers.
-    while cluster.sent(1, is_frame) < 4 {
+    // Two frames state the key's origin, two open the handshake, and two answer the peers.
+    while cluster.sent(1, is_frame) < 6 {
         tokio::task::yield_now().await;
     }
     replace.abort();
@@ -235,7 +235,7 @@ async fn a_split_generation_returns_neither_key() {
     }
     withhold_certificate(&cluster, &[], cluster.host(3).generate(ED25519, Purpose::Ed25519)).await;
     roll_back(&mut cluster, 1, &with_first_key).await;
-    let stored = |index| cluster.node(index).key(ED25519).unwrap().public.key_id();
+    let stored = |index| cluster.node(index).key(ED25519).unwrap().outline().key_id;
     assert_ne!(stored(1), stored(2));
 
     lock(&cluster.wire).log.clear();
@@ -287,7 +287,7 @@ async fn a_new_member_without_the_certificate_starts_and_signs() {
         cluster.stop(3).await;
         cluster.restart(2).await;
         let key = cluster.host(1).key(name).unwrap();
-        assert_ne!(cluster.node(2).key(name).unwrap().public, key);
+        assert_ne!(cluster.node(2).key(name).unwrap().public().unwrap(), &key);
 
         let generated = cluster.host(2).generate(name, key.purpose()).await.unwrap();
         assert_eq!(generated.public_key(), key.public_key());

@@ -14,7 +14,7 @@ use crate::message::{
     Body, CHANNEL_CLOSED, ChannelRequest, ChannelStep, ItemPosition, STALE_SHARING, Step,
 };
 use crate::node::Callback;
-use crate::{Action, Batch, ErrorKind, Item, Purpose, Request, Scheme, lock};
+use crate::{Action, Batch, ErrorKind, Item, Request, Scheme, lock};
 
 const PAIRS: [(u16, u16); 6] = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
 /// The item of a proposal that [`Cluster::inject`] has sent.
@@ -290,7 +290,7 @@ async fn a_refresh_that_fails_after_its_activation_publishes_the_new_share() {
     cluster.host(1).refresh(ED25519).await.unwrap_err();
     settle().await;
 
-    assert_eq!(node.key(ED25519).unwrap().public.epoch().0, 1);
+    assert_eq!(node.key(ED25519).unwrap().outline().sharing.epoch.0, 1);
     assert_eq!(channels(&cluster, 1, 2).await, 0);
     cluster.attempt(2, 1, ED25519).await.unwrap();
 }
@@ -404,18 +404,4 @@ async fn the_largest_requests_share_a_connection() {
     }
     timeout(Duration::from_secs(1), calls.join_all()).await.unwrap();
     assert_eq!(cluster.host(1).connected(), [2, 3]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn more_keys_than_channels_sign_in_rotation() {
-    let cluster = Cluster::new().await;
-    let names: Vec<_> = (0..17).map(|number| format!("key-{number}")).collect();
-    for name in &names {
-        cluster.host(1).generate(name, Purpose::Ed25519).await.unwrap();
-    }
-    for _ in 0..2 {
-        let attempts: JoinSet<_> = names.iter().map(|name| cluster.attempt(1, 2, name)).collect();
-        assert!(attempts.join_all().await.iter().all(Result::is_ok));
-    }
-    assert_eq!([channels(&cluster, 1, 2).await, channels(&cluster, 2, 1).await], [16, 16]);
 }

@@ -19,9 +19,10 @@ use crate::attempt::{Progress, propose};
 use crate::message::{AttemptId, Body, ChannelRequest, Message, Step};
 use crate::node::{Callback, Node};
 use crate::signing_attempt::{AttemptEvent, submit};
+use crate::tls::{Peer, Protocol};
 use crate::{
-    Action, Card, Committee, Error, Host, Item, Members, Purpose, Request, Scheme, Signed,
-    StoreKey, lock, network,
+    Action, Card, Committee, Error, ExistingPublicKey, Host, Item, Members, Purpose, Request,
+    Scheme, Signed, StoreKey, lock, network,
 };
 
 pub(super) const ECDSA: &str = "ecdsa";
@@ -36,6 +37,8 @@ type Filter = Box<dyn FnMut(u16, u16, &mut Body) -> bool + Send>;
 pub(super) struct Wire {
     pub(super) filter: Option<Filter>,
     pub(super) log: Vec<(u16, u16, Body)>,
+    /// The member whose new links have the protocol of 0.1.7.
+    pub(super) outdated: Option<u16>,
 }
 
 pub(super) struct Cluster {
@@ -45,6 +48,9 @@ pub(super) struct Cluster {
     /// Whether the hosts that start from now on take batches.
     pub(super) accepts_batches: bool,
     pub(super) refresh_limit: Option<u32>,
+    pub(super) time_scale: u8,
+    /// The imports that the hosts that start from now on expect.
+    pub(super) imports: BTreeMap<String, ExistingPublicKey>,
     running: BTreeMap<u16, (Committee, Arc<Node>)>,
 }
 
@@ -57,6 +63,8 @@ impl Cluster {
             wire: Arc::default(),
             accepts_batches: true,
             refresh_limit: None,
+            time_scale: 1,
+            imports: BTreeMap::new(),
             running: BTreeMap::new(),
         }
     }
@@ -79,6 +87,16 @@ impl Cluster {
             }
         }
         cluster.start_all().await
+    }
+
+    /// Running hosts with `count` Ed25519 keys, and their names.
+    pub(super) async fn with_keys(count: usize) -> (Self, Vec<String>) {
+        let cluster = Self::empty().start_all().await;
+        let names: Vec<String> = (0..count).map(|number| format!("key-{number:03}")).collect();
+        cluster.host(1).generate_all(&names, Purpose::Ed25519).await.unwrap();
+        settle().await;
+        lock(&cluster.wire).log.clear();
+        (cluster, names)
     }
 
     pub(super) async fn start_all(mut self) -> Self {
@@ -115,8 +133,12 @@ impl Cluster {
 
     pub(super) async fn open(&self, index: u16) -> Result<Host, Error> {
         let mut host = Host::open(self.path(index), StoreKey::take(&mut [7; 32])).await?;
+        host = host.with_time_scale(self.time_scale);
         if let Some(limit) = self.refresh_limit {
             host = host.with_refresh_limit(limit);
+        }
+        for (name, key) in &self.imports {
+            host = host.with_import(name, key.clone());
         }
         Ok(if self.accepts_batches { host.with_batches() } else { host })
     }
@@ -266,7 +288,7 @@ impl Cluster {
         let request = Request::new(proposer, ED25519, Action::Sign(item(ED25519))).unwrap();
         async move {
             let _proposer = node.proposer.lock().await;
-            propose(&node, &request, vec![peer], &mut Progress::NotSent).await
+            propose(&node, &[request], vec![peer], &mut Progress::NotSent).await.remove(0)
         }
     }
 
@@ -308,7 +330,7 @@ pub(super) fn is_reply(body: &Body) -> bool {
 
 /// Returns whether the body has a protocol message whose kind starts with `kind`.
 pub(super) fn has_kind(body: &Body, kind: &str) -> bool {
-    let Body::Frame(frame) = body else { return false };
+    let (Body::Frame(frame) | Body::KeyFrame(_, frame)) = body else { return false };
     frame.get(FRAME_HEADER + 2..).is_some_and(|rest| rest.starts_with(kind.as_bytes()))
 }
 
@@ -332,13 +354,22 @@ pub(super) async fn advance(seconds: u32) {
     }
 }
 
+/// The result of a handshake with the member that `node` lists at `index`.
+pub(super) fn listed_peer(node: &Node, index: u16) -> Peer {
+    Peer { member: *node.members().get(index).unwrap(), protocol: Protocol::Current }
+}
+
 async fn link(wire: Arc<Mutex<Wire>>, one: Arc<Node>, other: Arc<Node>) {
     let (one_stream, one_proxy) = duplex(1 << 16);
     let (other_stream, other_proxy) = duplex(1 << 16);
     let (from_one, to_one) = split(one_proxy);
     let (from_other, to_other) = split(other_proxy);
-    tokio::spawn(network::serve(Arc::clone(&one), other.index, one_stream));
-    tokio::spawn(network::serve(Arc::clone(&other), one.index, other_stream));
+    let is_outdated = lock(&wire).outdated.is_some_and(|it| it == one.index || it == other.index);
+    let protocol = if is_outdated { Protocol::Previous } else { Protocol::Current };
+    for (node, remote, stream) in [(&one, &other, one_stream), (&other, &one, other_stream)] {
+        let peer = Peer { protocol, ..listed_peer(node, remote.index) };
+        tokio::spawn(network::serve(Arc::clone(node), peer, stream));
+    }
     tokio::select! {
         biased;
         _ = one.stopping() => {}

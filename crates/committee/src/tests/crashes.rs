@@ -265,6 +265,50 @@ async fn an_interrupted_replacement_can_be_repeated() {
     }
 }
 
+/// Stops a member in a batch of ceremonies, restarts it, and expects every pair to sign.
+async fn assert_no_crash_loses_a_share(is_replacement: bool) {
+    for (victim, crash) in cases(quick_or_full(&[3], &[1, 2, 3])) {
+        let late = if crash == Crash::AtMessage { 40 } else { 7 };
+        for point in quick_or_full(late..late + 1, 0..usize::MAX) {
+            let (mut cluster, names) = Cluster::with_keys(3).await;
+            let public_key =
+                |cluster: &Cluster, name| cluster.host(2).key(name).unwrap().public_key();
+            let public_keys: Vec<_> = names.iter().map(|name| public_key(&cluster, name)).collect();
+            if is_replacement {
+                cluster = cluster.with_new_member(3).await;
+            }
+            let batch = async |cluster: &Cluster| match is_replacement {
+                true => drop(cluster.host(1).replace_all().await),
+                false => drop(cluster.host(1).refresh_all().await),
+            };
+            if !crashes(&mut cluster, victim, crash, point, batch).await {
+                break;
+            }
+
+            cluster.restart(victim).await;
+            if is_replacement {
+                cluster.host(2).replace_all().await.unwrap();
+            }
+            for (name, expected) in names.iter().zip(public_keys) {
+                for (proposer, peer) in [(1, 2), (2, 3), (3, 1)] {
+                    cluster.attempt(proposer, peer, name).await.unwrap();
+                }
+                assert_eq!(public_key(&cluster, name), expected);
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_crash_in_a_batch_of_refreshes_loses_a_share() {
+    assert_no_crash_loses_a_share(false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_crash_in_a_batch_of_replacements_loses_a_share() {
+    assert_no_crash_loses_a_share(true).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_panic_during_a_turn_stops_the_host() {
     let cluster = Cluster::new().await;

@@ -9,7 +9,8 @@ use super::cluster::{Cluster, ECDSA, ED25519, policy};
 use crate::backup::xprv;
 use crate::store::HostStore;
 use crate::{
-    ErrorKind, Host, Item, Members, RecoveryKey, RecoveryPublicKey, Scheme, ShareBackup, StoreKey,
+    ErrorKind, Host, Item, Members, RecoveryKey, RecoveryPublicKey, Rotation, Scheme, ShareBackup,
+    StoreKey,
 };
 
 #[tokio::test(start_paused = true)]
@@ -89,6 +90,76 @@ async fn the_store_has_no_plaintext_secret_and_needs_its_key() {
     assert!(!StoreKey::read(&path).unwrap_err().to_string().contains("password"));
     fs::write(&path, format!("\u{feff}{}\r\n", "07".repeat(32))).unwrap();
     Host::open(cluster.path(1), StoreKey::read(&path).unwrap()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_retry_never_creates_a_store_under_a_wiped_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let volume = folder.path().join("volume");
+    let path = volume.join("state");
+    let mut bytes = [7; 32];
+    let key = StoreKey::take(&mut bytes);
+    Host::open(&path, &key).await.expect_err("the volume is missing");
+
+    fs::create_dir(&volume).unwrap();
+    let error = Host::open(&path, StoreKey::take(&mut bytes)).await.unwrap_err();
+    assert!(error.to_string().contains("all zeros"), "{error}");
+    Host::open(&path, &key).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_signs_after_its_store_key_was_rotated() {
+    let mut cluster = Cluster::new().await;
+    let [usual, other] = [7, 8].map(|byte| StoreKey::take(&mut [byte; 32]));
+    let path = cluster.path(1);
+    Host::rotate_store_key(&path, &usual, &other).await.expect_err("the host is running");
+
+    cluster.stop(1).await;
+    let rotate = async |old, new| Host::rotate_store_key(&path, old, new).await.unwrap();
+    assert_eq!(rotate(&other, &usual).await, Rotation::AlreadyUnderNewKey, "swapped keys");
+    assert_eq!(rotate(&usual, &other).await, Rotation::Done);
+    cluster.open(1).await.expect_err("the old key");
+    assert_eq!(Host::open(&path, &other).await.unwrap().card(), cluster.cards[&1]);
+
+    assert_eq!(rotate(&other, &usual).await, Rotation::Done);
+    cluster.restart(1).await;
+    cluster.sign(1, ECDSA).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_whose_share_is_missing_does_not_start() {
+    let mut cluster = Cluster::new().await;
+    let share = cluster.records(2).into_keys().find(|name| name.starts_with("share.")).unwrap();
+    fs::remove_file(cluster.path(2).join(share)).unwrap();
+    let error = cluster.restart_with(2, policy(|_| true)).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Store);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backups_of_all_hosts_share_a_folder_and_rebuild_every_key() {
+    let cluster = Cluster::new().await;
+    let recovery = RecoveryKey::create(cluster.folder.path().join("recovery.key")).unwrap();
+    let recipient = recovery.public();
+    let folder = cluster.folder.path().join("backups");
+    let error = cluster.host(1).backup_all(folder.join("deeper"), &recipient).await.unwrap_err();
+    assert!(error.to_string().starts_with("cannot back up key ecdsa and 1 more"), "{error}");
+
+    let first = cluster.host(1).backup_all(&folder, &recipient).await.unwrap();
+    let third = cluster.host(3).backup_all(&folder, &recipient).await.unwrap();
+    let kept = fs::read(&first[1]).unwrap();
+    fs::write(&first[0], "damaged").unwrap();
+    assert_eq!(cluster.host(1).backup_all(&folder, &recipient).await.unwrap(), first);
+    assert_eq!(fs::read(&first[1]).unwrap(), kept);
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 4);
+
+    for (position, name) in [ECDSA, ED25519].into_iter().enumerate() {
+        let backups = [&first[position], &third[position]]
+            .map(|file| ShareBackup::decode(&fs::read(file).unwrap()).unwrap());
+        assert_eq!(
+            *recovery.recover(&backups).unwrap().public(),
+            cluster.host(2).key(name).unwrap()
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,9 @@
 
 use quorate_testkit::size::quick_or_full;
 
-use super::cluster::{Cluster, ECDSA, ED25519, policy, settle};
+use super::cluster::{Cluster, ECDSA, ED25519, is_frame, policy, settle};
 use crate::message::{Body, Step};
-use crate::{ErrorKind, Purpose, lock};
+use crate::{ErrorKind, lock};
 
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_key_is_listed_until_it_is_replaced() {
@@ -43,15 +43,32 @@ async fn a_declined_key_is_named_and_does_not_hold_up_the_others() {
     assert_eq!(cluster.host(1).keys_to_replace(), [ECDSA]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_outline_of_a_key_agrees_with_its_decoded_record() {
+    let assert_agrees = async |cluster: &Cluster| {
+        let node = cluster.node(1);
+        let mut turn = node.turn(1).await.unwrap();
+        for name in [ECDSA, ED25519] {
+            let lineage = turn.worker.party.lineage(name).await.unwrap();
+            let roster = turn.worker.party.roster(name).await.unwrap();
+            let key = node.key(name).unwrap();
+            let outline = key.outline();
+            assert_eq!((outline.key_id, outline.sharing), (lineage.key_id(), lineage.sharing()));
+            assert_eq!(outline.roster, roster.encode());
+            assert_eq!(usize::try_from(outline.chain_length).unwrap(), lineage.chain().len());
+            assert!(outline.held.iter().eq(lineage.held()));
+        }
+    };
+    let cluster = Cluster::new().await.with_new_member(2).await;
+    assert_agrees(&cluster).await;
+    cluster.host(1).replace_all().await.unwrap();
+    assert_agrees(&cluster).await;
+}
+
 /// There are more keys than the hourly limit on failed ceremonies.
 #[tokio::test(start_paused = true)]
 async fn many_keys_move_although_the_call_is_interrupted() {
-    let cluster = Cluster::empty().start_all().await;
-    let names: Vec<String> = (0..quick_or_full(12, 50)).map(|n| format!("key-{n:02}")).collect();
-    for name in &names {
-        cluster.host(1).generate(name, Purpose::Ed25519).await.unwrap();
-    }
-
+    let (cluster, names) = Cluster::with_keys(quick_or_full(20, 200)).await;
     let mut cluster = cluster.with_new_member(3).await;
     let host = cluster.host(1);
     let call = tokio::spawn(async move { host.replace_all().await });
@@ -59,7 +76,7 @@ async fn many_keys_move_although_the_call_is_interrupted() {
     let mut starts = 0;
     cluster.filter(move |_, to, body| {
         starts += usize::from(to == 3 && *body == Body::Step(Step::Start));
-        if starts == 5 {
+        if starts == 2 {
             handle.abort();
         }
         true
@@ -69,9 +86,33 @@ async fn many_keys_move_although_the_call_is_interrupted() {
     lock(&cluster.wire).filter = None;
     cluster.restart(1).await;
 
-    assert_eq!(cluster.host(1).replace_all().await.unwrap(), names[4..]);
+    assert_eq!(cluster.host(1).replace_all().await.unwrap(), names[16..]);
     for index in 1..=3 {
         assert_eq!(cluster.host(index).keys(), names);
         assert!(cluster.host(index).keys_to_replace().is_empty());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ceremonies_that_the_old_member_aborted_do_not_delay_its_replacement() {
+    let mut cluster = Cluster::new().await;
+    cluster.filter(|from, _, body| {
+        if from == 3 && is_frame(body) {
+            *body = Body::cancel(None);
+        }
+        true
+    });
+    while cluster.host(1).refresh(ED25519).await.unwrap_err().kind() != ErrorKind::LimitReached {
+        settle().await;
+    }
+
+    lock(&cluster.wire).filter = None;
+    cluster.stop(3).await;
+    std::fs::remove_dir_all(cluster.path(3)).unwrap();
+    cluster.cards.insert(3, cluster.open(3).await.unwrap().card());
+    for index in [1, 2] {
+        cluster.host(index).set_members(cluster.members()).unwrap();
+    }
+    cluster.restart(3).await;
+    cluster.host(1).replace(ED25519).await.unwrap();
 }

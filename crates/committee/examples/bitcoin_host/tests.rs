@@ -14,11 +14,11 @@ use bitcoin::{
     TxIn, TxOut, absolute,
 };
 use quorate_committee::{
-    Batch, Committee, DerivationPath, ErrorKind, Host, Members, PublicKeyPackage, Purpose, StoreKey,
+    Committee, DerivationPath, ErrorKind, Host, Members, PublicKeyPackage, Purpose, StoreKey,
 };
 use quorate_testkit::{skip, wait::eventually};
 
-use super::{KEY, MAX_FEE_SATOSHI, approve, items_of, pay};
+use super::{KEY, MAX_FEE, approve};
 
 /// Debian's wrapper in `/usr/bin` writes to the home directory.
 const LITECOIND: &str = "/usr/lib/litecoin/litecoind";
@@ -187,10 +187,7 @@ async fn only_an_approved_withdrawal_is_paid() {
     fs::write(&withdrawals, [line(1, &coins[0]), line(3, &coins[2])].concat()).unwrap();
 
     let (named_coin, other_coin) = (&coins[..1], &coins[1..2]);
-    let approved = build_psbt(&key, named_coin, &[(1, AMOUNT)], 1_000);
     let theft = build_psbt(&key, named_coin, &[(2, AMOUNT)], 1_000);
-    let disguised = Batch::new(items_of(&theft).unwrap(), approved.serialize()).unwrap();
-    let mut declined = vec![(disguised, "items differ")];
     for (psbt, reason) in [
         (theft, "no withdrawal"),
         (build_psbt(&key, named_coin, &[(1, AMOUNT + 1)], 1_000), "no withdrawal"),
@@ -199,18 +196,15 @@ async fn only_an_approved_withdrawal_is_paid() {
         (build_psbt(&key, other_coin, &[], 1_000), "no withdrawal"),
         (build_psbt(&key, named_coin, &[], 1_000), "no withdrawal"),
         (build_psbt(&key, &coins[..3], &[(1, AMOUNT)], 1_000), "must also pay"),
-        (build_psbt(&key, named_coin, &[(1, AMOUNT)], MAX_FEE_SATOSHI + 1), "the fee is"),
+        (build_psbt(&key, named_coin, &[(1, AMOUNT)], MAX_FEE.to_sat() + 1), "the fee is"),
     ] {
-        declined.push((Batch::new(items_of(&psbt).unwrap(), psbt.serialize()).unwrap(), reason));
-    }
-    for (batch, reason) in declined {
-        let error = hostile.sign_batch(KEY, batch).await.unwrap_err();
+        let error = hostile.sign_psbt(KEY, &psbt).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Declined, "{error}");
         assert!(error.to_string().contains(reason), "{error}");
     }
 
-    let psbt = build_psbt(&key, &coins, &[(1, AMOUNT), (3, AMOUNT)], MAX_FEE_SATOSHI);
-    let transaction = pay(honest, psbt).await.unwrap();
+    let psbt = build_psbt(&key, &coins, &[(1, AMOUNT), (3, AMOUNT)], MAX_FEE.to_sat());
+    let transaction = honest.sign_psbt(KEY, &psbt).await.unwrap();
     chain.try_call(&["sendrawtransaction", &serialize_hex(&transaction)]).unwrap();
     let block = chain.mine(1, &payee(0)).remove(0);
     assert_eq!(chain.transactions(&block)[1..], [transaction]);
