@@ -18,13 +18,14 @@ from typing import Any
 import machine
 from committee_hosts import (
     PATIENT_SCALE,
+    ROUND_TRIP_MS,
+    Calls,
     Committee,
     Member,
     add_build_options,
     find_or_build,
 )
 
-ROUND_TRIP_MS = 50
 PURPOSES = ("ecdsa", "ed25519")
 WARM_UP_SECONDS = 2
 # The callers' timeout during a fault. Otherwise it never expires.
@@ -57,24 +58,6 @@ FULL = Load(
 )
 ONE_EACH = dict.fromkeys(PURPOSES, 1)
 SMOKE = Load(runs=1, callers=2, seconds=1, recovery_seconds=0, inputs=2, for_party=ONE_EACH, for_memory=ONE_EACH)
-
-
-@dataclass
-class Calls:
-    """When the calls of a load ended, in seconds from its start."""
-
-    signed: list[float]
-    failed: list[float]
-
-    @classmethod
-    def receive(cls, member: Member) -> "Calls":
-        ends = member.receive()
-        signed = [int(end) / 1000 for end in ends if not end.startswith("!")]
-        failed = [int(end[1:]) / 1000 for end in ends if end.startswith("!")]
-        return cls(signed, failed)
-
-    def rate(self, start: float, seconds: float) -> float:
-        return sum(start <= end < start + seconds for end in self.signed) / seconds
 
 
 def seconds_of(member: Member, command: str) -> float:

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from dataclasses import dataclass
 from itertools import combinations
 from pathlib import Path
 from typing import Self
@@ -15,6 +16,7 @@ from proxy import HOST, DelayingProxy
 
 RELEASE = "a2c778e9"
 INDICES = (1, 2, 3)
+ROUND_TRIP_MS = 50
 # Key operations are not measured, so they get time enough for a busy machine.
 PATIENT_SCALE = 10
 
@@ -86,6 +88,24 @@ class Member:
     def kill(self) -> None:
         self.process.kill()
         self.process.communicate()
+
+
+@dataclass
+class Calls:
+    """When the calls of a load ended, in seconds from its start."""
+
+    signed: list[float]
+    failed: list[float]
+
+    @classmethod
+    def receive(cls, member: Member) -> "Calls":
+        ends = member.receive()
+        signed = [int(end) / 1000 for end in ends if not end.startswith("!")]
+        failed = [int(end[1:]) / 1000 for end in ends if end.startswith("!")]
+        return cls(signed, failed)
+
+    def rate(self, start: float, seconds: float) -> float:
+        return sum(start <= end < start + seconds for end in self.signed) / seconds
 
 
 class Committee:

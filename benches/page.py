@@ -126,6 +126,28 @@ def committee(sections: Sections) -> str:
     return f"{figure_table}\n\n{fault_text}\n\n{fault_table}\n\n{memory_table}"
 
 
+def committee_keys(sections: Sections) -> str:
+    sizes = sections["committee-keys"]["sizes"]
+    figures = sections["committee-keys"]["figures"]
+    rows = []
+    for purpose in PURPOSES:
+        many, one = (number(figures[f"{purpose}, {keys}, per second"]) for keys in ("many keys", "one key"))
+        title = f"{service.SCHEMES[purpose]} signatures a second over {sizes[purpose]:,} keys; over one"
+        rows.append([title, f"{many}; {one}"])
+
+    stored = f"{sizes['stored']:,}"
+    failed = sum(count for name, count in figures.items() if name.endswith("failed"))
+    refreshes = (duration(figures[f"refresh among {keys}, processor ms"]) for keys in ("all", "few"))
+    rows += [
+        ["Calls that failed or timed out", f"{failed:,}"],
+        [f"Replacing a member of {stored} Ed25519 keys", duration(1000 * figures["replacement, s"])],
+        [f"Processor time to refresh one key among {stored}; among {sizes['few']}", "; ".join(refreshes)],
+        [f"Processor time to start with {stored} keys", duration(1000 * figures["start, processor s"])],
+        ["Resident memory after that start", f"{number(figures['start, MiB'])} MiB"],
+    ]
+    return table(["many keys", "one run"], rows)
+
+
 def wallet(sections: Sections) -> str:
     runs = [sections["wallet-sqlite"], *filter(None, [sections.get("wallet-postgres")])]
     load = runs[0]["load"]
@@ -276,6 +298,7 @@ BLOCKS: dict[str, tuple[Callable[[Sections], str], list[str]]] = {
     "ecdsa": (ecdsa, ["ecdsa"]),
     "frost": (frost, ["frost"]),
     "committee": (committee, ["committee"]),
+    "committee-keys": (committee_keys, ["committee-keys"]),
     "wallet": (wallet, ["wallet-sqlite", "wallet-postgres"]),
     "npm": (npm, ["npm"]),
     "service": (payments, ["service"]),

@@ -10,6 +10,7 @@ from typing import Any
 
 import bitcoin_inputs
 import committee
+import committee_keys
 import deployment
 import machine
 import service
@@ -154,6 +155,7 @@ SECTIONS = {
     "ecdsa": Section("peers", ecdsa),
     "frost": Section("peers", frost),
     "committee": Section("overhead", committee.measure),
+    "committee-keys": Section("overhead", committee_keys.measure),
     "wallet-sqlite": Section("wallet_load", wallet_sqlite),
     "wallet-postgres": Section("wallet_load", wallet_postgres),
     "npm": Section("npm", npm),
