@@ -28,6 +28,7 @@ on_both_databases!(
     an_earlier_database_never_overwrites_the_folder,
     a_surviving_vault_detects_an_earlier_copy_of_the_folder,
     a_damaged_or_foreign_folder_is_refused,
+    a_snapshot_of_the_machine_undoes_no_veto_and_no_charge,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -378,4 +379,27 @@ async fn a_damaged_or_foreign_folder_is_refused(mut cluster: Cluster) {
     fs::write(volume.file("alice"), whole).unwrap();
     restore(&mut cluster, &[1]).await.unwrap();
     device.pay(&cluster, "one", 1).await.unwrap();
+}
+
+async fn a_snapshot_of_the_machine_undoes_no_veto_and_no_charge(mut cluster: Cluster) {
+    let _volume = Volume::attach(&mut cluster).await;
+    let storage = cluster.storages[0].clone();
+    let (device, card) = Device::with_wallet(&cluster, "alice").await;
+    let thief = Device::new(&cluster, "alice");
+    let request = thief.start_recovery(&cluster, &card).await.unwrap();
+    cluster.back_up("pending");
+    cluster.back_up_vault("pending");
+
+    veto(&cluster, &device).await.unwrap();
+    device.pay(&cluster, "one", 60).await.unwrap();
+    storage.update_backup_folder().await.unwrap();
+
+    cluster.restore("pending");
+    cluster.restore_vault("pending");
+    assert_fails!(storage.update_backup_folder().await, ServerError::BackupMismatch(_));
+
+    restore(&mut cluster, &[1]).await.unwrap();
+    let revived = thief.finish_recovery(&cluster, &card, &request).await;
+    assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
+    device.assert_remaining(&cluster, 40).await;
 }

@@ -153,7 +153,7 @@ impl Storage {
             let stored = storage.read_backup(folder, &wallet)?;
             let present = Handle::current().block_on(WalletSnapshot::select(&storage, &wallet))?;
 
-            if stored.has_later_state_than(&present) {
+            if stored.is_later_than(&present) {
                 let problem = "has a change that the database has lost; stop all replicas, and \
                     restore from the backup folder";
                 return Err(folder.mismatch(&wallet, problem));

@@ -35,7 +35,8 @@ impl Storage {
     /// while nobody could veto. So a wallet that has lost the start or veto of one thaws too.
     ///
     /// # Errors
-    /// A failure of either database. Another call continues the work.
+    /// [`ServerError::BackupMismatch`] if the backup folder has a lost change; call
+    /// [`Self::restore`] then. After a failure of either database, another call continues the work.
     pub async fn thaw_all(&self) -> Result<ThawReport> {
         let mut report = ThawReport::default();
 

@@ -65,7 +65,6 @@ impl WalletSnapshot {
             let key = Bytes(wallet.as_bytes());
             sql.begin()?;
             let present = Mark::read(&mut sql.one(LOCK, &[key])?)?;
-            let order = |position: Mark| (position.state_sequence, position.sequence);
             if order(present) > order(self.position) {
                 return sql.batch("ROLLBACK").map(|()| present);
             }
@@ -82,8 +81,8 @@ impl WalletSnapshot {
     }
 
     /// The marks differ after a change to a frozen wallet, which leaves its position.
-    pub(super) const fn has_later_state_than(&self, other: &Self) -> bool {
-        self.position.state_sequence > other.position.state_sequence
+    pub(super) fn is_later_than(&self, other: &Self) -> bool {
+        order(self.position) > order(other.position)
             || self.mark.state_sequence > other.mark.state_sequence
     }
 
@@ -117,6 +116,11 @@ impl WalletSnapshot {
         }
         Some(snapshot)
     }
+}
+
+/// Sorts positions. A change of state outweighs any number of charges and vetoes.
+const fn order(position: Mark) -> (i64, i64) {
+    (position.state_sequence, position.sequence)
 }
 
 /// Leaves out the idempotency keys and the spent session ids, which grow without bound.
