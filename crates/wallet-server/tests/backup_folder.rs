@@ -29,6 +29,7 @@ on_both_databases!(
     a_surviving_vault_detects_an_earlier_copy_of_the_folder,
     a_damaged_or_foreign_folder_is_refused,
     a_snapshot_of_the_machine_undoes_no_veto_and_no_charge,
+    an_operators_veto_reaches_the_folder_before_the_command_ends,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -402,4 +403,17 @@ async fn a_snapshot_of_the_machine_undoes_no_veto_and_no_charge(mut cluster: Clu
     let revived = thief.finish_recovery(&cluster, &card, &request).await;
     assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
     device.assert_remaining(&cluster, 40).await;
+}
+
+async fn an_operators_veto_reaches_the_folder_before_the_command_ends(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let storage = &cluster.storages[0];
+    Device::with_wallet(&cluster, "alice").await;
+    let before = fs::read(volume.file("alice")).unwrap();
+
+    storage.cancel_recovery("alice").await.unwrap();
+    assert!(fs::read(volume.file("alice")).unwrap() != before);
+
+    let _mount = volume.unmount();
+    storage.cancel_recovery("alice").await.unwrap();
 }

@@ -89,7 +89,13 @@ impl Storage {
         retry_if_stale(|| async {
             Ok(self.local_party(wallet).await?.cancel_recovery(wallet).await?)
         })
-        .await
+        .await?;
+
+        // A command ends before the background copy. A veto must not depend on the folder.
+        if let Err(error) = self.back_up(wallet).await {
+            tracing::warn!(wallet, %error, "the backup folder lacks a veto");
+        }
+        Ok(())
     }
 
     /// Opens a party whose clock stands at the database's time.
