@@ -30,6 +30,7 @@ on_both_databases!(
     a_damaged_or_foreign_folder_is_refused,
     a_snapshot_of_the_machine_undoes_no_veto_and_no_charge,
     an_operators_veto_reaches_the_folder_before_the_command_ends,
+    a_restore_cancels_the_recovery_of_a_wallet_without_a_file,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -416,4 +417,17 @@ async fn an_operators_veto_reaches_the_folder_before_the_command_ends(mut cluste
 
     let _mount = volume.unmount();
     storage.cancel_recovery("alice").await.unwrap();
+}
+
+async fn a_restore_cancels_the_recovery_of_a_wallet_without_a_file(mut cluster: Cluster) {
+    let (_, card) = Device::with_wallet(&cluster, "alice").await;
+    let thief = Device::new(&cluster, "alice");
+    let request = thief.start_recovery(&cluster, &card).await.unwrap();
+
+    let volume = Volume::attach(&mut cluster).await;
+    fs::remove_file(volume.file("alice")).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    let revived = thief.finish_recovery(&cluster, &card, &request).await;
+    assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
 }

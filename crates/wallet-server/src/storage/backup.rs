@@ -52,10 +52,10 @@ impl Storage {
         // First, so that a wrong folder leaves no empty database on which a replica could start.
         let folder = BackupFolder::of(&database, secret.identity()?.public());
         let folder = folder.ok_or(ServerError::Config("there is no backup folder; name it"))?;
-        let wallets = folder.run(BackupFolder::wallets).await?;
+        let files = folder.run(BackupFolder::wallets).await?;
 
         let storage = Self::open_with_master_keys(database, vault, secret, master_keys).await?;
-        for wallet in wallets {
+        for wallet in storage.wallets_and(files).await? {
             storage.restore_wallet(&folder, wallet).await?;
         }
 
@@ -86,17 +86,21 @@ impl Storage {
         let Some(folder) = &self.0.backups else { return Ok(()) };
 
         // The folder also knows the wallets that the database has lost entirely.
-        let mut wallets = folder.run(BackupFolder::wallets).await?;
+        let files = folder.run(BackupFolder::wallets).await?;
+        for wallet in self.wallets_and(files).await? {
+            self.back_up(&wallet).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the database's wallets to `wallets`.
+    async fn wallets_and(&self, mut wallets: BTreeSet<String>) -> Result<BTreeSet<String>> {
         let mut page = self.wallets(None, PAGE_LENGTH).await?;
         while let Some(last) = page.last().cloned() {
             wallets.extend(page);
             page = self.wallets(Some(&last), PAGE_LENGTH).await?;
         }
-
-        for wallet in wallets {
-            self.back_up(&wallet).await?;
-        }
-        Ok(())
+        Ok(wallets)
     }
 
     /// Returns once the backup folder, if there is one, has the wallet's present state.
