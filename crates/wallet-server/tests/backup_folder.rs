@@ -31,6 +31,7 @@ on_both_databases!(
     a_snapshot_of_the_machine_undoes_no_veto_and_no_charge,
     an_operators_veto_reaches_the_folder_before_the_command_ends,
     a_restore_cancels_the_recovery_of_a_wallet_without_a_file,
+    a_restore_updates_a_database_whose_key_is_in_the_vault,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -430,4 +431,19 @@ async fn a_restore_cancels_the_recovery_of_a_wallet_without_a_file(mut cluster: 
 
     let revived = thief.finish_recovery(&cluster, &card, &request).await;
     assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
+}
+
+async fn a_restore_updates_a_database_whose_key_is_in_the_vault(mut cluster: Cluster) {
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    cluster.move_key_to_vault();
+    cluster.back_up("old");
+
+    let volume = tempfile::tempdir().unwrap();
+    cluster.backup_folder = Some(volume.path().to_owned());
+    cluster.reopen(&[2]).await;
+    device.refresh(&cluster, 1).await.unwrap();
+
+    cluster.restore("old");
+    assert_eq!(restore(&mut cluster, &[2]).await.unwrap(), ThawReport::default());
+    device.pay(&cluster, "one", 1).await.unwrap();
 }

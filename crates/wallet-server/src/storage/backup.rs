@@ -54,7 +54,7 @@ impl Storage {
         let folder = folder.ok_or(ServerError::Config("there is no backup folder; name it"))?;
         let files = folder.run(BackupFolder::wallets).await?;
 
-        let storage = Self::open_with_master_keys(database, vault, secret, master_keys).await?;
+        let storage = Self::open_without_rewrap(database, vault, secret, master_keys).await?;
         for wallet in storage.wallets_and(files).await? {
             storage.restore_wallet(&folder, wallet).await?;
         }

@@ -45,6 +45,21 @@ impl Storage {
         secret: ServerSecret,
         master_keys: Vec<MasterKey>,
     ) -> Result<Self> {
+        let storage = Self::open_without_rewrap(database, vault, secret, master_keys).await?;
+        if storage.has_key_in_vault().await? {
+            storage.claim_backup_folder().await?;
+            storage.move_to_highest_key().await?;
+        }
+        Ok(storage)
+    }
+
+    /// A rewrap ends by updating the backup folder, which refuses a database that is not restored.
+    pub(super) async fn open_without_rewrap(
+        database: Database,
+        vault: Database,
+        secret: ServerSecret,
+        master_keys: Vec<MasterKey>,
+    ) -> Result<Self> {
         let storage = Self::connect(database, vault, secret, master_keys).await?;
         let vault_id = storage.0.vault.id().await?;
         let stored = bind(&storage.0.database, storage.binding(&vault_id)).await?;
@@ -58,11 +73,6 @@ impl Storage {
         storage.check_required_keys().await?;
         if version < SCHEMA_VERSION {
             storage.rebind(&vault_id).await?;
-        }
-
-        if storage.has_key_in_vault().await? {
-            storage.claim_backup_folder().await?;
-            storage.move_to_highest_key().await?;
         }
         Ok(storage)
     }
