@@ -32,6 +32,7 @@ on_both_databases!(
     an_operators_veto_reaches_the_folder_before_the_command_ends,
     a_restore_cancels_the_recovery_of_a_wallet_without_a_file,
     a_restore_updates_a_database_whose_key_is_in_the_vault,
+    interrupted_ceremonies_cannot_fill_a_wallets_file,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -445,5 +446,28 @@ async fn a_restore_updates_a_database_whose_key_is_in_the_vault(mut cluster: Clu
 
     cluster.restore("old");
     assert_eq!(restore(&mut cluster, &[2]).await.unwrap(), ThawReport::default());
+    device.pay(&cluster, "one", 1).await.unwrap();
+}
+
+/// A device can interrupt its own ceremonies at will. A file that outgrew its bound would stop the
+/// wallet's recovery, and the start of every replica.
+async fn interrupted_ceremonies_cannot_fill_a_wallets_file(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let length = |wallet| fs::metadata(volume.file(wallet)).unwrap().len();
+
+    // The second wallet's creation has never finished.
+    for wallet in ["alice", "bob"] {
+        let mut store = cluster.storages[0].store(wallet).await.unwrap();
+        store.erase("absent").await.unwrap();
+        let before = length(wallet);
+        for kind in ["wallet-copy", "wallet-backup", "wallet-share"] {
+            store.put(&format!("{kind}.{wallet}.1.00"), b"leftover").await.unwrap();
+        }
+        assert_eq!(length(wallet), before);
+    }
+
+    let _volume = volume.lose_disk(&mut cluster);
+    restore(&mut cluster, &[1]).await.unwrap();
     device.pay(&cluster, "one", 1).await.unwrap();
 }

@@ -7,11 +7,13 @@ use crate::database::Parameter::Bytes;
 use crate::database::SqlConnection;
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::retirement::RETIRED_LEDGER_PREFIX;
+use crate::storage::retirement::{RETIRED_LEDGER_PREFIX, wallet_record};
 use crate::storage::transaction::{ERASE, PUT};
 use crate::storage::vault::{ID_BYTES, Mark};
 
 const VERSION: u8 = 1;
+/// The records whose names end with the id of their sharing.
+const SHARING_PREFIXES: [&[u8]; 3] = [b"wallet-share.", b"wallet-backup.", b"wallet-copy."];
 
 /// Returns the position, and keeps the wallet's writers out until the transaction ends.
 const LOCK: &str = "INSERT INTO quorate_wallets VALUES ($1, 0, 0) ON CONFLICT (wallet)
@@ -43,18 +45,41 @@ impl WalletSnapshot {
         // In this order, a concurrent write cannot look like a loss.
         let mark = storage.0.vault.mark(wallet).await?;
 
-        let wallet = wallet.to_owned();
+        let name = wallet.to_owned();
         let selected = storage.0.database.run(move |sql| {
             let mut snapshot = Self { mark, ..Self::default() };
             sql.begin()?;
-            if let Some(mut row) = sql.query(LOCK_FOR_READING, &[Bytes(wallet.as_bytes())])?.pop() {
+            if let Some(mut row) = sql.query(LOCK_FOR_READING, &[Bytes(name.as_bytes())])?.pop() {
                 snapshot.position = Mark::read(&mut row)?;
                 snapshot.mark = mark.max(snapshot.position);
-                snapshot.records = select_records(sql, &wallet)?;
+                snapshot.records = select_records(sql, &name)?;
             }
             sql.batch("ROLLBACK").map(|()| snapshot)
         });
-        selected.await
+
+        let mut snapshot = selected.await?;
+        snapshot.drop_inactive_sharings(storage, wallet).await;
+        Ok(snapshot)
+    }
+
+    /// A device can leave any number of them by interrupting its ceremonies, and so could push the
+    /// file over its bound. A restore needs none, because no ceremony outlasts it.
+    async fn drop_inactive_sharings(&mut self, storage: &Storage, wallet: &str) {
+        let name = wallet_record(wallet);
+        let mut active = None;
+        if let Some(record) = self.records.iter().find(|record| record.name == name.as_bytes()) {
+            // A damaged wallet keeps all its records.
+            let Ok(value) = storage.0.secret.decrypt(&[], wallet, &name, &record.value) else {
+                return;
+            };
+            let Ok(state) = storage.decode_wallet(wallet, value).await else { return };
+            active = Some(state.public().sharing().to_string());
+        }
+
+        self.records.retain(|RecordRow { name, .. }| {
+            let is_active = active.as_ref().is_some_and(|id| name.ends_with(id.as_bytes()));
+            is_active || !SHARING_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        });
     }
 
     /// Replaces the wallet's records, unless the database has later ones. Returns the position of
