@@ -188,7 +188,8 @@ impl Storage {
         let name = wallet.clone();
         let snapshot = folder.run(move |folder| storage.read_backup(folder, &name)).await?;
         if !snapshot.key_ids().all(|id| self.0.master_keys.contains_key(id)) {
-            let problem = "needs a master key that is missing; add the later keys to the list";
+            let problem = "needs a master key that is missing; add that key, or move the file \
+                elsewhere if the key is lost";
             return Err(folder.mismatch(&wallet, problem));
         }
 
