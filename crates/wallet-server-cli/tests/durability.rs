@@ -24,8 +24,12 @@ async fn on_main_network(flags: &str) -> Installation {
     installation
 }
 
-fn copy_keys(installation: &Installation, folder: &Path) {
+/// The tests have no third file system, so the backups' volume is unmounted meanwhile.
+fn copy_keys(installation: &Installation, backups: &TempDir, folder: &Path) {
+    let unmounted = volume();
+    fs::rename(backups, &unmounted).unwrap();
     installation.succeeds(&format!("copy-keys {}", folder.display()));
+    fs::rename(&unmounted, backups).unwrap();
 }
 
 /// Leaves only a copy of the keys in the server's folder.
@@ -41,7 +45,7 @@ async fn a_wallet_outlives_the_disk_and_a_revoked_device_stays_out() {
     let [first, second] = ["first", "second"].map(|name| safe.path().join(name));
     let installation =
         on_main_network(&format!("--backup-folder {}", backups.path().display())).await;
-    copy_keys(&installation, &first);
+    copy_keys(&installation, &backups, &first);
 
     let server = installation.run();
     let (device, wallet) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
@@ -56,7 +60,7 @@ async fn a_wallet_outlives_the_disk_and_a_revoked_device_stays_out() {
     for command in ["run", "rotate activate 2"] {
         assert!(installation.fails(command, 3).contains("master-2.key has no copy"));
     }
-    copy_keys(&installation, &second);
+    copy_keys(&installation, &backups, &second);
     installation.succeeds("rotate activate 2");
     let device_key = hex::encode(wallet.device().as_bytes());
     installation.succeeds(&format!("revoke {} --device {device_key}", device.name));
@@ -95,14 +99,15 @@ async fn a_main_network_needs_a_backup_folder_and_a_copy_of_the_keys_elsewhere()
 
     for (folder, expected) in [
         (installation.path("copy"), "is on the file system of the keys"),
-        (backups.path().join("copy"), "is in the backup folder"),
+        (safe.path().join("copy"), "is on the file system of the backup folder"),
+        (backups.path().join("copy"), "is on the file system of the backup folder"),
         (safe.path().to_owned(), "exists"),
         (safe.path().join("missing/copy"), "is not in an existing folder"),
     ] {
         let message = installation.fails(&format!("copy-keys {}", folder.display()), 3);
         assert!(message.contains(expected), "{message}");
     }
-    copy_keys(&installation, &safe.path().join("copy"));
+    copy_keys(&installation, &backups, &safe.path().join("copy"));
     assert_eq!(installation.succeeds("check"), installation.keys);
 }
 
@@ -124,7 +129,7 @@ async fn postgres_without_a_standby_needs_the_backup_folder() {
     let Some(database) = quorate_testkit::postgres::database() else { return };
     let (backups, safe) = (volume(), volume());
     let installation = on_main_network("").await;
-    copy_keys(&installation, &safe.path().join("copy"));
+    copy_keys(&installation, &backups, &safe.path().join("copy"));
     installation.write_secret("database.url", &database);
     installation.configure("[database]\nurl_file = 'database.url'");
 

@@ -44,17 +44,17 @@ pub(super) fn copy_keys(config: &Config, config_file: &Path, folder: &Path) -> R
 }
 
 fn problem_of(config: &Config, folder: &Path) -> Option<&'static str> {
-    let Ok(parent) = folder_of(folder).canonicalize() else {
+    let Ok(volume) = file_system_of(folder_of(folder)) else {
         return Some("is not in an existing folder");
     };
-    let backups = config.backup_folder.as_ref().and_then(|folder| folder.canonicalize().ok());
+    let is_on_volume = |path: &Path| file_system_of(path).is_ok_and(|other| other == volume);
 
     if folder.symlink_metadata().is_ok() {
         Some("exists")
-    } else if backups.is_some_and(|backups| parent.starts_with(backups)) {
-        Some("is in the backup folder")
-    } else if file_system_of(&parent).ok() == file_system_of(&config.keys.path).ok() {
+    } else if is_on_volume(&config.keys.path) {
         Some("is on the file system of the keys")
+    } else if config.backup_folder.as_deref().is_some_and(is_on_volume) {
+        Some("is on the file system of the backup folder")
     } else {
         None
     }
