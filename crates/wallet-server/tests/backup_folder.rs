@@ -28,6 +28,11 @@ on_both_databases!(
     an_earlier_database_never_overwrites_the_folder,
     a_surviving_vault_detects_an_earlier_copy_of_the_folder,
     a_damaged_or_foreign_folder_is_refused,
+    a_snapshot_of_the_machine_undoes_no_veto_and_no_charge,
+    an_operators_veto_reaches_the_folder_before_the_command_ends,
+    a_restore_cancels_the_recovery_of_a_wallet_without_a_file,
+    a_restore_updates_a_database_whose_key_is_in_the_vault,
+    interrupted_ceremonies_cannot_fill_a_wallets_file,
 );
 
 /// A backup folder on a volume that can be unmounted.
@@ -376,6 +381,93 @@ async fn a_damaged_or_foreign_folder_is_refused(mut cluster: Cluster) {
     }
 
     fs::write(volume.file("alice"), whole).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+    device.pay(&cluster, "one", 1).await.unwrap();
+}
+
+async fn a_snapshot_of_the_machine_undoes_no_veto_and_no_charge(mut cluster: Cluster) {
+    let _volume = Volume::attach(&mut cluster).await;
+    let storage = cluster.storages[0].clone();
+    let (device, card) = Device::with_wallet(&cluster, "alice").await;
+    let thief = Device::new(&cluster, "alice");
+    let request = thief.start_recovery(&cluster, &card).await.unwrap();
+    cluster.back_up("pending");
+    cluster.back_up_vault("pending");
+
+    veto(&cluster, &device).await.unwrap();
+    device.pay(&cluster, "one", 60).await.unwrap();
+    storage.update_backup_folder().await.unwrap();
+
+    cluster.restore("pending");
+    cluster.restore_vault("pending");
+    assert_fails!(storage.update_backup_folder().await, ServerError::BackupMismatch(_));
+
+    restore(&mut cluster, &[1]).await.unwrap();
+    let revived = thief.finish_recovery(&cluster, &card, &request).await;
+    assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
+    device.assert_remaining(&cluster, 40).await;
+}
+
+async fn an_operators_veto_reaches_the_folder_before_the_command_ends(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let storage = &cluster.storages[0];
+    Device::with_wallet(&cluster, "alice").await;
+    let before = fs::read(volume.file("alice")).unwrap();
+
+    storage.cancel_recovery("alice").await.unwrap();
+    assert!(fs::read(volume.file("alice")).unwrap() != before);
+
+    let _mount = volume.unmount();
+    storage.cancel_recovery("alice").await.unwrap();
+}
+
+async fn a_restore_cancels_the_recovery_of_a_wallet_without_a_file(mut cluster: Cluster) {
+    let (_, card) = Device::with_wallet(&cluster, "alice").await;
+    let thief = Device::new(&cluster, "alice");
+    let request = thief.start_recovery(&cluster, &card).await.unwrap();
+
+    let volume = Volume::attach(&mut cluster).await;
+    fs::remove_file(volume.file("alice")).unwrap();
+    restore(&mut cluster, &[1]).await.unwrap();
+
+    let revived = thief.finish_recovery(&cluster, &card, &request).await;
+    assert_fails!(revived, PartyError::Wallet(WalletError::NotPending));
+}
+
+async fn a_restore_updates_a_database_whose_key_is_in_the_vault(mut cluster: Cluster) {
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    cluster.move_key_to_vault();
+    cluster.back_up("old");
+
+    let volume = tempfile::tempdir().unwrap();
+    cluster.backup_folder = Some(volume.path().to_owned());
+    cluster.reopen(&[2]).await;
+    device.refresh(&cluster, 1).await.unwrap();
+
+    cluster.restore("old");
+    assert_eq!(restore(&mut cluster, &[2]).await.unwrap(), ThawReport::default());
+    device.pay(&cluster, "one", 1).await.unwrap();
+}
+
+/// A device can interrupt its own ceremonies at will. A file that outgrew its bound would stop the
+/// wallet's recovery, and the start of every replica.
+async fn interrupted_ceremonies_cannot_fill_a_wallets_file(mut cluster: Cluster) {
+    let volume = Volume::attach(&mut cluster).await;
+    let (device, _) = Device::with_wallet(&cluster, "alice").await;
+    let length = |wallet| fs::metadata(volume.file(wallet)).unwrap().len();
+
+    // The second wallet's creation has never finished.
+    for wallet in ["alice", "bob"] {
+        let mut store = cluster.storages[0].store(wallet).await.unwrap();
+        store.erase("absent").await.unwrap();
+        let before = length(wallet);
+        for kind in ["wallet-copy", "wallet-backup", "wallet-share"] {
+            store.put(&format!("{kind}.{wallet}.1.00"), b"leftover").await.unwrap();
+        }
+        assert_eq!(length(wallet), before);
+    }
+
+    let _volume = volume.lose_disk(&mut cluster);
     restore(&mut cluster, &[1]).await.unwrap();
     device.pay(&cluster, "one", 1).await.unwrap();
 }

@@ -52,10 +52,10 @@ impl Storage {
         // First, so that a wrong folder leaves no empty database on which a replica could start.
         let folder = BackupFolder::of(&database, secret.identity()?.public());
         let folder = folder.ok_or(ServerError::Config("there is no backup folder; name it"))?;
-        let wallets = folder.run(BackupFolder::wallets).await?;
+        let files = folder.run(BackupFolder::wallets).await?;
 
-        let storage = Self::open_with_master_keys(database, vault, secret, master_keys).await?;
-        for wallet in wallets {
+        let storage = Self::open_without_rewrap(database, vault, secret, master_keys).await?;
+        for wallet in storage.wallets_and(files).await? {
             storage.restore_wallet(&folder, wallet).await?;
         }
 
@@ -86,17 +86,21 @@ impl Storage {
         let Some(folder) = &self.0.backups else { return Ok(()) };
 
         // The folder also knows the wallets that the database has lost entirely.
-        let mut wallets = folder.run(BackupFolder::wallets).await?;
+        let files = folder.run(BackupFolder::wallets).await?;
+        for wallet in self.wallets_and(files).await? {
+            self.back_up(&wallet).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the database's wallets to `wallets`.
+    async fn wallets_and(&self, mut wallets: BTreeSet<String>) -> Result<BTreeSet<String>> {
         let mut page = self.wallets(None, PAGE_LENGTH).await?;
         while let Some(last) = page.last().cloned() {
             wallets.extend(page);
             page = self.wallets(Some(&last), PAGE_LENGTH).await?;
         }
-
-        for wallet in wallets {
-            self.back_up(&wallet).await?;
-        }
-        Ok(())
+        Ok(wallets)
     }
 
     /// Returns once the backup folder, if there is one, has the wallet's present state.
@@ -153,7 +157,7 @@ impl Storage {
             let stored = storage.read_backup(folder, &wallet)?;
             let present = Handle::current().block_on(WalletSnapshot::select(&storage, &wallet))?;
 
-            if stored.has_later_state_than(&present) {
+            if stored.is_later_than(&present) {
                 let problem = "has a change that the database has lost; stop all replicas, and \
                     restore from the backup folder";
                 return Err(folder.mismatch(&wallet, problem));
@@ -184,7 +188,8 @@ impl Storage {
         let name = wallet.clone();
         let snapshot = folder.run(move |folder| storage.read_backup(folder, &name)).await?;
         if !snapshot.key_ids().all(|id| self.0.master_keys.contains_key(id)) {
-            let problem = "needs a master key that is missing; add the later keys to the list";
+            let problem = "needs a master key that is missing; add that key, or move the file \
+                elsewhere if the key is lost";
             return Err(folder.mismatch(&wallet, problem));
         }
 
