@@ -1,29 +1,17 @@
 // Crashes, lost replies, evicted storage and a server whose answers change.
 
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { chromium, type Route } from "playwright-core";
+import { createWallet, newPerson, saveRecoveryKey, startRecovery, syncTo, WALLET_REQUESTS } from "./owner.js";
 import { Person } from "./person.js";
-import { assertReceived, browser, launchOptions, mails, rpcUrl, serverUrl, takeMail, url } from "./site.js";
+import { assertReceived, browser, launchOptions, mails, rpcUrl, takeMail, url } from "./site.js";
 
 const CREATION_REQUESTS = 3;
-const WALLET_REQUESTS = `${serverUrl}/v1/wallets/**`;
-
-interface Owner {
-  email: string;
-  recoveryKey: string;
-}
-
-async function newPerson(t: TestContext, hasPrf = true): Promise<Person> {
-  const person = await Person.at(browser, url, hasPrf);
-  t.after(() => person.page.close());
-  return person;
-}
 
 /** Returns a function that starts a browser on one profile on disk, with a function that kills that browser. */
 function newProfile(t: TestContext): () => Promise<[Person, () => Promise<void>]> {
@@ -62,33 +50,6 @@ function answerSyncFalsely(): void {
 async function loseReply(route: Route): Promise<void> {
   await route.fetch();
   await route.fulfill({ status: 500, body: "The reply was lost.", headers: { "access-control-allow-origin": url } });
-}
-
-async function saveRecoveryKey(person: Person): Promise<string> {
-  const recoveryKey = await person.copy("Your recovery key");
-  await person.submit("Open my wallet", recoveryKey);
-  await person.submit("Get test ETH");
-  await person.sees("5 ETH");
-  return recoveryKey;
-}
-
-async function createWallet(person: Person): Promise<Owner> {
-  const email = `${randomUUID()}@example.org`;
-  await person.submit("Create a wallet", email);
-  return { email, recoveryKey: await saveRecoveryKey(person) };
-}
-
-async function startRecovery(t: TestContext, { email, recoveryKey }: Owner): Promise<void> {
-  const other = await newPerson(t);
-  await other.replaceLostPasskey(email);
-  await other.submit("Use my recovery key", recoveryKey);
-  await other.sees("Your recovery has started");
-}
-
-/** Opens the wallet in another profile or tab, with the same passkey. */
-async function syncTo(other: Person, owner: Person): Promise<void> {
-  other.passkey = owner.passkey;
-  await other.signInAgain();
 }
 
 test("a crash after the broadcast does not lead to a second payment", async (t) => {
