@@ -124,7 +124,9 @@ const fn wallet_code(error: WalletError) -> ErrorCode {
         WalletError::RecoveryPending => ErrorCode::RecoveryPending,
         WalletError::StaleShare => ErrorCode::StaleShare,
         WalletError::TooEarly => ErrorCode::TooEarly,
-        WalletError::TooFewGuardians => ErrorCode::TooFewGuardians,
+        WalletError::TooFewGuardians | WalletError::TooFewNewGuardians => {
+            ErrorCode::TooFewGuardians
+        }
         WalletError::WrongDevice => ErrorCode::WrongDevice,
         _ => ErrorCode::InvalidArgument,
     }

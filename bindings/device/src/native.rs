@@ -273,7 +273,8 @@ impl Wallet {
         self.run(async |it| it.request_recovery(&card, &next).await)
     }
 
-    /// Starts the delay, and returns the Unix time of its end in milliseconds.
+    /// Starts the delay, and returns the Unix time of its end in milliseconds. A change of
+    /// guardians needs approvals from a threshold of the current ones and of the new ones.
     pub fn start_recovery(&self, request: String, approvals: Vec<String>) -> Result<u64> {
         self.run(async |it| it.start_recovery(&request, &approvals).await)
     }

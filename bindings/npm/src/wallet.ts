@@ -167,7 +167,10 @@ export class Wallet {
     return this.#remote({ requestRecovery: { card, next } });
   }
 
-  /** Starts the delay, and returns the Unix time of its end in milliseconds. */
+  /**
+   * Starts the delay, and returns the Unix time of its end in milliseconds. A change of guardians needs approvals from
+   * a threshold of the current ones and of the new ones.
+   */
   startRecovery(request: string, approvals: readonly string[]): Promise<number> {
     return this.#remote({ startRecovery: { request, approvals } });
   }

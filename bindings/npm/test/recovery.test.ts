@@ -128,12 +128,17 @@ test("a refresh that fails after such a veto is completed later, and the warning
   }
 });
 
-test("former guardians can neither confirm nor recover", async () => {
+test("new guardians approve their change, and former ones can then neither confirm nor recover", async () => {
   const options = newDevice();
   const [wallet, key] = [await createWallet("ed25519", options), await GuardianKey.open(randomBytes(32))];
   const [card, next] = [await cardOf(wallet), { threshold: 1, members: [key.guardian] }];
   await wallet.rehearse();
-  const { request } = await startRecovery(wallet, card, next);
+  await fails(startRecovery(wallet, card, next), "tooFewGuardians");
+  assert.equal(await wallet.sync(), undefined);
+
+  const { request, code } = await wallet.requestRecovery(card, next);
+  const approvals = await Promise.all([...keys, key].map((it) => it.approve(card, request, code, next)));
+  await wallet.startRecovery(request, approvals);
   assert.deepEqual((await wallet.changeGuardians(request)).guardians, next);
   await fails(wallet.confirmRehearsal([]), "staleRequest");
   await fails(confirm(wallet, keys, next), "wrongWallet");

@@ -102,6 +102,9 @@ pub enum WalletError {
     /// A copy contains the identity, so that identity can have only one wallet and no other key.
     #[error("an identity with a copy serves only that wallet; use a new store and identity")]
     SharedIdentity,
+    /// Fewer than the threshold of the new guardians approved a change of guardians.
+    #[error("too few of the new guardians have approved the change; add their approvals")]
+    TooFewNewGuardians,
 }
 
 impl WalletError {

@@ -116,10 +116,19 @@ impl Guardians {
         self.members.iter().filter(has_signed).collect()
     }
 
+    /// Whether a threshold of the guardians has signed `digest`.
+    pub(super) fn has_approved(&self, digest: &[u8; 32], approvals: &[Approval]) -> bool {
+        self.signers(digest, approvals).len() >= usize::from(self.threshold)
+    }
+
+    pub(super) fn contains(&self, identity: IdentityPublic) -> bool {
+        self.members.iter().any(|member| member.contact.identity == identity)
+    }
+
     /// Refuses a guardian that holds a share: the server could open the backup, and the device
     /// would be lost together with its guardian.
     pub(super) fn check_excludes(&self, holders: [IdentityPublic; 2]) -> Result<(), WalletError> {
-        match self.members.iter().any(|member| holders.contains(&member.contact.identity)) {
+        match holders.into_iter().any(|holder| self.contains(holder)) {
             true => Err(WalletError::InvalidGuardianSet),
             false => Ok(()),
         }

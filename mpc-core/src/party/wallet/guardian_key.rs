@@ -42,7 +42,8 @@ impl GuardianKey {
         Guardian::of(&self.0)
     }
 
-    /// Approves a request, so that its delay can start.
+    /// Approves a request, so that its delay can start. In a change of guardians the new ones
+    /// approve too, which shows that they have their keys and the card.
     ///
     /// # Errors
     /// [`WalletError::WrongWallet`] or [`WalletError::CodeMismatch`].

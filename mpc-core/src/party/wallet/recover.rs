@@ -113,9 +113,13 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// Starts a request's delay, in place of any pending request. Returns the server's Unix time at
     /// which the delay ends. Invalid and repeated approvals are ignored; at most 16 may remain.
     ///
+    /// A change of guardians needs approvals from a threshold of the current guardians, and from a
+    /// threshold of the new ones. A guardian in both sets approves once.
+    ///
     /// # Errors
-    /// [`WalletError::TooFewGuardians`], [`WalletError::StaleRequest`], or
-    /// [`WalletError::AlreadyRestored`] if the request has finished.
+    /// [`WalletError::TooFewGuardians`], [`WalletError::TooFewNewGuardians`],
+    /// [`WalletError::StaleRequest`], or [`WalletError::AlreadyRestored`] if the request has
+    /// finished.
     pub async fn start_recovery(
         &mut self,
         request: &RecoveryRequest,
@@ -124,7 +128,18 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let mut approvals = approvals.to_vec();
         let mut seen = BTreeSet::new();
         approvals.retain(|it| it.is_for(&request.digest()) && seen.insert(it.guardian.node_id()));
+
         let connection = &mut self.open_unfinished_request(request).await?;
+        // On a device that has the wallet, a request is a change of guardians.
+        if let Some(wallet) = &connection.local {
+            let current = wallet.guardians()?;
+            if let Err(error) = check_change(connection, request, &current, &approvals) {
+                return self.close_exchange(connection, Err(error)).await;
+            }
+            // Both sets together can exceed the 16 approvals that a command holds.
+            approvals.retain(|approval| current.contains(approval.guardian));
+        }
+
         let start = Command::Start(Box::new(request.clone()), approvals);
         let ready_at_ms = self.send_command(connection, start).await?;
         self.close_exchange(connection, Ok(ready_at_ms)).await
@@ -267,6 +282,25 @@ fn own_request(
     let token = status.recovery.serial;
     let now_ms = connection.server_time_ms;
     Ok(own.cloned().unwrap_or_else(|| RecoveryRequest::new(card, token, now_ms, device, next)))
+}
+
+/// Refuses a change of guardians unless enough of the new ones have shown that they have their
+/// keys. Otherwise nobody might be able to recover the wallet.
+fn check_change(
+    connection: &WalletConnection,
+    request: &RecoveryRequest,
+    current: &Guardians,
+    approvals: &[Approval],
+) -> Result<(), WalletError> {
+    // Starting the pending request again changes nothing.
+    let pending = connection.status()?.recovery.pending.as_ref();
+    if pending.is_some_and(|pending| pending.request == *request) {
+        return Ok(());
+    }
+
+    let digest = request.digest();
+    ensure(current.has_approved(&digest, approvals), WalletError::TooFewGuardians)?;
+    ensure(request.guardians.has_approved(&digest, approvals), WalletError::TooFewNewGuardians)
 }
 
 fn open_backup(

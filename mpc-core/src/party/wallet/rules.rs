@@ -207,8 +207,7 @@ impl Wallet {
 
         let replaces_device = request.device() != self.device();
         ensure(replaces_device || !self.is_backup_released(), WalletError::AlreadyReleased)?;
-        let signers = guardians.signers(&request.digest(), approvals).len();
-        ensure(signers >= usize::from(guardians.threshold()), WalletError::TooFewGuardians)?;
+        ensure(guardians.has_approved(&request.digest(), approvals), WalletError::TooFewGuardians)?;
         let ready_at_ms = now_ms.saturating_add(delay_ms);
         Ok(PendingRecovery { request, ready_at_ms, replaces_device })
     }

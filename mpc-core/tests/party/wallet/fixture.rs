@@ -55,6 +55,14 @@ impl WalletPolicy for &Backend {
     }
 }
 
+pub(super) fn approvals_of(
+    keys: &[GuardianKey],
+    card: &WalletCard,
+    request: &RecoveryRequest,
+) -> Vec<Approval> {
+    keys.iter().map(|key| key.approve(card, request, &request.code()).unwrap()).collect()
+}
+
 pub(super) struct Fixture {
     pub(super) cluster: Cluster,
     pub(super) backend: Backend,
@@ -146,8 +154,7 @@ impl Fixture {
     }
 
     pub(super) fn approvals(&self, card: &WalletCard, request: &RecoveryRequest) -> Vec<Approval> {
-        let approve = |key: &GuardianKey| key.approve(card, request, &request.code()).unwrap();
-        self.keys[..2].iter().map(approve).collect()
+        approvals_of(&self.keys[..2], card, request)
     }
 
     pub(super) fn start(

@@ -8,7 +8,9 @@ use quorate_core::party::wallet::{
 };
 use quorate_core::transcript::{self, Tag};
 
-use super::fixture::{DELAY_MS, Fixture, NEW_PHONE, PHONE, SERVER, THIRD_PHONE, refusal};
+use super::fixture::{
+    DELAY_MS, Fixture, NEW_PHONE, PHONE, SERVER, THIRD_PHONE, approvals_of, refusal,
+};
 use crate::party::cluster::{KEY, now};
 
 #[test]
@@ -269,7 +271,8 @@ fn a_change_of_guardians_waits_and_shuts_out_the_former_ones() {
     let Fixture { keys, guardians, .. } = Fixture::new();
     let request = fixture.request(PHONE, &card, &guardians).unwrap();
     assert_eq!(refusal(fixture.change_guardians(&request)), WalletError::NotPending);
-    fixture.start(PHONE, &request, &fixture.approvals(&card, &request)).unwrap();
+    let approvals = [fixture.approvals(&card, &request), approvals_of(&keys, &card, &request)];
+    fixture.start(PHONE, &request, &approvals.concat()).unwrap();
     assert_eq!(refusal(fixture.change_guardians(&request)), WalletError::TooEarly);
     assert!(fixture.can_sign(PHONE));
     fixture.wait(DELAY_MS);
@@ -283,6 +286,32 @@ fn a_change_of_guardians_waits_and_shuts_out_the_former_ones() {
     assert_eq!(refusal(by_former), WalletError::TooFewGuardians);
     (fixture.keys, fixture.guardians) = (keys, guardians);
     fixture.recover(NEW_PHONE, &card);
+}
+
+#[test]
+fn a_change_of_guardians_starts_only_once_the_new_ones_have_shown_their_keys() {
+    let (fixture, card) = Fixture::with_wallet();
+    let keys: Vec<_> = (0..16).map(|_| GuardianKey::generate()).collect();
+    let next = Guardians::new(16, keys.iter().map(GuardianKey::guardian)).unwrap();
+    let earlier = fixture.request(PHONE, &card, &next).unwrap();
+    fixture.veto(PHONE).unwrap();
+    let request = fixture.request(PHONE, &card, &next).unwrap();
+    let by_current = fixture.approvals(&card, &request);
+    let by_next = approvals_of(&keys, &card, &request);
+
+    let repeated = [&by_next[1..], &by_next[1..]].concat();
+    for too_few in [Vec::new(), repeated, approvals_of(&keys, &card, &earlier)] {
+        let started = fixture.start(PHONE, &request, &[&by_current[..], &too_few].concat());
+        assert_eq!(refusal(started), WalletError::TooFewNewGuardians);
+    }
+    assert_eq!(refusal(fixture.start(PHONE, &request, &by_next)), WalletError::TooFewGuardians);
+    fixture.wait(DELAY_MS);
+    assert_eq!(refusal(fixture.change_guardians(&request)), WalletError::NotPending);
+
+    let ready_at_ms = fixture.start(PHONE, &request, &[by_current, by_next].concat()).unwrap();
+    assert_eq!(fixture.start(PHONE, &request, &[]).unwrap(), ready_at_ms);
+    fixture.wait(DELAY_MS);
+    assert_eq!(fixture.change_guardians(&request).unwrap().guardians().unwrap(), next);
 }
 
 #[test]
