@@ -11,11 +11,23 @@ use crate::{host::Host, values, values::WalletInfo};
 
 /// The note of a copy whose guardians should change.
 const CANCELLED_RELEASE_NOTE: &[u8] = &[1];
+/// Present from the fetch of a copy with other guardians until the application asks for an import.
+const NEW_GUARDIANS: &str = "device.new-guardians";
 
 pub(crate) type CopySecretBytes = Zeroizing<[u8; 32]>;
 
 pub(crate) fn copy_secret(bytes: Vec<u8>) -> Result<CopySecretBytes> {
     values::array("copy secret", &Zeroizing::new(bytes)).map(Zeroizing::new)
+}
+
+fn stale_share(cause: WalletError) -> DeviceError {
+    DeviceError::new(ErrorCode::StaleShare, format!("this share is not the server's, and {cause}"))
+}
+
+fn new_guardians() -> DeviceError {
+    let reason = "another device has changed the guardians; if the owner did that, import the copy \
+        and rehearse";
+    DeviceError::new(ErrorCode::StaleShare, reason)
 }
 
 impl<H: Host> Device<H> {
@@ -43,6 +55,9 @@ impl<H: Host> Device<H> {
     }
 
     pub(crate) async fn import_copy(&mut self) -> Result<WalletInfo> {
+        // If the import fails, the next sync finds out again why the share is stale.
+        self.store.erase(NEW_GUARDIANS).await?;
+
         // An empty store stays empty until a copy has opened, so a failure binds it to no secret.
         let mut party = match self.stored_wallet().await? {
             Some(_) => self.party().await?,
@@ -62,21 +77,34 @@ impl<H: Host> Device<H> {
             result => return Ok(result?),
         }
 
+        // The server reports each fetch to the owner as a possible theft, so none is repeated.
+        let epoch = self.wallet().await?.public().epoch();
+        if self.has_new_guardians().await? {
+            return Err(new_guardians());
+        }
+        if self.shut_out_at == Some(epoch) {
+            return Err(stale_share(WalletError::InvalidCopy));
+        }
+
         let copy = match Box::pin(party.fetch_copy(&self.name, &self.server)).await {
-            Err(PartyError::Wallet(cause @ (WalletError::InvalidCopy | WalletError::NoCopy))) => {
-                let reason = format!("this share is not the server's, and {cause}");
-                return Err(DeviceError::new(ErrorCode::StaleShare, reason));
+            Err(PartyError::Wallet(cause @ WalletError::InvalidCopy)) => {
+                self.shut_out_at = Some(epoch);
+                return Err(stale_share(cause));
             }
+            Err(PartyError::Wallet(cause @ WalletError::NoCopy)) => return Err(stale_share(cause)),
             result => result?,
         };
         if copy.has_new_guardians() {
-            let reason = "another device has changed the guardians; if the owner did that, import \
-                the copy and rehearse";
-            return Err(DeviceError::new(ErrorCode::StaleShare, reason));
+            self.store.put(NEW_GUARDIANS, &[]).await?;
+            return Err(new_guardians());
         }
 
         Box::pin(self.import(party, copy)).await?;
         Ok(self.party().await?.sync_wallet(&self.name).await?)
+    }
+
+    pub(crate) async fn has_new_guardians(&self) -> Result<bool> {
+        Ok(self.store.clone().get(NEW_GUARDIANS).await?.is_some())
     }
 
     async fn import(&mut self, mut party: DeviceParty<H>, copy: WalletCopy) -> Result<Wallet> {

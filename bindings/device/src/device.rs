@@ -5,6 +5,7 @@
 
 use std::rc::Rc;
 
+use quorate_core::id::Epoch;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::party::channel::{ChannelError, CloseReason};
 use quorate_core::party::remote::{RemoteTransport, ServerRefusal, is_valid_name};
@@ -27,6 +28,8 @@ pub(crate) struct Device<H> {
     /// Whether the server has failed a check. The store records that too, unless its disk is full.
     pub(crate) is_blocked: bool,
     pub(crate) copy_secret: Option<CopySecretBytes>,
+    /// The epoch of the stale share that the copy secret could not replace.
+    pub(crate) shut_out_at: Option<Epoch>,
     host: H,
     channel: Option<OwnedChannel>,
 }
@@ -44,6 +47,7 @@ impl<H: Host> Device<H> {
             store: SnapshotStore::new(host.clone()),
             is_blocked: false,
             copy_secret: None,
+            shut_out_at: None,
             host,
             channel: None,
         })
@@ -105,6 +109,7 @@ impl<H: Host> Device<H> {
             is_recoverable: self.is_recoverable(&wallet).await?,
             should_change_guardians: self.should_change_guardians().await?,
             has_copy: self.party().await?.has_copy(&self.name).await?,
+            has_new_guardians: self.has_new_guardians().await?,
         })
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{cell::RefCell, io, rc::Rc, thread};
 
 use quorate_core::Zeroizing;
+use quorate_core::id::Epoch;
 use quorate_core::party::remote::{HttpPost, MAX_HTTP_BODY};
 
 use crate::copy::{CopySecretBytes, copy_secret};
@@ -138,6 +139,7 @@ pub struct Wallet {
 struct HandleState {
     is_blocked: bool,
     copy_secret: Option<CopySecretBytes>,
+    shut_out_at: Option<Epoch>,
 }
 
 impl Wallet {
@@ -148,9 +150,11 @@ impl Wallet {
         let mut device = Device::new(host, self.name.clone(), &self.server_key)?;
         device.is_blocked = state.is_blocked;
         device.copy_secret.clone_from(&state.copy_secret);
+        device.shut_out_at = state.shut_out_at;
 
         let result = futures_executor::block_on(Box::pin(device.run(operation)));
         state.is_blocked = device.is_blocked;
+        state.shut_out_at = device.shut_out_at;
         result
     }
 }
@@ -238,7 +242,9 @@ impl Wallet {
     /// on every handle of a wallet that has a copy.
     pub fn set_copy_secret(&self, secret: Vec<u8>) -> Result<()> {
         let secret = copy_secret(secret)?;
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).copy_secret = Some(secret);
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.copy_secret = Some(secret);
+        state.shut_out_at = None;
         Ok(())
     }
 

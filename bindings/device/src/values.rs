@@ -70,6 +70,10 @@ exported! { Record:
         /// Whether the server keeps a copy of this share for further devices.
         #[cfg_attr(not(target_arch = "wasm32"), uniffi(default = false))]
         pub has_copy: bool,
+        /// Whether this share is stale because another device has changed the guardians. Ask the
+        /// owner whether they did that, then import the copy.
+        #[cfg_attr(not(target_arch = "wasm32"), uniffi(default = false))]
+        pub has_new_guardians: bool,
     }
 
     /// A recovery or a change of guardians that the current device can veto.

@@ -86,6 +86,11 @@ export interface WalletInfo {
   shouldChangeGuardians?: boolean;
   /** True if the server keeps a copy of this share, which `importCopy` can fetch. */
   hasCopy?: boolean;
+  /**
+   * True if a call gave `staleShare` because another device has changed the guardians. Ask the owner whether they did
+   * that, then call `importCopy`.
+   */
+  hasNewGuardians?: boolean;
   /** In a browser, whether it has granted persistent storage. If false, it may delete the share without asking. */
   isPersistent?: boolean;
 }

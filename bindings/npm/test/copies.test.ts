@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { type KeyType, Wallet } from "quorate-wallet";
-import { newDevice } from "./support/server.js";
-import { assertSigns, cardOf, collectParts, createWallet, fails, guardians } from "./support/wallets.js";
+import { intercept, newDevice } from "./support/server.js";
+import { assertSigns, cardOf, collectParts, createWallet, fails, guardians, startRecovery } from "./support/wallets.js";
 
 /** Returns a wallet with a copy, and a function that opens an empty store for it. */
 async function withCopy(keyType: KeyType = "ed25519") {
@@ -68,6 +68,36 @@ test("a new secret shuts out the stores that have the old one", async () => {
   const third = await openEmpty(copySecret);
   await third.importCopy();
   await assertSigns(third, key);
+});
+
+/** Returns the number of requests in a sync that finds a stale share. */
+async function staleSyncRequests(wallet: Wallet): Promise<number> {
+  return (await intercept(() => fails(wallet.sync(), "staleShare"))).length;
+}
+
+test("a store that is shut out fetches the copy once", async () => {
+  const { options, second } = await withCopy();
+  const withoutFetch = (await intercept(() => second.sync())).length;
+  await (await Wallet.open({ ...options, copySecret: randomBytes(32) })).enableCopy();
+
+  assert.ok((await staleSyncRequests(second)) > withoutFetch);
+  assert.equal(await staleSyncRequests(second), withoutFetch);
+  assert.equal((await second.info())?.hasNewGuardians, false);
+});
+
+test("a store reports another's change of guardians, and fetches no copy again until it is told to import", async () => {
+  const { options, wallet, second, key } = await withCopy();
+  const withoutFetch = (await intercept(() => wallet.sync())).length;
+  await second.changeGuardians((await startRecovery(second, await cardOf(second))).request);
+
+  assert.ok((await staleSyncRequests(wallet)) > withoutFetch);
+  const reopened = await Wallet.open(options);
+  assert.equal(await staleSyncRequests(reopened), withoutFetch);
+  assert.equal((await reopened.info())?.hasNewGuardians, true);
+
+  assert.equal((await reopened.importCopy()).hasNewGuardians, false);
+  await second.refresh();
+  await assertSigns(wallet, key);
 });
 
 test("a disabled copy is gone, and shuts out the other stores", async () => {
