@@ -24,7 +24,7 @@ export interface WalletOptions extends WorkerOptions {
   serverKey: string;
   /**
    * The account's login. A function is asked before each call that uses the server. It must not await `close` or
-   * `disconnect`, which wait for that call.
+   * `disconnect`, which wait for that call. Its error becomes the `cause` of a `loginRequired`.
    */
   headers?: LoginHeaders | (() => LoginHeaders | Promise<LoginHeaders>);
   /** As in `fetch`. Pass `include` to send a browser's cookies to a server on another origin. */

@@ -237,9 +237,15 @@ export class Wallet {
 
   #remote<T>(command: Command, { needsLogin = true } = {}): Promise<T> {
     return this.#start(async () => {
+      if (needsLogin) return this.#run(command, await this.#login());
+
       // A veto must not wait for the login: whoever has started a recovery may also have broken it.
-      const login = needsLogin ? this.#login() : unlessLate(this.#login(), LOGIN_WAIT_MS).catch(() => undefined);
-      return this.#run(command, await login);
+      const [login] = await Promise.allSettled([unlessLate(this.#login(), LOGIN_WAIT_MS)]);
+      if (login.status === "fulfilled") return this.#run(command, login.value);
+      return this.#run<T>(command).catch((error: WalletError) => {
+        // The server knows only that the login is missing, and the failed login knows why.
+        throw error.code === "loginRequired" && login.reason.code === "loginRequired" ? login.reason : error;
+      });
     });
   }
 
@@ -248,7 +254,7 @@ export class Wallet {
     try {
       headers = await (typeof this.#headers === "function" ? this.#headers() : this.#headers);
     } catch (error) {
-      throw new WalletError("loginRequired", `the login failed (${messageOf(error)}); log in again`);
+      throw new WalletError("loginRequired", `the login failed (${messageOf(error)}); log in again`, { cause: error });
     }
     return copyHeaders(headers);
   }

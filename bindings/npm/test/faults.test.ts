@@ -175,6 +175,15 @@ test("neither a pending login nor a malformed one blocks a veto", async () => {
   await waiting.vetoRecovery();
 });
 
+test("the error of a failed login is the cause of loginRequired, also in calls that try without one", async () => {
+  const options = newDevice();
+  await createWallet("ed25519", options);
+  const cause = new Error("the passkey was replaced");
+  const wallet = await Wallet.open({ ...options, headers: () => Promise.reject(cause) });
+  for (const call of [() => wallet.refresh(), () => wallet.sync(), () => wallet.vetoRecovery()])
+    await assert.rejects(call, { code: "loginRequired", cause });
+});
+
 test("lost replies and lost channels are retried, and charged once", async () => {
   const wallet = await createWallet("ecdsa");
   const pay = (amount: number, idempotencyKey?: string) =>
