@@ -8,6 +8,7 @@ import {
 } from "@simplewebauthn/server";
 import express, { type Request, type Router } from "express";
 import { LRUCache } from "lru-cache";
+import { walletName } from "../src/wallet-name.js";
 
 /** The most passkeys, challenges, codes and sessions. */
 const CAPACITY = 10_000;
@@ -20,6 +21,7 @@ export type Role = "owner" | "guardian";
 
 export interface Account {
   id: string;
+  createdAt: Date;
   email?: string;
   /** A guardian's seed and cards, which only that guardian's passkey decrypts. */
   guardianData?: string;
@@ -52,16 +54,34 @@ function random(): string {
   return randomBytes(24).toString("base64url");
 }
 
-/** Stands for a mail service. */
+/** Stands for a mail service. One address can have several wallets, so each mail names its own. */
 export function sendMail(accountId: string, text: string): void {
-  console.log(`Mail to ${accounts.get(accountId)?.email}: ${text}`);
+  const account = accounts.get(accountId);
+  if (!account) return;
+  console.log(
+    `Mail to ${account.email}: ${walletName(account.id)}, created ${account.createdAt.toUTCString()}: ${text}`,
+  );
+}
+
+function accountsOf(email: string): Account[] {
+  return [...accounts.values()].filter((it) => it.email === email.toLowerCase());
+}
+
+/** Only the address learns that it has a wallet. A refusal would tell anybody, and let anybody reserve an address. */
+function reportFurtherWallet({ id, email }: Account): void {
+  const [first] = email ? accountsOf(email) : [];
+  if (!first || first.id === id) return;
+  const advice = `To open ${walletName(first.id)}, sign in with its passkey, or select "I lost my passkey".`;
+  sendMail(id, `This is a new, empty wallet, but your email address already has one. ${advice}`);
 }
 
 /** Returns the passkey of the request's session. A session ends when its passkey is removed. */
 export function signedIn(request: Request, role: Role): Passkey {
   const passkey = sessions.get(request.get("authorization") ?? "");
-  if (!passkey || !passkeys.has(passkey.credential.id) || !passkey.account.id.startsWith(role))
-    throw new Refusal(401, "You are signed out. Reload the page and sign in.");
+  if (!passkey?.account.id.startsWith(role))
+    throw new Refusal(401, "Your session has ended. Reload the page and sign in.");
+  if (!passkeys.has(passkey.credential.id))
+    throw new Refusal(401, "This passkey was replaced. Sign in with your newest one.");
   return passkey;
 }
 
@@ -77,9 +97,9 @@ function accountToJoin(request: Request): Account {
   if (accounts.has(id)) return signedIn(request, "owner").account;
 
   if (typeof id !== "string" || !ACCOUNT_ID.test(id)) throw new Refusal(400, "Invalid account. Reload the page.");
-  if (id.startsWith("guardian")) return { id };
+  if (id.startsWith("guardian")) return { id, createdAt: new Date() };
   if (typeof email !== "string" || !EMAIL.test(email)) throw new Refusal(400, "Invalid email address. Check it.");
-  return { id, email: email.toLowerCase() };
+  return { id, createdAt: new Date(), email: email.toLowerCase() };
 }
 
 export function accountRoutes(origin: string): Router {
@@ -103,8 +123,10 @@ export function accountRoutes(origin: string): Router {
     if (passkeys.size >= CAPACITY) throw new Refusal(503, "The example has too many accounts. Restart it.");
 
     const account = accountToJoin(request);
-    passkeys.set(credential.id, { account, credential, isReplacement: accounts.has(account.id) });
+    const isReplacement = accounts.has(account.id);
+    passkeys.set(credential.id, { account, credential, isReplacement });
     accounts.set(account.id, account);
+    if (!isReplacement) reportFurtherWallet(account);
     response.json({});
   });
 
@@ -122,6 +144,11 @@ export function accountRoutes(origin: string): Router {
     response.json({ authorization, isReplacement });
   });
 
+  routes.post("/logout", (request, response) => {
+    sessions.delete(request.get("authorization") ?? "");
+    response.json({});
+  });
+
   routes.post("/remove-other-passkeys", (request, response) => {
     const own = signedIn(request, "owner");
     for (const [id, other] of passkeys) if (other.account === own.account && other !== own) passkeys.delete(id);
@@ -132,8 +159,7 @@ export function accountRoutes(origin: string): Router {
 
   // The answer does not show whether the address has an account.
   routes.post("/mail-code", (request, response) => {
-    for (const account of accounts.values()) {
-      if (account.email !== String(request.body.email).toLowerCase()) continue;
+    for (const account of accountsOf(String(request.body.email))) {
       const code = `${account.id}.${random()}`;
       codes.set(code, account);
       sendMail(account.id, `To add a passkey, enter this code: ${code}`);

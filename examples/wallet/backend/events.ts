@@ -8,7 +8,16 @@ export const ENDPOINT_ID = "example-wallet";
 
 const MAILS = new Map([
   ["recovery.requested", "A recovery or a change of guardians has started. If this is not you, sign in and cancel it."],
-  ["wallet.copy_fetched", "A device has asked for your wallet. If this is not you, replace your passkey."],
+  [
+    "recovery.vetoed",
+    "A recovery or a change of guardians was cancelled. If you did not start it, somebody can try again. " +
+      "Change your mail's password, shut out a stolen device, and then send your funds to a new wallet.",
+  ],
+  [
+    "wallet.copy_fetched",
+    "A device has asked for your wallet. Devices do that at their first sign-in, and after a change of passkey or " +
+      "guardians. If that does not explain it, shut out a stolen device.",
+  ],
 ]);
 
 interface WalletEvent {

@@ -33,5 +33,5 @@ export function siteRoutes(origin: string, settings: Settings): Router {
 
 export const answerError: ErrorRequestHandler = (error, _request, response, _next) => {
   const { status, message } = error instanceof Refusal ? error : new Refusal(400, "Invalid request. Reload the page.");
-  response.status(status).type("text").send(message);
+  response.status(status).json({ refusal: message });
 };

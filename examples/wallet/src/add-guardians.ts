@@ -1,17 +1,49 @@
 // Adding guardians is a change of guardians: the recovery key approves it, a delay follows, and then they confirm.
 
-import type { Guardians, WalletInfo } from "quorate-wallet";
-import { guardianLink, THRESHOLD, unpack } from "./messages.js";
+import type { Guardians, PendingRecovery, WalletInfo } from "quorate-wallet";
+import { UserError } from "./errors.js";
+import { guardianLink, isSameCopy, THRESHOLD, unpack } from "./messages.js";
 import { recoveryKeyField, withRecoveryKey } from "./recovery-key.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
-import { field, form, panel, pasteField, secondary, show, text } from "./ui.js";
+import { element, field, form, live, panel, pasteField, secondary, show, text } from "./ui.js";
 import { backHome, recoveryWarning } from "./warning.js";
 
 const NUMBERS = [1, 2, 3];
 
-export function savedChange(session: Session): Saved<{ request: string; readyAtMs: number }> {
+interface GuardianChange {
+  request: string;
+  readyAtMs: number;
+  next: Guardians;
+  /** Set if another device has cancelled it, or a recovery has taken its place. */
+  isCancelled?: true;
+}
+
+export function savedChange(session: Session): Saved<GuardianChange> {
   return session.saved("guardian-change");
+}
+
+export function isPending(change: GuardianChange | undefined, pending: PendingRecovery | undefined): boolean {
+  return pending !== undefined && !pending.replacesDevice && pending.readyAtMs === change?.readyAtMs;
+}
+
+/** Draws the screen again once the server no longer has this change. */
+function changeWatch(session: Session, change: GuardianChange): HTMLElement {
+  const node = element("div", { className: "stack" });
+  async function check(): Promise<void> {
+    if (isPending(change, await session.wallet.sync())) return;
+
+    // This device may have finished the change, and lost the reply.
+    const info = await session.wallet.info();
+    const isFinished = info && isSameCopy(info, { card: info.card, guardians: change.next });
+    await savedChange(session).update((saved) => {
+      if (saved?.request !== change.request) return saved;
+      return isFinished ? undefined : { ...saved, isCancelled: true };
+    });
+    if (node.isConnected) await session.resume();
+  }
+  // The watch for recoveries meets the same errors, and reports them.
+  return live(node, () => check().catch(() => {}));
 }
 
 /** The guardians' names, by DID. They stay on this device. */
@@ -43,10 +75,18 @@ export async function guardiansPanel(session: Session, { guardians }: WalletInfo
     status += isConfirmed ? "." : ", once they have confirmed. This device has not seen that yet.";
     action = "Check your guardians";
   }
+  if (change && !change.isCancelled) {
+    const finish = secondary("Finish adding guardians", () => session.resume("guardians"));
+    return panel("Recovery", text(status), changeWatch(session, change), finish);
+  }
   return panel(
     "Recovery",
+    change ? text("Your change of guardians was cancelled.") : "",
     text(status),
-    secondary(change ? "Finish adding guardians" : action, () => session.resume("guardians")),
+    secondary(action, async () => {
+      await savedChange(session).update((saved) => (saved?.isCancelled ? undefined : saved));
+      await session.resume("guardians");
+    }),
   );
 }
 
@@ -67,14 +107,16 @@ function showChoice(session: Session, info: WalletInfo): void {
       const people = NUMBERS.map((number) => unpack("contact", values[2 * number - 1] ?? ""));
       const names = Object.fromEntries(people.map(({ did }, index) => [did, values[2 * index] ?? ""]));
       if (Object.keys(names).length < people.length)
-        throw new Error("Two contacts are the same. Ask three different people.");
+        throw new UserError("Two contacts are the same. Ask three different people.");
       await savedNames(session).update((earlier) => ({ ...earlier, ...names }));
 
       await withRecoveryKey(values.at(-1) ?? "", info.guardians, async (key, card) => {
         const next = { threshold: THRESHOLD, members: [...key.guardians.members, ...people] };
         const { request, code } = await session.wallet.requestRecovery(card, next);
+        // The recovery key alone is a threshold of both the current and the new guardians.
         const approvals = await key.answer((it) => it.approve(card, request, code, next));
-        await savedChange(session).set({ request, readyAtMs: await session.wallet.startRecovery(request, approvals) });
+        const readyAtMs = await session.wallet.startRecovery(request, approvals);
+        await savedChange(session).set({ request, readyAtMs, next });
       });
       await session.resume();
     }),
@@ -103,9 +145,21 @@ async function showRehearsal(session: Session, info: WalletInfo): Promise<void> 
   );
 }
 
+function showCancelled(session: Session, info: WalletInfo): void {
+  show(
+    "Your change was cancelled",
+    recoveryWarning(session),
+    text("Your guardians are as before. If you did not cancel it on another device, shut out a stolen device first."),
+    form("Start again", [], () => showChoice(session, info)),
+    secondary("Shut out a stolen device", () => session.resume("new-passkey")),
+    backHome(session),
+  );
+}
+
 export async function showGuardians(session: Session, info: WalletInfo): Promise<void> {
   const change = await savedChange(session).get();
   if (!change) return hasPeople(info.guardians) ? showRehearsal(session, info) : showChoice(session, info);
+  if (change.isCancelled) return showCancelled(session, info);
 
   const close = (): Promise<void> =>
     savedChange(session)
@@ -114,6 +168,7 @@ export async function showGuardians(session: Session, info: WalletInfo): Promise
   show(
     "Your guardians are being added",
     recoveryWarning(session),
+    changeWatch(session, change),
     panel(
       `Ready on ${new Date(change.readyAtMs).toLocaleString()}`,
       text("The wait gives you time to cancel a change that is not yours. You can pay meanwhile."),

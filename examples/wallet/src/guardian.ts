@@ -1,6 +1,7 @@
 // A guardian's page. The backend stores the guardian's seed and cards, which only the guardian's own passkey decrypts.
 
 import { decryptGuardianData, encryptGuardianData, type GuardianData, GuardianKey } from "quorate-wallet";
+import { UserError } from "./errors.js";
 import { createPasskey, type Login, newAccount, request, signIn } from "./login.js";
 import { type GuardianTask, isSameCopy, pack, unpack } from "./messages.js";
 import { copyable, field, form, panel, show, text } from "./ui.js";
@@ -43,7 +44,7 @@ function showReply(owner: string, reply: string): void {
 function showRehearsal(login: Login, key: GuardianKey, data: GuardianData, task: GuardianTask): void {
   const { card, guardians, payload } = task;
   if (!guardians.members.some((it) => it.did === key.guardian.did))
-    throw new Error("This link is for other guardians. Choose the passkey whose contact you sent.");
+    throw new UserError("This link is for other guardians. Choose the passkey whose contact you sent.");
   const kept = data.cards.find((it) => it.card === card);
   const content = [
     text(`Confirm only if ${kept?.owner ?? "the wallet's owner"} sent you this link directly.`),
@@ -56,7 +57,7 @@ function showRehearsal(login: Login, key: GuardianKey, data: GuardianData, task:
       const [owner, reply] = [kept?.owner ?? name, await key.rehearse(card, payload, guardians)];
       const current = await load(login);
       if (current.cards.some((it) => it.card === card && it.owner !== owner))
-        throw new Error("Another tab has kept this card under another name. Reload the page.");
+        throw new UserError("Another tab has kept this card under another name. Reload the page.");
       const cards = [...current.cards.filter((it) => it.card !== card), { owner, card, guardians }];
       await store(login, { ...current, cards });
       showReply(owner, reply);
@@ -67,7 +68,7 @@ function showRehearsal(login: Login, key: GuardianKey, data: GuardianData, task:
 /** In a recovery, only the guardian's own card and list of guardians count. */
 function showRecovery(key: GuardianKey, data: GuardianData, { step, payload, ...task }: GuardianTask): void {
   const kept = data.cards.find((it) => it.card === task.card);
-  if (!kept) throw new Error("This passkey does not know the wallet. Choose the one with which you confirmed it.");
+  if (!kept) throw new UserError("This passkey does not know the wallet. Choose the one with which you confirmed it.");
   const { owner = "", card, guardians } = kept;
   show(
     "Help with a recovery",

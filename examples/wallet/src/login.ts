@@ -3,6 +3,7 @@
 import { base64urlnopad, hex, utf8 } from "@scure/base";
 import { passkeyCopySecret, passkeyExtensions, passkeySecret } from "quorate-wallet";
 import type { Role } from "../backend/accounts.js";
+import { explain, NO_ANSWER, SignInError, UserError } from "./errors.js";
 
 const NO_PRF = "This passkey cannot encrypt data here. Use another passkey provider or browser.";
 
@@ -14,7 +15,9 @@ export interface Login {
   copySecret: Uint8Array | undefined;
   /** Whether this passkey has yet to replace the account's other passkeys. */
   isReplacement: boolean;
-  /** Calls the backend. If the backend has refused the sign-in, it throws that error. */
+  /** The reason if the backend has not accepted the sign-in. */
+  failure: SignInError | undefined;
+  /** Calls the backend, or throws `failure`. */
   call<T>(path: string, body?: object): Promise<T>;
 }
 
@@ -25,9 +28,13 @@ export async function request<T>(url: string, body?: object, authorization = "")
     headers: { authorization, ...(body && { "content-type": "application/json" }) },
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(15_000),
-  }).catch(() => Promise.reject(new Error("The server did not answer. Check your connection and try again.")));
-  if (!response.ok) throw new Error(await response.text());
-  return response.json();
+  }).catch(() => undefined);
+  const reply = await response?.json().catch(() => undefined);
+  if (response?.ok && reply !== undefined) return reply;
+
+  // Anything but the backend's own refusal comes from a proxy or a broken server.
+  if (typeof reply?.refusal !== "string") throw new UserError(NO_ANSWER);
+  throw response?.status === 401 ? new SignInError(reply.refusal) : new UserError(reply.refusal);
 }
 
 function randomHex(length: number): string {
@@ -55,7 +62,7 @@ async function prompt(ask: () => Promise<Credential | null>): Promise<PublicKeyC
   try {
     return (await ask()) as PublicKeyCredential;
   } catch {
-    throw new Error("The passkey prompt was cancelled or failed. Try again.");
+    throw new UserError("The passkey prompt was cancelled or failed. Try again.");
   }
 }
 
@@ -81,10 +88,15 @@ export async function createPasskey(
     extensions: extensions(roleOf(account)),
   };
   const credential = await prompt(() => navigator.credentials.create({ publicKey }));
-  if (!credential.getClientExtensionResults().prf?.enabled) throw new Error(NO_PRF);
+  if (!credential.getClientExtensionResults().prf?.enabled) throw new UserError(NO_PRF);
 
   await register({ account, credential: withoutSecrets(credential) });
   return signIn(roleOf(account), [{ type: "public-key", id: credential.rawId }]);
+}
+
+/** Signs in with one of an owner's passkeys. */
+export function signInWith(passkeyId: string): Promise<Login> {
+  return signIn("owner", [{ type: "public-key", id: new Uint8Array(base64urlnopad.decode(passkeyId)) }]);
 }
 
 /** Succeeds even if the backend refuses, because a device that has the wallet can veto without a login. */
@@ -99,17 +111,30 @@ export async function signIn(role: Role, allowCredentials: PublicKeyCredentialDe
   const [account = ""] = new TextDecoder().decode(userHandle ?? undefined).split(".");
   // Otherwise whoever steals the owner's passkey would also have a guardian.
   if (roleOf(account) !== role)
-    throw new Error(`This is not ${role === "owner" ? "a wallet's" : "a guardian's"} passkey. Choose another one.`);
+    throw new UserError(`This is not ${role === "owner" ? "a wallet's" : "a guardian's"} passkey. Choose another one.`);
   const secret = passkeySecret(credential);
-  if (!secret) throw new Error(NO_PRF);
+  if (!secret) throw new UserError(NO_PRF);
 
-  const session = request<{ authorization: string; isReplacement: boolean }>("/api/login", withoutSecrets(credential));
+  let session = { authorization: "", isReplacement: false };
+  let failure: SignInError | undefined;
+  try {
+    session = await request("/api/login", withoutSecrets(credential));
+  } catch (error) {
+    failure = new SignInError(explain(error));
+  }
   return {
     account,
     passkeyId: credential.id,
     secret,
     copySecret: passkeyCopySecret(credential),
-    isReplacement: (await session.catch(() => undefined))?.isReplacement ?? false,
-    call: async (path, body) => request(path, body, (await session).authorization),
+    isReplacement: session.isReplacement,
+    failure,
+    call: (path, body) => (failure ? Promise.reject(failure) : request(path, body, session.authorization)),
   };
+}
+
+/** Reloading wipes the passkey's secrets and the session's token, even if the backend cannot be told. */
+export async function signOut(login: Login): Promise<void> {
+  await login.call("/api/logout", {}).catch(() => {});
+  location.reload();
 }

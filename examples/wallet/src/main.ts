@@ -2,16 +2,18 @@
 
 import type { WalletInfo } from "quorate-wallet";
 import { showGuardians } from "./add-guardians.js";
+import { explain, hasCode, UserError } from "./errors.js";
 import { showGuardian } from "./guardian.js";
 import { showHome } from "./home.js";
 import { createPasskey, type Login, newAccount, request, signIn } from "./login.js";
 import { removeOtherPasskeys, showNewPasskey } from "./new-passkey.js";
+import { showObstacle } from "./obstacle.js";
 import { savedRecovery, showRecovery } from "./recovery.js";
 import { showPayment } from "./send.js";
 import { Session } from "./session.js";
 import { createWallet, savedIsNew, savedSeed, showRecoveryKey } from "./setup.js";
-import { element, explain, field, form, hasCode, panel, secondary, show, text } from "./ui.js";
-import { showLostShare } from "./warning.js";
+import { element, field, form, panel, secondary, show, text } from "./ui.js";
+import { walletName } from "./wallet-name.js";
 
 const VIEWS = { home: showHome, send: showPayment, guardians: showGuardians, "new-passkey": showNewPasskey };
 
@@ -32,6 +34,7 @@ async function route(session: Session): Promise<void> {
   try {
     let info = (await session.wallet.info()) ?? (await obtainWallet(session));
     if (!info) return await showRecovery(session);
+    if (session.login.failure) return showObstacle(session, "signedOut", session.login.failure);
     if (!info.isRecoverable) return await showRecoveryKey(session, info);
 
     // Neither a full disk nor a failing server may hide the wallet, which can still veto. The home screen offers a retry.
@@ -42,7 +45,7 @@ async function route(session: Session): Promise<void> {
     await VIEWS[session.view](session, info);
   } catch (error) {
     if (!hasCode(error, "locked")) throw error;
-    showLostShare(session, error);
+    showObstacle(session, "lostShare", error);
   }
 }
 
@@ -51,15 +54,24 @@ function start(login: Login): Promise<void> {
   return Session.start(login, route);
 }
 
+/** Signs in with a new passkey: that of a new account, or one that a mailed code adds. */
+async function register(account: string, proof: { email: string } | { code: string }): Promise<void> {
+  const login = await createPasskey(account, walletName(account), (it) =>
+    request("/api/register", { ...it, ...proof }),
+  );
+  await start(login);
+}
+
 function emailField(): HTMLElement {
   return field("Email address", { name: "email", type: "email", autocomplete: "email" });
 }
 
 function showWelcome(): void {
-  const create = form("Create a wallet", [emailField()], async (email) => {
+  const hint = text("This makes a new, empty wallet, even if your email address already has one.");
+  const create = form("Create a wallet", [hint, emailField()], async (email) => {
     const account = newAccount("owner");
     await savedIsNew(account).set(true);
-    await start(await createPasskey(account, "Wallet", (body) => request("/api/register", { ...body, email })));
+    await register(account, { email });
   });
   show(
     "A wallet that survives a lost phone",
@@ -84,8 +96,8 @@ function showLostPasskey(): void {
     sent,
     form("Create a new passkey", [field("Code from the mail", { name: "mail-code" })], async (code) => {
       const account = /^(owner-\w{32})\.[\w-]{32}$/.exec(code)?.[1];
-      if (!account) throw new Error("This is not a complete code. Copy the whole text again.");
-      await start(await createPasskey(account, "Wallet", (body) => request("/api/register", { ...body, code })));
+      if (!account) throw new UserError("This is not a complete code. Copy the whole text again.");
+      await register(account, { code });
     }),
     element("a", { href: "/" }, "Back"),
   );
@@ -97,5 +109,5 @@ try {
   else if (location.hash) showGuardian(location.hash);
   else showWelcome();
 } catch (error) {
-  show("This link does not work", text(explain(error)));
+  show("This link does not work", text(explain(error)), element("a", { href: "/" }, "Back"));
 }

@@ -2,6 +2,7 @@
 
 import { base64urlnopad, utf8 } from "@scure/base";
 import type { Guardian, Guardians } from "quorate-wallet";
+import { UserError } from "./errors.js";
 import { copyable } from "./ui.js";
 
 export const THRESHOLD = 2;
@@ -12,8 +13,10 @@ export interface WalletCopy {
   guardians: Guardians;
 }
 
+const STEPS = ["rehearse", "approve", "release"] as const;
+
 export interface GuardianTask extends WalletCopy {
-  step: "rehearse" | "approve" | "release";
+  step: (typeof STEPS)[number];
   payload: string;
 }
 
@@ -22,6 +25,26 @@ interface Messages {
   card: WalletCopy & { from: string };
   link: GuardianTask;
   "recovery-key": { seed: string; card: string };
+}
+
+/** Anybody can write a message, so its type is only a claim. A check fails or throws if the claim is false. */
+const SHAPE_CHECKS: { [K in keyof Messages]: (message: Messages[K]) => boolean } = {
+  contact: isGuardian,
+  card: (it) => isCopy(it) && areTexts(it.from),
+  link: (it) => isCopy(it) && STEPS.includes(it.step) && areTexts(it.payload),
+  "recovery-key": (it) => areTexts(it.seed, it.card) && /^[0-9a-f]{64}$/.test(it.seed),
+};
+
+function areTexts(...values: unknown[]): boolean {
+  return values.every((it) => typeof it === "string");
+}
+
+function isGuardian({ did, contact }: Guardian): boolean {
+  return areTexts(did, contact);
+}
+
+function isCopy({ card, guardians }: WalletCopy): boolean {
+  return areTexts(card) && Number.isInteger(guardians.threshold) && guardians.members.every(isGuardian);
 }
 
 export function isSameCopy(a: WalletCopy, b: WalletCopy): boolean {
@@ -39,9 +62,11 @@ export function pack<K extends keyof Messages>(kind: K, value: Messages[K]): str
 export function unpack<K extends keyof Messages>(kind: K, text: string): Messages[K] {
   try {
     const body = text.replace(/\s/g, "").split(`${kind}.`)[1] ?? "";
-    return { ...JSON.parse(utf8.encode(base64urlnopad.decode(body))) };
+    const message: Messages[K] = JSON.parse(utf8.encode(base64urlnopad.decode(body)));
+    if (!SHAPE_CHECKS[kind](message)) throw new TypeError("a field is missing");
+    return message;
   } catch {
-    throw new Error(`This is not a complete ${kind.replace("-", " ")}. Copy the whole text again.`);
+    throw new UserError(`This is not a complete ${kind.replace("-", " ")}. Copy the whole text again.`);
   }
 }
 

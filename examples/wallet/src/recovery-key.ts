@@ -3,6 +3,7 @@
 import { hex } from "@scure/base";
 import { GuardianKey, type Guardians } from "quorate-wallet";
 import { concat, sha256 } from "viem";
+import { UserError } from "./errors.js";
 import { THRESHOLD, unpack } from "./messages.js";
 import { field } from "./ui.js";
 
@@ -38,7 +39,7 @@ export function withRecoveryKey<T>(
   const { seed, card } = unpack("recovery-key", text);
   return withSeed(hex.decode(seed), (key) => {
     if (current?.members.every((it) => it.did !== key.guardians.members[0]?.did))
-      throw new Error("This is not this wallet's recovery key. Paste the one that you saved for it.");
+      throw new UserError("This is not this wallet's recovery key. Paste the one that you saved for it.");
     return use(key, card);
   });
 }

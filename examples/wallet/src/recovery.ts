@@ -1,12 +1,13 @@
 // Recovery without a copy: the card, approvals, the delay and the parts, all from the recovery key or from guardians.
 
 import type { RecoveryRequest } from "quorate-wallet";
+import { hasCode, UserError } from "./errors.js";
 import { guardianLink, isSameCopy, unpack, type WalletCopy } from "./messages.js";
 import { recoveryKeyField, withRecoveryKey } from "./recovery-key.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
 import { createWallet } from "./setup.js";
-import { type Content, form, grouped, hasCode, panel, pasteField, secondary, show, text } from "./ui.js";
+import { alertText, type Content, form, grouped, live, panel, pasteField, secondary, show, text } from "./ui.js";
 
 interface Recovery extends WalletCopy, RecoveryRequest {
   usesKey?: boolean;
@@ -52,8 +53,8 @@ async function finishWithKey(session: Session, { guardians, request, code }: Rec
 async function startWithCards(session: Session, first: string, second: string): Promise<void> {
   // One guardian alone could name another wallet, or other guardians.
   const [{ from, ...copy }, { from: other, ...otherCopy }] = [unpack("card", first), unpack("card", second)];
-  if (from === other) throw new Error("Both cards are from the same guardian. Ask a second one.");
-  if (!isSameCopy(copy, otherCopy)) throw new Error("The cards differ. Ask your third guardian.");
+  if (from === other) throw new UserError("Both cards are from the same guardian. Ask a second one.");
+  if (!isSameCopy(copy, otherCopy)) throw new UserError("The cards differ. Ask your third guardian.");
   const { card, guardians } = copy;
   await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
 }
@@ -81,6 +82,18 @@ function showChoice(session: Session): void {
   );
 }
 
+/** Says when a started recovery has ended, so that nobody waits for it in vain. */
+function endNotice(session: Session, request: string): HTMLElement {
+  const node = alertText();
+  return live(node, async () => {
+    if (node.textContent) return;
+    // Starting it again changes nothing while it is pending.
+    await session.wallet.startRecovery(request, []).catch((error) => {
+      if (hasCode(error, "staleRequest")) node.textContent = "Another device has ended this recovery. Start again.";
+    });
+  });
+}
+
 export async function showRecovery(session: Session): Promise<void> {
   const [wallet, recovery] = [session.wallet, await savedRecovery(session).get()];
   if (!recovery) return showChoice(session);
@@ -102,6 +115,7 @@ export async function showRecovery(session: Session): Promise<void> {
   } else if (release === undefined) {
     show(
       "Your recovery has started",
+      endNotice(session, request),
       panel(
         `Ready on ${new Date(readyAtMs).toLocaleString()}`,
         text("Your other devices can cancel it until it finishes. You can close this page."),
@@ -116,6 +130,7 @@ export async function showRecovery(session: Session): Promise<void> {
   } else {
     show(
       "Ask two guardians to finish",
+      endNotice(session, request),
       text("Send them this new link. Their replies unlock your wallet on this device."),
       guardianLink({ step: "release", card, guardians, payload: release }),
       code,

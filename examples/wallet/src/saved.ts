@@ -1,3 +1,5 @@
+import { STORAGE_FAILED, UserError } from "./errors.js";
+
 const TABLE = "values";
 
 /**
@@ -30,12 +32,12 @@ async function transact<R>(mode: IDBTransactionMode, use: (table: IDBObjectStore
     const request = indexedDB.open("example-wallet");
     request.onupgradeneeded = () => request.result.createObjectStore(TABLE);
     request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(request.error);
+    request.onerror = () => reject(new UserError(STORAGE_FAILED));
   });
   return new Promise<R>((resolve, reject) => {
     const transaction = database.transaction(TABLE, mode, { durability: "strict" });
     const request = use(transaction.objectStore(TABLE));
     transaction.oncomplete = () => resolve(request.result);
-    transaction.onabort = () => reject(new Error("The browser's storage failed. Free some disk space and try again."));
+    transaction.onabort = () => reject(new UserError(STORAGE_FAILED));
   }).finally(() => database.close());
 }

@@ -1,10 +1,10 @@
 // The screens of a payment.
 
-import { formatEther, getAddress, type Hex, parseTransaction } from "viem";
-import { parseAmount } from "./amount.js";
-import { Payments } from "./payments.js";
+import { formatEther, getAddress, parseTransaction } from "viem";
+import { explain, hasCode } from "./errors.js";
+import { type OpenPayment, Payments } from "./payments.js";
 import type { Session } from "./session.js";
-import { element, field, form, grouped, hasCode, live, panel, secondary, show, text } from "./ui.js";
+import { alertText, element, field, form, grouped, live, panel, presetField, secondary, show, text } from "./ui.js";
 import { backHome, recoveryWarning } from "./warning.js";
 
 /** Balances and limits are rounded down to this many wei. */
@@ -25,7 +25,22 @@ export function remainingLimit(payments: Payments): HTMLElement {
   });
 }
 
-function showReview(session: Session, payments: Payments, unsigned: Hex, isSigned: boolean): void {
+function fieldName(session: Session, entry: keyof OpenPayment["entries"]): string {
+  return `${session.login.account}/${entry}`;
+}
+
+/** Only a dropped payment returns to the form. Any other may have been sent, and the form would invite a second one. */
+async function leaveReview(session: Session, payments: Payments, { entries, unsigned }: OpenPayment): Promise<void> {
+  if (!(await payments.cancel(unsigned))) return session.resume("home");
+
+  presetField(fieldName(session, "recipient"), entries.recipient);
+  presetField(fieldName(session, "amount"), entries.amount);
+  await showPayment(session);
+}
+
+function showReview(session: Session, payments: Payments, payment: OpenPayment, problem = ""): void {
+  const { unsigned } = payment;
+  const isSigned = payment.signed !== undefined;
   const { to, value = 0n, gas = 0n, maxFeePerGas = 0n } = parseTransaction(unsigned);
   const summary = panel(
     "Amount",
@@ -36,22 +51,32 @@ function showReview(session: Session, payments: Payments, unsigned: Hex, isSigne
   );
   const home = (): Promise<void> => session.resume("home");
   const unblock = secondary("Trust the server again", () => session.wallet.unblock().then(() => unblock.remove()));
-  show(
-    isSigned ? "Finish your payment" : "Review your payment",
-    recoveryWarning(session),
-    summary,
-    isSigned ? text("It may have been sent already. Finishing it cannot pay twice.") : remainingLimit(payments),
-    form(isSigned ? "Finish" : "Pay", [], async () => {
-      const result = await payments.send(unsigned).catch((error) => {
-        if (hasCode(error, "blocked")) summary.append(unblock);
-        throw error;
-      });
+
+  async function pay(): Promise<void> {
+    try {
+      const result = await payments.send(unsigned);
       // Without a result, the open payment is another one, which must not be forgotten.
       const done = form("Done", [], result ? () => payments.close(unsigned).then(home) : home);
       if (result?.hash) summary.append(element("h2", {}, "Transaction"), grouped(result.hash));
       show(result?.title ?? "Another tab has handled this payment", recoveryWarning(session), summary, done);
-    }),
-    secondary("Back", () => payments.cancel().then(home)),
+    } catch (error) {
+      // An error alone would suggest that nothing was paid.
+      const open = await payments.open.get();
+      if (open?.signed) return showReview(session, payments, open, explain(error));
+      if (hasCode(error, "blocked")) summary.append(unblock);
+      throw error;
+    }
+  }
+
+  const signedNote = "It is signed, and may have been sent. Do not pay it another way: finishing it cannot pay twice.";
+  show(
+    isSigned ? "Finish your payment" : "Review your payment",
+    recoveryWarning(session),
+    summary,
+    isSigned ? text(signedNote) : remainingLimit(payments),
+    alertText(problem),
+    form(isSigned ? "Finish" : "Pay", [], pay),
+    secondary("Back", () => leaveReview(session, payments, payment)),
   );
   // Most of the signature's work is done while the user reads. Paying reports any error again.
   if (!isSigned) session.wallet.prepare().catch(() => {});
@@ -61,17 +86,17 @@ function showReview(session: Session, payments: Payments, unsigned: Hex, isSigne
 export async function showPayment(session: Session): Promise<void> {
   const payments = await Payments.of(session);
   const open = await payments.open.get();
-  if (open) return showReview(session, payments, open.unsigned, open.signed !== undefined);
+  if (open) return showReview(session, payments, open);
 
   const fields = [
-    field("Address", { name: `${session.login.account}/recipient`, placeholder: "0x…" }),
-    field("Amount in ETH", { name: `${session.login.account}/amount`, inputMode: "decimal" }),
+    field("Address", { name: fieldName(session, "recipient"), placeholder: "0x…" }),
+    field("Amount in ETH", { name: fieldName(session, "amount"), inputMode: "decimal" }),
   ];
   show(
     "Send ETH",
     recoveryWarning(session),
     remainingLimit(payments),
-    form("Review", fields, (to, amount) => payments.draft(to, parseAmount(amount)).then(() => showPayment(session))),
+    form("Review", fields, (to, amount) => payments.draft(to, amount).then(() => showPayment(session))),
     backHome(session),
   );
 }

@@ -1,34 +1,15 @@
 // The parts of a screen. All text becomes text nodes, never markup.
 
-import { type ErrorCode, WalletError } from "quorate-wallet";
-import { BaseError } from "viem";
+import { explain, UserError } from "./errors.js";
 
 export type Content = Node | string;
 
 const POLL_MS = 3_000;
-
-const EXPLANATIONS: { [C in ErrorCode]?: string } = {
-  blocked: "The server sent a false answer, so payments are stopped. Ask its operator why.",
-  codeMismatch: "The code does not match this request. Ask for it again.",
-  limitExceeded: "This payment would exceed your daily limit. Send less, or try again tomorrow.",
-  loginRequired: "You are signed out. Reload the page and sign in.",
-  nameTaken: "This account has a wallet. If you never saw its address, reload the page and create another.",
-  recoveryPending: "Payments are paused while a recovery is pending.",
-  staleRequest: "This recovery was cancelled or has expired. Start again.",
-  tooEarly: "The waiting time is not over. Try again when it ends.",
-  tooFewGuardians: "This needs the wallet's recovery key, or a different guardian's reply in each field. Check them.",
-  unavailable: "The server did not answer. Check your connection and try again.",
-};
-
-export function hasCode(error: unknown, ...codes: ErrorCode[]): boolean {
-  return error instanceof WalletError && codes.includes(error.code);
-}
-
-export function explain(error: unknown): string {
-  if (error instanceof WalletError) return EXPLANATIONS[error.code] ?? error.message;
-  if (error instanceof BaseError) return error.shortMessage;
-  return error instanceof Error ? error.message : String(error);
-}
+/** A new button can appear where the user has just tapped, so it must outwait the second tap of a double tap. */
+const INACTIVE_MS = 800;
+const SLOW_MS = 8_000;
+/** Matches a text without a visible character. */
+const BLANK = /^[\s\p{Cf}]*$/u;
 
 export function element<K extends keyof HTMLElementTagNameMap>(
   tag: K,
@@ -61,6 +42,10 @@ export function text(content: string): HTMLElement {
   return element("p", {}, content);
 }
 
+export function alertText(content = ""): HTMLElement {
+  return element("p", { role: "alert" }, content);
+}
+
 export function panel(title: string, ...content: Content[]): HTMLElement {
   return element("section", {}, element("h2", {}, title), ...content);
 }
@@ -74,9 +59,14 @@ export function field(label: string, properties: Partial<HTMLInputElement> = {})
   const input = element("input", { required: true, autocomplete: "off", spellcheck: false, ...properties });
   if (input.name) {
     input.value = localStorage.getItem(input.name) ?? "";
-    input.oninput = () => localStorage.setItem(input.name, input.value);
+    input.oninput = () => presetField(input.name, input.value);
   }
   return element("label", {}, label, input);
+}
+
+/** Gives the field with this name its text, when it is next shown. */
+export function presetField(name: string, value: string): void {
+  localStorage.setItem(name, value);
 }
 
 export function pasteField(label: string, name: string): HTMLElement {
@@ -95,18 +85,31 @@ export function form(
   submit: (...values: string[]) => unknown,
   className = "",
 ): HTMLElement {
-  const [button, alert] = [element("button", { className }, label), element("p", { role: "alert" })];
+  const button = element("button", { className, disabled: true }, label);
+  setTimeout(() => {
+    button.disabled = false;
+  }, INACTIVE_MS);
+
+  const alert = alertText();
   const node = element("form", {}, ...content, alert, button);
   node.onsubmit = async (event) => {
     event.preventDefault();
-    [button.disabled, alert.textContent] = [true, ""];
+    button.disabled = true;
+    alert.textContent = "";
+    const slowTimer = setTimeout(() => {
+      alert.textContent = "This is taking longer than usual. If it does not end, reload the page and continue.";
+    }, SLOW_MS);
+
     try {
       const inputs = Array.from(node.querySelectorAll("input"));
+      if (inputs.some((input) => BLANK.test(input.value))) throw new UserError("A field has only spaces. Fill it in.");
       await submit(...inputs.map((input) => input.value.trim()));
       for (const input of inputs) localStorage.removeItem(input.name);
+      alert.textContent = "";
     } catch (error) {
       alert.textContent = explain(error);
     } finally {
+      clearTimeout(slowTimer);
       button.disabled = false;
     }
   };
@@ -120,8 +123,10 @@ export function secondary(label: string, action: () => unknown): HTMLElement {
 export function copyButton(label: string, value: string): HTMLElement {
   const button = element("button", { className: "secondary" }, label);
   button.onclick = async () => {
-    await navigator.clipboard.writeText(value);
-    button.textContent = "Copied";
+    button.textContent = await navigator.clipboard.writeText(value).then(
+      () => "Copied",
+      () => "Copy it by hand",
+    );
   };
   return button;
 }

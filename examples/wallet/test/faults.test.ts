@@ -87,6 +87,8 @@ test("a tab with a cancelled draft does not forget an equal payment that was sen
   await second.submit("Continue your payment");
   await second.sees("Review your payment");
   await first.submit("Back");
+  await first.sees("Send ETH");
+  await first.submit("Back");
   await first.sees("Your address");
   await second.submit("Pay");
   await second.sees("Another tab has handled");
@@ -154,7 +156,7 @@ test("an account without a wallet can create one after a lost registration and a
   const phone = await newPerson(t);
   await phone.page.route("**/api/register", loseReply);
   await phone.submit("Create a wallet", "lost-registration@example.org");
-  await phone.sees("The reply was lost");
+  await phone.sees("The server did not answer");
   await phone.evictStorage();
   await phone.signInAgain();
   await phone.submit("I have not created a wallet yet");

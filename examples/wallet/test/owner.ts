@@ -7,7 +7,7 @@ import { browser, serverUrl, url } from "./site.js";
 
 export const WALLET_REQUESTS = `${serverUrl}/v1/wallets/**`;
 
-interface Owner {
+export interface Owner {
   email: string;
   recoveryKey: string;
 }

@@ -171,6 +171,10 @@ export class Person {
     return this.page.locator("code").innerText();
   }
 
+  shows(text: string): Promise<boolean> {
+    return this.page.getByText(text).isVisible();
+  }
+
   /** Waits for a text. With $SCREENSHOTS, saves the screen under a name. */
   async sees(text: string, screenshot?: string): Promise<void> {
     await this.page
@@ -179,6 +183,9 @@ export class Person {
       .catch(async () => assert.fail(`no "${text}" in:\n${await this.page.innerText("body")}`));
     assert.equal(await this.page.evaluate(() => document.documentElement.scrollWidth), 375);
     const folder = process.env.SCREENSHOTS;
-    if (folder && screenshot) await this.page.screenshot({ path: join(folder, `${screenshot}.png`), fullPage: true });
+    if (!folder || !screenshot) return;
+    // New buttons are inactive at first.
+    await this.page.waitForTimeout(1_200);
+    await this.page.screenshot({ path: join(folder, `${screenshot}.png`), fullPage: true });
   }
 }

@@ -39,11 +39,15 @@ export async function assertReceived(amount: string, address: Address = RECIPIEN
   assert.equal(await chain.getBalance({ address }), parseEther(amount));
 }
 
+export function mailsTo(email: string, text = ""): string[] {
+  return mails.filter((it) => it.startsWith(`Mail to ${email}:`) && it.includes(text));
+}
+
 /** Waits for a mail with a text, removes it, and returns its last word. */
 export async function takeMail(email: string, text: string): Promise<string> {
   for (let attempt = 0; attempt < 300; attempt++) {
-    const index = mails.findIndex((it) => it.startsWith(`Mail to ${email}:`) && it.includes(text));
-    if (index >= 0) return String(mails.splice(index, 1)[0]?.split(" ").at(-1));
+    const [mail] = mailsTo(email, text);
+    if (mail) return String(mails.splice(mails.indexOf(mail), 1)[0]?.split(" ").at(-1));
     await sleep(100);
   }
   assert.fail(`no "${text}" in:\n${mails.join("\n")}`);

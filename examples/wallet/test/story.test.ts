@@ -116,7 +116,8 @@ test("a payment whose confirmation was lost is paid and charged once", async () 
     await route.abort();
   });
   await phone.submit("Pay");
-  await phone.sees("HTTP request failed");
+  await phone.sees("It is signed, and may have been sent", "signed-offline");
+  await phone.sees("The Ethereum network did not answer");
   await phone.page.unrouteAll();
   await phone.signInAgain();
   await phone.sees("Finish your payment", "finish-payment");
@@ -144,6 +145,8 @@ test("the server declines that payment if the page cannot read the limit", async
   await phone.page.unroute("**/v1/limits/*");
   await phone.submit("Pay");
   await phone.sees("would exceed your daily limit", "limit");
+  await phone.submit("Back");
+  await phone.sees("Send ETH");
   await phone.submit("Back");
   // Until this screen is saved, the next test's reload would return to the payment form.
   await phone.sees("Your address");
@@ -194,10 +197,10 @@ test("a new passkey shuts out a stolen profile", async () => {
   assert.equal(await phone.read(), address);
 
   // The thief's token may still be valid, or not.
-  await laptop.page.getByText(/lost its half of the key|You are signed out/).waitFor();
+  await laptop.page.getByText(/lost its half of the key|You are not signed in/).waitFor();
   await laptop.signInAgain();
-  await laptop.submit("Pay");
-  await laptop.page.locator("form [role=alert]", { hasText: "You are signed out" }).waitFor();
+  await laptop.sees("You are not signed in");
+  await laptop.sees("This passkey is unknown, or was replaced", "signed-out");
   await laptop.evictStorage();
   await laptop.signInAgain();
   await laptop.sees("This passkey is unknown, or was replaced", "stolen");
@@ -273,6 +276,7 @@ test("the old device vetoes a recovery, even if its login fails", async () => {
   await phone.sees("Someone is recovering your wallet", "veto");
   await phone.submit("Cancel it");
   await phone.page.getByText("Someone is recovering").waitFor({ state: "detached" });
+  await newPhone.sees("Another device has ended this recovery", "recovery-ended");
   await newPhone.submit("Continue");
   await newPhone.sees("was cancelled");
   await newPhone.submit("Start again");
@@ -301,7 +305,7 @@ test("without a veto, guardians bring the same address to a new passkey", async 
   await newPhone.signInAgain();
   await newPhone.pay("0.1");
   await assertReceived("0.8");
-  await phone.page.getByText(/Your wallet has moved|You are signed out/).waitFor();
+  await phone.page.getByText(/Your wallet has moved|You are not signed in/).waitFor();
 });
 
 test("the recovery key alone recovers a wallet that has guardians", async () => {
