@@ -97,6 +97,37 @@ def test_a_second_store_signs_from_a_copy(server: Server, tmp_path: Path) -> Non
         server.open("copied", tmp_path / "third", secret).import_copy()
 
 
+def test_a_stale_store_fetches_the_copy_once_for_each_secret(server: Server, tmp_path: Path) -> None:
+    requests = 0
+
+    def headers() -> dict[str, str]:
+        nonlocal requests
+        requests += 1
+        return {"Authorization": f"Bearer {server.token}"}
+
+    old_secret, new_secret = os.urandom(32), os.urandom(32)
+    first = server.open("shut-out", tmp_path / "first", old_secret)
+    create(first, KeyType.ED25519)
+    first.enable_copy()
+    storage = FileStorage(tmp_path / "second", STORE_KEY)
+    second = Wallet("shut-out", server.key, HttpTransport(server.url, headers), storage)
+    second.set_copy_secret(old_secret)
+    second.import_copy()
+    first.set_copy_secret(new_secret)
+    first.enable_copy()
+
+    counts = []
+    for _ in range(2):
+        requests = 0
+        with fails(ErrorCode.STALE_SHARE):
+            second.sync()
+        counts.append(requests)
+    assert counts[1] < counts[0]
+
+    second.set_copy_secret(new_secret)
+    assert second.sync() is None
+
+
 def no_session() -> dict[str, str]:
     raise LookupError("no session")
 
