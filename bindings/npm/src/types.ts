@@ -24,7 +24,7 @@ export interface WalletOptions extends WorkerOptions {
   serverKey: string;
   /**
    * The account's login. A function is asked before each call that uses the server. It must not await `close` or
-   * `disconnect`, which wait for that call.
+   * `disconnect`, which wait for that call. Its error becomes the `cause` of a `loginRequired`.
    */
   headers?: LoginHeaders | (() => LoginHeaders | Promise<LoginHeaders>);
   /** As in `fetch`. Pass `include` to send a browser's cookies to a server on another origin. */
@@ -86,6 +86,11 @@ export interface WalletInfo {
   shouldChangeGuardians?: boolean;
   /** True if the server keeps a copy of this share, which `importCopy` can fetch. */
   hasCopy?: boolean;
+  /**
+   * True if a call gave `staleShare` because another device has changed the guardians. Ask the owner whether they did
+   * that, then call `importCopy`.
+   */
+  hasNewGuardians?: boolean;
   /** In a browser, whether it has granted persistent storage. If false, it may delete the share without asking. */
   isPersistent?: boolean;
 }
