@@ -7,7 +7,7 @@ import { recoveryKeyField, withRecoveryKey } from "./recovery-key.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
 import { createWallet } from "./setup.js";
-import { alertText, type Content, form, grouped, live, panel, pasteField, secondary, show, text } from "./ui.js";
+import { type Content, element, form, grouped, live, panel, pasteField, secondary, show, text } from "./ui.js";
 
 interface Recovery extends WalletCopy, RecoveryRequest {
   usesKey?: boolean;
@@ -82,14 +82,18 @@ function showChoice(session: Session): void {
   );
 }
 
-/** Says when a started recovery has ended, so that nobody waits for it in vain. */
-function endNotice(session: Session, request: string): HTMLElement {
-  const node = alertText();
+/** Replaces the screen once a started recovery has ended, so that nobody waits for it in vain. */
+function recoveryWatch(session: Session, request: string): HTMLElement {
+  const node = element("div", { className: "stack" });
   return live(node, async () => {
-    if (node.textContent) return;
     // Starting it again changes nothing while it is pending.
     await session.wallet.startRecovery(request, []).catch((error) => {
-      if (hasCode(error, "staleRequest")) node.textContent = "Another device has ended this recovery. Start again.";
+      if (!hasCode(error, "staleRequest") || !node.isConnected) return;
+      show(
+        "Your recovery was cancelled",
+        text("Another device has ended it. If that device is stolen, first ask the server's operator to revoke it."),
+        form("Start again", [], () => advance(session, undefined)),
+      );
     });
   });
 }
@@ -115,7 +119,7 @@ export async function showRecovery(session: Session): Promise<void> {
   } else if (release === undefined) {
     show(
       "Your recovery has started",
-      endNotice(session, request),
+      recoveryWatch(session, request),
       panel(
         `Ready on ${new Date(readyAtMs).toLocaleString()}`,
         text("Your other devices can cancel it until it finishes. You can close this page."),
@@ -130,7 +134,7 @@ export async function showRecovery(session: Session): Promise<void> {
   } else {
     show(
       "Ask two guardians to finish",
-      endNotice(session, request),
+      recoveryWatch(session, request),
       text("Send them this new link. Their replies unlock your wallet on this device."),
       guardianLink({ step: "release", card, guardians, payload: release }),
       code,

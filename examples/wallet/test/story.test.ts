@@ -276,19 +276,16 @@ test("the old device vetoes a recovery, even if its login fails", async () => {
   await phone.sees("Someone is recovering your wallet", "veto");
   await phone.submit("Cancel it");
   await phone.page.getByText("Someone is recovering").waitFor({ state: "detached" });
-  await newPhone.sees("Another device has ended this recovery", "recovery-ended");
-  await newPhone.submit("Continue");
-  await newPhone.sees("was cancelled");
+  await newPhone.sees("Your recovery was cancelled", "recovery-ended");
   await newPhone.submit("Start again");
   await phone.signInAgain();
 });
 
 test("the old device cancels a recovery after its release, and pays again", async () => {
-  const parts = await collectParts();
+  await collectParts();
   await phone.submit("Cancel it");
   await phone.sees("Move your funds to a new wallet", "cancelled-release");
-  await newPhone.submit("Open my wallet", ...parts);
-  await newPhone.sees("was cancelled");
+  await newPhone.sees("Your recovery was cancelled");
   await newPhone.submit("Start again");
 
   await phone.pay("0.05");
