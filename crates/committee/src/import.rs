@@ -135,7 +135,7 @@ impl ExistingPublicKey {
     /// [`ErrorKind::InvalidInput`](crate::ErrorKind::InvalidInput). It never shows the text.
     pub fn from_xpub(purpose: Purpose, text: &str) -> Result<Self, Error> {
         let ExtendedKey { chain_code, key } = ExtendedKey::parse(purpose, text)?;
-        if key[0] == 0 {
+        if key.starts_with(&[0]) {
             return Err(Error::invalid("this is an extended private key; pass the public one"));
         }
         Ok(Self { chain_code, ..Self::new(purpose, key.as_slice())? })
