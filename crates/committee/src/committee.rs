@@ -69,7 +69,7 @@ use crate::{
 /// | [`Batch`] | 256 items; 1,000,000 bytes with its context |
 /// | unfinished calls of one host | 256; then [`ErrorKind::Busy`] |
 /// | callbacks at once for one peer's signing requests | 64; others wait |
-/// | open channels to one peer, one or two for each key in use | 4,096; a new one costs a round trip, and for ECDSA the time of six signatures |
+/// | open channels to one peer, one or two for each key in use | 4,096; a new one costs a round trip, and for ECDSA the time of ten signatures |
 /// | keys in one batch of ceremonies | 128, or fewer if they take over 2 s |
 /// | failed ceremonies or batches of them | 10 an hour for each proposer |
 /// | refreshes of a key by the same three members | 8 [by default](crate::Host::with_refresh_limit), plus one for each week since the first |
