@@ -1,9 +1,10 @@
 //! A store with one file per record.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::ops::Bound;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -115,34 +116,38 @@ fn reset_mode(path: &Path) -> io::Result<()> {
     let Ok(directory) = fs::metadata(path) else { return Ok(()) };
     let is_private = directory.mode() & 0o077 == 0;
     let is_world_writable = directory.mode() & 0o002 != 0;
-    if is_private || is_world_writable || !directory.is_dir() || !is_ours(&directory) {
+    if is_private || is_world_writable || !directory.is_dir() {
         return Ok(());
     }
 
-    if is_own_store(path)? {
+    let user = current_user()?;
+    if directory.uid() == user && is_store_of(path, user)? {
         fs::set_permissions(path, Permissions::from_mode(0o700))?;
         // Until then, the group could still add a file.
-        if !is_own_store(path)? {
+        if !is_store_of(path, user)? {
             fs::set_permissions(path, directory.permissions())?;
         }
     }
     Ok(())
 }
 
-/// Returns whether a directory is empty, or has a store's lock and only this user's plain files.
-fn is_own_store(path: &Path) -> io::Result<bool> {
+/// Returns whether a directory is empty, or has a store's lock and only plain files of `user`.
+fn is_store_of(path: &Path, user: u32) -> io::Result<bool> {
     let has_lock = fs::exists(path.join(LOCK))?;
     for entry in fs::read_dir(path)? {
         let file = entry?.metadata()?;
-        if !has_lock || !file.is_file() || !is_ours(&file) {
+        if !has_lock || !file.is_file() || file.uid() != user {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-fn is_ours(file: &Metadata) -> bool {
-    file.uid() == rustix::process::geteuid().as_raw()
+/// The owner of a new pipe. The standard library has no `geteuid`, and a safe wrapper would add
+/// three crates to every user's build.
+fn current_user() -> io::Result<u32> {
+    let (reader, _writer) = io::pipe()?;
+    Ok(File::from(OwnedFd::from(reader)).metadata()?.uid())
 }
 
 fn read_keys(path: &Path) -> io::Result<BTreeSet<String>> {

@@ -194,7 +194,7 @@ async fn only_an_approved_withdrawal_is_paid() {
         (build_psbt(&key, named_coin, &[(1, AMOUNT), (1, AMOUNT)], 1_000), "no withdrawal"),
         (build_psbt(&key, other_coin, &[(1, AMOUNT)], 1_000), "no withdrawal"),
         (build_psbt(&key, other_coin, &[], 1_000), "no withdrawal"),
-        (build_psbt(&key, named_coin, &[], 1_000), "no withdrawal"),
+        (build_psbt(&key, named_coin, &[], 1_000), "must also pay"),
         (build_psbt(&key, &coins[..3], &[(1, AMOUNT)], 1_000), "must also pay"),
         (build_psbt(&key, named_coin, &[(1, AMOUNT)], MAX_FEE.to_sat() + 1), "the fee is"),
     ] {

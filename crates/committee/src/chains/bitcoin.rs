@@ -40,12 +40,8 @@ impl Committee {
     /// [`ErrorKind::InvalidInput`] names an input that lacks any of this. Otherwise as
     /// [`Self::sign_batch`].
     pub async fn sign_psbt(&self, name: &str, psbt: &Psbt) -> Result<Transaction, Error> {
-        let prepare = || {
-            let coins = coins(&self.key(name)?, psbt)?;
-            let batch = Batch::new(items(&psbt.unsigned_tx, &coins)?, psbt.serialize())?;
-            Ok((coins, batch))
-        };
-        let (coins, batch) = prepare().map_err(Error::not_sent)?;
+        let prepared = self.key(name).and_then(|key| prepare(&key, psbt));
+        let (coins, batch) = prepared.map_err(Error::not_sent)?;
         let signatures = self.sign_batch(name, batch).await?;
 
         let mut transaction = psbt.unsigned_tx.clone();
@@ -90,7 +86,7 @@ impl Request {
 }
 
 impl BitcoinPayment {
-    fn decode(request: &Request) -> Result<Self, Error> {
+    pub(crate) fn decode(request: &Request) -> Result<Self, Error> {
         let key = signing_key(request)?;
         let psbt = Psbt::deserialize(request.context())
             .map_err(|_| declined("the request has no PSBT; use Committee::sign_psbt"))?;
@@ -148,11 +144,18 @@ impl BitcoinPayment {
 }
 
 /// An output of the key that a transaction spends.
-struct Coin {
+pub(crate) struct Coin {
     output: TxOut,
     path: DerivationPath,
     key: CompressedPublicKey,
     merkle_root: Option<TapNodeHash>,
+}
+
+/// The coins that a PSBT spends, and the batch that signs them.
+pub(crate) fn prepare(key: &PublicKeyPackage, psbt: &Psbt) -> Result<(Vec<Coin>, Batch), Error> {
+    let coins = coins(key, psbt)?;
+    let batch = Batch::new(items(&psbt.unsigned_tx, &coins)?, psbt.serialize())?;
+    Ok((coins, batch))
 }
 
 fn coins(key: &PublicKeyPackage, psbt: &Psbt) -> Result<Vec<Coin>, Error> {

@@ -13,6 +13,7 @@ use bitcoin::{
     TxOut, absolute, transaction,
 };
 use futures_util::FutureExt as _;
+use quorate_core::party::channel::example_key;
 use solana_message::{Hash, Message, VersionedMessage};
 use solana_pubkey::Pubkey;
 use solana_signer::Signer as _;
@@ -21,7 +22,7 @@ use super::cluster::{Cluster, ECDSA, ED25519, is_reply};
 use crate::node::Callback;
 use crate::{
     Action, Batch, DerivationPath, Error, ErrorKind, Item, PublicKeyPackage, Purpose, Request,
-    Scheme,
+    Scheme, fuzzing,
 };
 
 const TAPROOT: &str = "taproot";
@@ -342,4 +343,28 @@ fn a_psbt_is_not_decoded_on_a_thread_of_the_runtime() {
         drop(release);
         assert_eq!(first.await.unwrap_err().kind(), ErrorKind::Declined);
     });
+}
+
+#[test]
+fn the_fuzz_targets_seeds_are_payments_and_no_changed_byte_causes_a_panic() {
+    let spending =
+        |purpose| psbt(&example_key(purpose).unwrap(), ["m/0/1", "m/0/2"], "m/1/0").serialize();
+    let payer = Pubkey::try_from(example_key(Purpose::Ed25519).unwrap().public_key()).unwrap();
+    for (name, bytes) in [
+        ("ethereum", ether().encoded_for_signing()),
+        ("solana", solana_message(payer, 1).serialize()),
+        ("psbt-p2wpkh", spending(Purpose::Ecdsa)),
+        ("psbt-taproot", spending(Purpose::Bip340)),
+    ] {
+        let seed = format!("../../fuzz/corpus/committee_input/{name}");
+        assert_eq!(std::fs::read(seed).unwrap(), bytes);
+        assert!(fuzzing::is_payment(&bytes), "{name}");
+
+        let accepted = (0..bytes.len()).filter(|position| {
+            let mut changed = bytes.clone();
+            changed[*position] ^= 0x81;
+            fuzzing::is_payment(&changed)
+        });
+        assert!(accepted.count() < bytes.len(), "{name}");
+    }
 }
