@@ -14,7 +14,7 @@ from machine import ROOT
 from sections import ECDSA_ROWS, FROST_ROWS, Results
 
 PAGE, README = Path("docs/reference/benchmarks.md"), Path("README.md")
-BLOCK = re.compile(r"(<!-- measured: (\w+) -->\n)(.*?)(\n\n<!-- end -->)", re.DOTALL)
+BLOCK = re.compile(r"(<!-- measured: ([\w-]+) -->\n)(.*?)(\n\n<!-- end -->)", re.DOTALL)
 NOT_MEASURED = "Not measured."
 HEADLINE_IN_FLIGHT = 64
 
