@@ -1,7 +1,7 @@
 //! Writes a host's backups to a folder, with one file for each key, sharing and recovery key.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
@@ -9,6 +9,9 @@ use quorate_core::keys::KeyShare;
 use sha2::{Digest as _, Sha256};
 
 use crate::{Error, RecoveryPublicKey, ShareBackup, text_file};
+
+/// Far above the 19 kB of a backup.
+const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Writes the backup of a share unless the folder has it, and returns its path.
 pub(crate) fn write(
@@ -18,11 +21,10 @@ pub(crate) fn write(
     recipient: &RecoveryPublicKey,
 ) -> Result<PathBuf, Error> {
     let path = folder.join(file_name(name, share, recipient));
-    let existing = fs::read(&path).ok().and_then(|bytes| ShareBackup::decode(&bytes).ok());
     let is_valid = |backup: ShareBackup| {
         backup.member() == share.index().get() && backup.verify(share.public(), recipient).is_ok()
     };
-    if !existing.is_some_and(is_valid) {
+    if !read_backup(&path).is_some_and(is_valid) {
         let backup = ShareBackup::create(share, recipient)?;
         replace_file(folder, &path, &backup.encode()).map_err(|error| {
             text_file::invalid(&path, format!("{error}; check the folder, and repeat the call"))
@@ -31,8 +33,18 @@ pub(crate) fn write(
     Ok(path)
 }
 
-/// Backups that combine differ only in the member. No other backup has the same name, even one of
-/// another committee.
+/// Reads a plain file of a backup's size. Others may be able to write the folder.
+fn read_backup(path: &Path) -> Option<ShareBackup> {
+    if !fs::symlink_metadata(path).ok()?.is_file() {
+        return None;
+    }
+    let mut bytes = Vec::new();
+    File::open(path).ok()?.take(MAX_FILE_BYTES).read_to_end(&mut bytes).ok()?;
+    ShareBackup::decode(&bytes).ok()
+}
+
+/// Backups that combine differ only in the member. The tag keeps other recovery keys and other
+/// committees apart.
 fn file_name(name: &str, share: &KeyShare, recipient: &RecoveryPublicKey) -> String {
     let key = share.public();
     let hash = Sha256::new().chain_update(key.sharing().as_bytes());
@@ -50,8 +62,12 @@ fn replace_file(folder: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     }
 
     let temporary = path.with_extension("partial");
-    let mut options = File::options();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+    match fs::remove_file(&temporary) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    // An existing name could be a link to this host's own store.
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(temporary, path)?;

@@ -263,3 +263,18 @@ fn the_master_key_matches_test_vector_1_of_bip_32() {
         "xprv9s21ZrQH143K3QTDL4LXw2F7HEK3wJUD2nW2nRk4stbPy6cq3jPPqjiChkVvvNKmPGJxWUtg6LnF5kejMRNNU3TGtRBeJgk33yuGBxrMPHi"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_link_in_a_shared_backup_folder_is_not_written_through() {
+    let cluster = Cluster::new().await;
+    let recipient = RecoveryKey::create(cluster.folder.path().join("key")).unwrap().public();
+    let folder = cluster.folder.path().join("backups");
+    let file = cluster.host(1).backup_all(&folder, &recipient).await.unwrap().remove(0);
+    fs::remove_file(&file).unwrap();
+    std::os::unix::fs::symlink(cluster.path(1).join("identity"), file.with_extension("partial"))
+        .unwrap();
+
+    let records = cluster.records(1);
+    cluster.host(1).backup_all(&folder, &recipient).await.unwrap();
+    assert!(cluster.records(1) == records, "the store has changed");
+}
