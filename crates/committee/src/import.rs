@@ -25,8 +25,9 @@ const MAX_EXTENDED_KEY: usize = 112;
 /// A private key for [`Committee::import`](crate::Committee::import). Wiped when dropped.
 ///
 /// # Security
-/// Whoever has a copy of the key, and whoever controls the host that imports it, can always sign
-/// alone. No refresh changes that. Import only addresses that cannot change, and delete the copies.
+/// An imported key has existed in one place. Any copy of it signs alone, also one taken on the
+/// importing host, and no refresh changes that. Import only addresses that cannot change, and
+/// delete the copies.
 #[derive(Debug)]
 pub struct ExistingKey {
     public: ExistingPublicKey,

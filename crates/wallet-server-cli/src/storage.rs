@@ -21,14 +21,16 @@ pub(crate) async fn open(config: &Config) -> Result<Storage> {
 }
 
 pub(crate) async fn open_or_create(config: &Config) -> Result<Storage> {
-    let (database, vault) = (locate_database(config)?, locate(&config.vault)?);
+    let database = locate_database(config)?;
+    let vault = locate(&config.vault)?;
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::open_with_master_keys(database, vault, secret, master_keys).await?)
 }
 
 pub(crate) async fn replace_vault(config: &Config) -> Result<Storage> {
     require_file(&config.database, RESTORE_DATABASE)?;
-    let (database, vault) = (locate_database(config)?, locate(&config.vault)?);
+    let database = locate_database(config)?;
+    let vault = locate(&config.vault)?;
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::replace_vault(database, vault, secret, master_keys).await?)
 }
@@ -37,7 +39,8 @@ pub(crate) async fn restore(config: &Config) -> Result<(Storage, ThawReport)> {
     if config.backup_folder.is_none() {
         return Err(Failure::Invalid("there is no backup folder; set backup.folder".to_owned()));
     }
-    let (database, vault) = (locate_database(config)?, locate(&config.vault)?);
+    let database = locate_database(config)?;
+    let vault = locate(&config.vault)?;
     let (secret, master_keys) = read_keys(config)?;
     Ok(Storage::restore(database, vault, secret, master_keys).await?)
 }
