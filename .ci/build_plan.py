@@ -34,7 +34,7 @@ def problems() -> Iterator[str]:
         if repeated := {units[fingerprint] for fingerprint in units.keys() - shared.keys()}:
             yield (
                 f"`cargo test-crate {package['name']}` compiles {', '.join(sorted(repeated))} again; "
-                "add the tests' new dependency or feature to dev/test-features/Cargo.toml"
+                "add the tests' new dependency or feature to tests/test-features/Cargo.toml"
             )
 
     for command in (

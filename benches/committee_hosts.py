@@ -28,9 +28,10 @@ def build(commit: str) -> Path:
     with tempfile.TemporaryDirectory() as tree:
         # With the commit's own file times, Cargo would reuse the library of another commit.
         subprocess.run(["tar", "--extract", "--touch"], cwd=tree, input=archive.stdout, check=True)
-        crate = Path(tree, "crates/committee")
+        # The crate's folder differs between releases.
+        (crate,) = (manifest.parent for manifest in Path(tree).glob("*/committee/Cargo.toml"))
         # As a binary, it needs none of the tests' dependencies.
-        shutil.copytree(machine.ROOT / "crates/committee/benches", crate / "src/bin", copy_function=shutil.copy)
+        shutil.copytree(machine.ROOT / "libraries/committee/benches", crate / "src/bin", copy_function=shutil.copy)
         command = ["cargo", "rustc", "--release", "--locked", "-p", "quorate-committee", "--bin", "overhead"]
         machine.output(*command, cwd=Path(tree), env=os.environ | {"CARGO_TARGET_DIR": str(target)})
 
@@ -53,7 +54,7 @@ class CommandError(Exception):
 
 
 class Member:
-    """One process. crates/committee/benches/overhead/member.rs has its commands."""
+    """One process. libraries/committee/benches/overhead/member.rs has its commands."""
 
     def __init__(self, program: Path, store: Path, time_scale: int) -> None:
         self.store = store

@@ -18,8 +18,8 @@ LINK_OR_CODE = re.compile(
 CONFIG_PAGES = {
     "signer-node/node.full.toml": "docs/reference/config/node.md",
     "coordinator/coordinator.full.toml": "docs/reference/config/coordinator.md",
-    "crates/relayer/relayer.full.toml": "docs/reference/config/relayer.md",
-    "crates/relayer/watcher.full.toml": "docs/reference/config/watcher.md",
+    "chain-services/relayer/relayer.full.toml": "docs/reference/config/relayer.md",
+    "chain-services/relayer/watcher.full.toml": "docs/reference/config/watcher.md",
 }
 FUZZ_TARGETS = "docs/internals/fuzz-targets.md"
 MUTANTS = "docs/internals/mutant-list.md"

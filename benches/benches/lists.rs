@@ -217,7 +217,7 @@ async fn first(path: &Path) {
     let policy = PolicyRow {
         version: 1,
         hash: vec![9; 32].into(),
-        document: include_str!("../../crates/policy/tests/data/full.toml").into(),
+        document: include_str!("../../policy/tests/data/full.toml").into(),
         signatures: Vec::new(),
         installed_ms: BEGIN,
     };

@@ -22,7 +22,7 @@ from pathlib import Path
 from mutants_weave import UNSWITCHED, UNVIABLE, Mutant, culprit, weave
 
 ROOT = Path(__file__).resolve().parents[2]
-CRATES = {"mpc-core": "mpc-core", "policy": "crates/policy"}
+CRATES = {"mpc-core": "mpc-core", "policy": "policy"}
 CAUGHT, ENDLESS, SURVIVED = "caught", "endless", "survived"
 # They read the source, which the switches have changed.
 SKIPPED = "gates::"

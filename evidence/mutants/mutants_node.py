@@ -26,7 +26,9 @@ TRUSTED = [
     NODE,
     "mpc-core",
     "proto",
-    *(f"crates/{name}" for name in ("audit", "keystore", "node-cli", "policy", "service")),
+    "policy",
+    f"{NODE}/cli",
+    *(f"runtime/{name}" for name in ("audit", "keystore", "service")),
 ]
 SWITCH = "quorate_node_state::switch"
 # Marks a function of the simulator that is a test only in the woven copy.
@@ -223,7 +225,7 @@ def write_copy(copy: Path, crates: list[str], files: dict[str, str]) -> None:
     for file, (content, time) in previous.items():
         if file.is_file() and file.read_bytes() == content:
             os.utime(file, ns=(time, time))
-    for original in *ROOT.iterdir(), *(ROOT / "crates").iterdir():
+    for original in ROOT.iterdir():
         link = copy / original.relative_to(ROOT)
         if not link.exists() and original.name not in (".git", "target"):
             link.symlink_to(original)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from mutants_node import ROOT, Mutant, StaleMutantError, edit_file, read_mutants, weave_crates, write_copy
 
-LIST, CRATE = "evidence/mutants/mutants_policy.toml", "crates/policy"
+LIST, CRATE = "evidence/mutants/mutants_policy.toml", "policy"
 # The mutants whose feature the model does not have are left to the tightening property.
 UNMODELLED = "Unmodelled"
 SCHEMA_4 = "Schema4"

@@ -5,7 +5,7 @@
 //! gives only well-formed names of wallets.
 #![no_main]
 
-#[path = "../../crates/wallet-server-cli/tests/token_fuzzing.rs"]
+#[path = "../../libraries/wallet-server-cli/tests/token_fuzzing.rs"]
 mod token_fuzzing;
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Changes to the receipts in `vectors/receipts`. A receipt that verifies under the genuine roster
+//! Changes to the receipts in `tests/vectors/receipts`. A receipt that verifies under the genuine roster
 //! states a genuine request, policy and transaction.
 #![no_main]
 
@@ -14,14 +14,14 @@ const SIGNED_FIELDS: [&str; 6] =
 
 static GENUINE: LazyLock<[Value; 8]> = LazyLock::new(|| {
     [
-        include_str!("../../vectors/receipts/ethereum-approved.json"),
-        include_str!("../../vectors/receipts/ethereum-replacement.json"),
-        include_str!("../../vectors/receipts/solana-late.json"),
-        include_str!("../../vectors/receipts/address-book/earlier-policy.json"),
-        include_str!("../../vectors/receipts/address-book/tron.json"),
-        include_str!("../../vectors/receipts/gate/ask.json"),
-        include_str!("../../vectors/receipts/transfers/bitcoin-batch.json"),
-        include_str!("../../vectors/receipts/upgrade/both-versions.json"),
+        include_str!("../../tests/vectors/receipts/ethereum-approved.json"),
+        include_str!("../../tests/vectors/receipts/ethereum-replacement.json"),
+        include_str!("../../tests/vectors/receipts/solana-late.json"),
+        include_str!("../../tests/vectors/receipts/address-book/earlier-policy.json"),
+        include_str!("../../tests/vectors/receipts/address-book/tron.json"),
+        include_str!("../../tests/vectors/receipts/gate/ask.json"),
+        include_str!("../../tests/vectors/receipts/transfers/bitcoin-batch.json"),
+        include_str!("../../tests/vectors/receipts/upgrade/both-versions.json"),
     ]
     .map(|text| serde_json::from_str(text).expect("JSON"))
 });

@@ -1,7 +1,7 @@
 //! A wallet with a relayer on each chain, and the approved transfers that its attempts claim to pay.
 
 #[expect(dead_code, reason = "the target uses a part of the policy tests' fixture")]
-#[path = "../../crates/policy/tests/decisions/support.rs"]
+#[path = "../../policy/tests/decisions/support.rs"]
 mod support;
 
 use std::sync::LazyLock;

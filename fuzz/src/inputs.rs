@@ -10,7 +10,7 @@ use quorate_proto::keys::DerivationPath;
 use crate::wallet::Keys;
 
 /// Lines of `name hex`; the file records their origin.
-const FILES: &str = include_str!("../../crates/client/tests/data/inputs.txt");
+const FILES: &str = include_str!("../../clients/rust/tests/data/inputs.txt");
 
 /// The files by name.
 ///

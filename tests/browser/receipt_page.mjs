@@ -13,7 +13,7 @@ import * as fixtures from "./receipt_page.fixtures.mjs";
 
 const require = createRequire(new URL("../../coordinator/tests/browser/", import.meta.url));
 const { QUORATE, CHROMIUM, SCREENSHOTS } = process.env;
-const VECTORS = fileURLToPath(new URL("../../vectors/receipts", import.meta.url));
+const VECTORS = fileURLToPath(new URL("../vectors/receipts", import.meta.url));
 const CLUSTER = join(VECTORS, "cluster.toml");
 const [EXIT_NOT_A_RECEIPT, EXIT_INVALID, EXIT_NO_TRUST_ANCHOR] = [3, 10, 11];
 

@@ -12,8 +12,8 @@ cd "$(dirname "$0")/../.."
 root=$PWD
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git ls-files -z --cached --others --exclude-standard .gitignore package.json clients examples vectors/client vectors/tron docs/openapi.json \
-  crates/policy/tests/data/psbt | xargs -0 cp --parents -t "$work"
+git ls-files -z --cached --others --exclude-standard .gitignore package.json clients examples tests/vectors/client tests/vectors/tron docs/openapi.json \
+  policy/tests/data/psbt | xargs -0 cp --parents -t "$work"
 
 # A repository of that copy, so that uncommitted changes are installed from git too.
 in_repository() { git -C "$work" --git-dir repository.git --work-tree . -c user.name=CI -c user.email=ci@example.com "$@"; }
@@ -97,7 +97,7 @@ check_typescript() {
   npm run --silent generate
   npm run --silent bundle
   root_manifest >"$work/package.json"
-  generated clients/typescript/src/schema.ts crates/cli/src/receipt/page/bundle.js package.json
+  generated clients/typescript/src/schema.ts cli/quorate/src/receipt/page/bundle.js package.json
   npm run --silent check-page
   npm run --silent lint
   npm pack --loglevel warn
@@ -137,7 +137,7 @@ check_python() {
     ruff check --isolated --no-cache "$script"
     mypy --config-file '' --cache-dir /dev/null --strict --ignore-missing-imports "$script"
   done
-  ruff check --isolated --no-cache "$root"/tests/chains/{evm_world,solana_world,policy_eval}.py "$root"/vectors/client/{books,closings,deposits}.py
+  ruff check --isolated --no-cache "$root"/tests/chains/{evm_world,solana_world,policy_eval}.py "$root"/tests/vectors/client/{books,closings,deposits}.py
   pytest --quiet
   pays_once python "$example"
   run_exchange python "$exchange"

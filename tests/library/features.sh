@@ -16,8 +16,8 @@ edition = "2024"
 name = "light"
 path = "$PWD/tests/library/light.rs"
 [dependencies]
-quorate-client = { path = "$PWD/crates/client", default-features = false }
-quorate-policy = { path = "$PWD/crates/policy", default-features = false }
+quorate-client = { path = "$PWD/clients/rust", default-features = false }
+quorate-policy = { path = "$PWD/policy", default-features = false }
 quorate-proto = { package = "quorate-proto", path = "$PWD/proto", default-features = false }
 ed25519-dalek = { version = "3", default-features = false }
 hex = "0.4"

@@ -34,7 +34,7 @@ mkdir -p "$program/src/bin"
 } >"$program/Cargo.toml"
 cp Cargo.lock "$program/"
 awk '/^```rust$/ { inside = 1; next } inside && /^```/ { exit } inside' mpc-core/README.md >"$program/src/bin/readme.rs"
-cp crates/wallet-server/examples/wallet_backend.rs "$program/src/bin/"
+cp libraries/wallet-server/examples/wallet_backend.rs "$program/src/bin/"
 
 cargo check --quiet --manifest-path "$program/Cargo.toml"
 echo "a program compiles against the packages"

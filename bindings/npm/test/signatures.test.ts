@@ -119,7 +119,7 @@ test("SegWit addresses and signatures are Bitcoin's", async () => {
 
 test("a Tron address is TronWeb's", async () => {
   const { encodeAddress } = await import(new URL("addresses.js", import.meta.resolve("quorate-wallet")).href);
-  const vector = JSON.parse(readFileSync("../../vectors/tron/transactions.json", "utf8"));
+  const vector = JSON.parse(readFileSync("../../tests/vectors/tron/transactions.json", "utf8"));
   assert.equal(encodeAddress("ecdsa", Buffer.from(vector.public_key, "hex"), "tron", {}), vector.address);
 });
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from quorate_client._chains import WalletKey, bitcoin
 
-FILE = json.loads((Path(__file__).parents[3] / "vectors/client/psbt_inputs.json").read_bytes())
+FILE = json.loads((Path(__file__).parents[3] / "tests/vectors/client/psbt_inputs.json").read_bytes())
 
 
 def key(scheme: str, chain: str = "bitcoin:regtest") -> WalletKey:

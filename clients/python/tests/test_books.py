@@ -10,7 +10,7 @@ import pytest
 from conftest import Reply, Servers
 from quorate_client import Client, FixError, LocalKey, QuorateError, RetryError, RowBatch, StopError, SyncClient
 
-VECTORS = json.loads((Path(__file__).parents[3] / "vectors/client/books.json").read_bytes())
+VECTORS = json.loads((Path(__file__).parents[3] / "tests/vectors/client/books.json").read_bytes())
 WHO = {"cluster_id": VECTORS["cluster_id"], "initiator": "svc", "key": LocalKey("0" * 64)}
 KEY = "11" * 32
 ERRORS: dict[str | None, object] = {

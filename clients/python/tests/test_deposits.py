@@ -11,7 +11,7 @@ from quorate_client import DepositKey, FixError, LocalKey, Order, Pins, StopErro
 from quorate_client._selector import parse_selector
 from quorate_client._wallet import plan, read_wallet, select_wallet
 
-VECTORS = json.loads((Path(__file__).parents[3] / "vectors/client/deposits.json").read_bytes())
+VECTORS = json.loads((Path(__file__).parents[3] / "tests/vectors/client/deposits.json").read_bytes())
 
 
 def test_selectors_have_one_spelling() -> None:

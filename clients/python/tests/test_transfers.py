@@ -34,7 +34,7 @@ from quorate_client import (
 from quorate_client._transfers.payload import encode_retry
 
 VECTORS, ETHEREUM, CLOSINGS = (
-    json.loads((Path(__file__).parents[3] / f"vectors/client/{name}.json").read_bytes())
+    json.loads((Path(__file__).parents[3] / f"tests/vectors/client/{name}.json").read_bytes())
     for name in ("transfers", "ethereum", "closings")
 )
 *CASES, RETRY = VECTORS["cases"]

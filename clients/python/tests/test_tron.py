@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from quorate_client._chains import WalletKey, tron
 
-FILE = json.loads((Path(__file__).parents[3] / "vectors/tron/transactions.json").read_bytes())
+FILE = json.loads((Path(__file__).parents[3] / "tests/vectors/tron/transactions.json").read_bytes())
 KEY = WalletKey("tron:nile", "ecdsa", bytes.fromhex(FILE["public_key"]), b"")
 
 

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.anyio
 
 
 def load(name: str) -> tuple[Identity, int, list[dict[str, Any]]]:
-    file = json.loads((Path(__file__).parents[3] / f"vectors/client/{name}.json").read_bytes())
+    file = json.loads((Path(__file__).parents[3] / f"tests/vectors/client/{name}.json").read_bytes())
     assert file["cases"]
     return Identity(file["cluster_id"], file["initiator"], LocalKey(file["seed"])), file["now_ms"], file["cases"]
 

@@ -1,4 +1,4 @@
-// Decodes the payloads of attempts and retries, as crates/policy/src/chains/payload encodes them.
+// Decodes the payloads of attempts and retries, as policy/src/chains/payload encodes them.
 
 import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 import { Reader, startsWith, utf8 } from "../src/codec.js";

@@ -31,7 +31,7 @@ const ERRORS = {
   missing_page: { name: "RetryError", code: "missing_page" },
 };
 
-const file = new URL("../../../../vectors/client/books.json", import.meta.url);
+const file = new URL("../../../../tests/vectors/client/books.json", import.meta.url);
 const vectors = JSON.parse(readFileSync(file, "utf8")) as {
   cluster_id: string;
   pages: Record<string, object>;

@@ -18,7 +18,7 @@ interface Case {
   sweep_from_7?: { raw_tx: string; signature: string; signed_tx: string };
 }
 
-const file = new URL("../../../../vectors/client/deposits.json", import.meta.url);
+const file = new URL("../../../../tests/vectors/client/deposits.json", import.meta.url);
 const { selectors, cases } = JSON.parse(readFileSync(file, "utf8")) as {
   selectors: { valid: string[]; invalid: string[] };
   cases: Case[];

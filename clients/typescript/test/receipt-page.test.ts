@@ -12,7 +12,7 @@ const read = (path: string) => readFileSync(new URL(`../../../../${path}`, impor
 
 for (const name of ["segwit", "taproot"]) {
   test(`the page verifies the signatures over a version 2 PSBT: ${name}`, () => {
-    const { cases } = JSON.parse(read(`vectors/client/${name}.json`));
+    const { cases } = JSON.parse(read(`tests/vectors/client/${name}.json`));
     const { wallet, order, answer } = cases.find((entry: { name: string }) => entry.name.startsWith("PSBT version 2"));
     const key = readWallet(wallet.id, wallet);
     const payload = {
@@ -30,7 +30,7 @@ for (const name of ["segwit", "taproot"]) {
 
 test("the page finds the lock times of BIP 370's vectors", () => {
   let lockTimes = 0;
-  for (const line of read("crates/policy/tests/data/psbt/bip-0370.txt").trim().split("\n")) {
+  for (const line of read("policy/tests/data/psbt/bip-0370.txt").trim().split("\n")) {
     const [expected = "", psbt = "", name = ""] = line.split("\t");
     const parse = () => readPsbt(new Uint8Array(Buffer.from(psbt, "base64"))).tx;
     if (expected === "valid") {

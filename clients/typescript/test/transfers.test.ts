@@ -10,7 +10,7 @@ import { decodeTransfer, encodeRetry, encodeTransfer } from "../src/transfers/pa
 import { connect, demo, NEEDS_CHAIN } from "./demo.js";
 
 const vectors = (name: string) =>
-  JSON.parse(readFileSync(new URL(`../../../../vectors/client/${name}.json`, import.meta.url), "utf8"));
+  JSON.parse(readFileSync(new URL(`../../../../tests/vectors/client/${name}.json`, import.meta.url), "utf8"));
 const { cases, seed } = vectors("transfers");
 const { asset, amount, recipient } = cases[0].transfer;
 const { retry } = cases.at(-1);

@@ -96,7 +96,7 @@ async fn open_with(backend: &impl Backend, tables: &str) -> Arc<dyn Store> {
 }
 
 async fn add_policy(store: &dyn Store, tables: &str) {
-    let document = include_str!("../../../crates/policy/tests/data/full.toml");
+    let document = include_str!("../../../policy/tests/data/full.toml");
     let policy = PolicyRow {
         version: 42,
         hash: new(0).policy_hash,
@@ -294,7 +294,7 @@ pub(super) async fn spam_tokens_hide_no_payment(backend: &impl Backend) {
 #[tokio::test]
 async fn tron_payments_are_found_with_their_transaction_id() {
     let chain = Chain::parse("tron:nile").expect("a chain id");
-    let vectors = include_str!("../../../vectors/tron/transactions.json");
+    let vectors = include_str!("../../../tests/vectors/tron/transactions.json");
     let vectors: serde_json::Value = serde_json::from_str(vectors).expect("JSON");
     let field = |pointer| vectors.pointer(pointer).and_then(|it| it.as_str()).expect("text");
     let bytes = |pointer| hex::decode(field(pointer)).expect("hexadecimal");

@@ -20,7 +20,7 @@ RUST_IMAGE = "localhost/rust"
 # Checks that the build context has the workspace but no build output, and delivers the programs under test.
 MOCK_CARGO = """#!/bin/sh -e
 test -f Cargo.lock
-test -d crates/policy/src/rules/document/target
+test -d policy/src/rules/document/target
 mkdir target
 cp -r /prebuilt/bin target/release
 """

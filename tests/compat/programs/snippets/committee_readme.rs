@@ -1,4 +1,4 @@
-//! From crates/committee/README.md.
+//! From libraries/committee/README.md.
 
 use quorate_committee::{Action, Host, Item, Members, Purpose, Request, Scheme, StoreKey};
 

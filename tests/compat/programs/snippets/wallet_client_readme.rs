@@ -1,4 +1,4 @@
-//! From crates/wallet-client/README.md.
+//! From libraries/wallet-client/README.md.
 
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::io::FileStore;

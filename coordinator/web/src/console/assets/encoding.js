@@ -1,4 +1,4 @@
-// The binary encoding and the tagged hashes of crates/policy/src/base/codec.rs and digest.rs.
+// The binary encoding and the tagged hashes of policy/src/base/codec.rs and digest.rs.
 
 const utf8 = new TextEncoder();
 

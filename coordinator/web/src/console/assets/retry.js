@@ -6,7 +6,7 @@ import { authorizeTransfer } from "./passkey.js";
 
 const SIGNATURE_BYTES = 64;
 
-/** Returns the parts of a transfer's intent that its retry repeats. The layout is that of crates/policy/src/chains/intent.rs. @param {ArrayBuffer} intent */
+/** Returns the parts of a transfer's intent that its retry repeats. The layout is that of policy/src/chains/intent.rs. @param {ArrayBuffer} intent */
 function repeatedParts(intent) {
   const view = new DataView(intent);
   /** @type {(at: number, count: number) => number} */
