@@ -26,9 +26,10 @@ TRUSTED = [
     NODE,
     "mpc-core",
     "proto",
+    "monitoring",
     "policy",
     f"{NODE}/cli",
-    *(f"runtime/{name}" for name in ("audit", "keystore", "service")),
+    *(f"runtime/{name}" for name in ("audit", "host", "http", "io", "keystore", "tls")),
 ]
 SWITCH = "quorate_node_state::switch"
 # Marks a function of the simulator that is a test only in the woven copy.
